@@ -15,6 +15,8 @@ const worker = new Worker({
   app: 'checkout',
   // Each step is tried again before the code sees its error.
   stepRetry: { attemptsMax: 5, delaysMs: [1_000, 10_000] },
+  // After a cancel, only the steps with `cancellable: false` begin.
+  strictCancel: true,
   processors: {
     checkout: async ({ order, packWithinMs }, { step, waitFor, call }) => {
       await step('reserve', ({ idempotencyKey }) => request(`${order}: reserved`, idempotencyKey));

@@ -168,11 +168,11 @@ export const outputMutants: MutantList = {
     },
     {
       name: 'output is stored before the end',
-      edits: [['worker/attempts/attempt.js', 'cleaned : this.#storeOutput(cleaned)', 'cleaned : cleaned']],
+      edits: [['worker/attempts/attempt.js', 'cleaned : this.output.close(cleaned)', 'cleaned : cleaned']],
     },
     {
       name: 'output is stored before its step',
-      edits: [['worker/steps/session-steps.js', 'lease.attempt.hasOutput ?', 'false ?']],
+      edits: [['worker/steps/session-steps.js', 'lease.attempt.output &&', 'undefined &&']],
     },
     { name: 'a resumption repeats none', edits: [[outputs, 'record.leaseOutside < outside', 'false']] },
     { name: 'a new lease discards what is open', edits: [[machine, 'this.#state.outputs.leased(row);', '']] },

@@ -39,11 +39,11 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'code that goes on after its suspension wakes the run',
-      edits: [['worker/attempts/attempt.js', 'this.stepHost.wentOn?.(this, busyMs);', '']],
+      edits: [['worker/attempts/attempt.js', 'this.stepHost.wentOn?.(this, busyMs, warning);', '']],
     },
     {
       name: 'undoing waits for a step that is running',
-      edits: [['worker/attempts/attempt-runner.js', 'attempt.delaysUndoing && totalMs', 'false && totalMs']],
+      edits: [['worker/attempts/attempt-runner.js', 'attempt.flow.delaysUndoing && totalMs', 'false && totalMs']],
     },
     {
       name: 'a signal that comes before its wait is kept',

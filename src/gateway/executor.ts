@@ -9,7 +9,8 @@ import { taskd } from '../net/wire/generated/messages.js';
 import { finalFailure } from '../processors/run-arguments.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import { elapse, within } from '../runtime/waiting.js';
-import { type Attempt, AttemptContext } from '../worker/attempts/attempt.js';
+import type { Attempt } from '../worker/attempts/attempt.js';
+import { AttemptContext } from '../worker/attempts/attempt-context.js';
 import { handBackReport, type Report, ReportedFailure } from '../worker/attempts/report.js';
 import { errorTextMax } from '../worker/attempts/run-error.js';
 import { LeasePhase } from '../worker/lease-core.js';
@@ -212,7 +213,7 @@ export class Executor {
     const { clock, waits } = this.#deps;
     const parameter = parameterOf(bytes);
     if (parameter === undefined) throw finalFailure('the arguments are not text: give a string or a JSON value');
-    const note = decodeNote(attempt.note!);
+    const note = decodeNote(attempt.adoption!.note);
     const logId = logIdOf(attempt);
     return new Promise((resolve, reject) => {
       const watched: Watched = {
@@ -226,7 +227,7 @@ export class Executor {
       this.#watched.set(logId, watched);
       attempt.signal.addEventListener('abort', () => this.#stopped(watched));
       this.#core.isSerial ||= note.isSerial;
-      if (attempt.isAdopted) this.#core.adopt(attempt, note.jobId, attempt.processorName);
+      if (attempt.adoption?.earlier) this.#core.adopt(attempt, note.jobId, attempt.processorName);
       else {
         const { processorName: handler, timeoutMs, related } = attempt;
         void this.#run(watched, runRequest({ ...note, logId, handler, parameter, timeoutMs, part: related.part }));
@@ -294,11 +295,11 @@ export class Executor {
   }
 
   #logCopyOf(attempt: Attempt, logId: number, logDateTime: number): LogCopy {
-    return new LogCopy(attempt.logPosition ?? 0, {
+    return new LogCopy(attempt.adoption?.earlier?.logPosition ?? 0, {
       read: (fromLine) => this.#deps.client.call('log', logRequest(logId, logDateTime, fromLine)),
       write: (line, lastLine) => {
         attempt.write(line);
-        attempt.loggedUpTo(lastLine);
+        if (attempt.lines !== undefined) attempt.lines.position = lastLine;
       },
       gaveUp: (why) => {
         this.#warn("an executor's log can't be read, so the rest is not copied", why, attempt);
@@ -314,11 +315,11 @@ export class Executor {
     const { clock, waits } = this.#deps;
     const nowMs = clock.monotonicMs();
     for (const watched of this.#watched.values()) {
-      if (watched.attempt.hasEndedElsewhere) void this.#end(watched, { outcome: OUTCOME_ABANDONED });
+      if (watched.attempt.adoption?.hasEndedElsewhere) void this.#end(watched, { outcome: OUTCOME_ABANDONED });
       else if (watched.whyUnsent !== undefined && !watched.ending) this.#giveBack(watched, watched.whyUnsent);
     }
     for (const attempt of this.#core.keys()) {
-      if (attempt.hasEndedElsewhere) this.#core.returned(attempt);
+      if (attempt.adoption?.hasEndedElsewhere) this.#core.returned(attempt);
       if (attempt.phase !== LeasePhase.FORGOTTEN) continue;
       this.#core.forget(attempt);
       // The lease may have come back as a new attempt.
@@ -358,7 +359,7 @@ export class Executor {
 
   #lose(watched: Watched, why: string): Promise<void> {
     const { attempt } = watched;
-    const mayBeUnsent = attempt.isAdopted === true && !watched.log.hasLines;
+    const mayBeUnsent = attempt.adoption?.earlier !== undefined && !watched.log.hasLines;
     const error = mayBeUnsent ? `${why}, or a gateway stopped before it sent the run` : why;
     this.#warn('an attempt is lost', error, attempt);
     return this.#end(watched, { outcome: OUTCOME_ABANDONED, error });

@@ -1,5 +1,6 @@
 import { assert } from '../base/errors.js';
 import { noteBytesMax } from '../model/adoption.js';
+import type { taskd } from '../net/wire/generated/messages.js';
 import type { Random } from '../runtime/random.js';
 import type { Attempt } from './attempts/attempt.js';
 import { LeasePhase } from './lease-core.js';
@@ -9,11 +10,11 @@ import { LeasePhase } from './lease-core.js';
  * process has the worker's session at a time. The others wait as standbys: their `start` resolves when they take over.
  *
  * The processor is called once for each attempt that this process may start, and for each that an earlier session has
- * begun (`attempt.isAdopted`). It must only watch the latter, which has no arguments. If its signal is aborted,
+ * begun (`adoption.earlier`). It must only watch the latter, which has no arguments. If its signal is aborted,
  * `attempt.stopCause` says why:
  * - `cancelled`, `timed-out`: stop the work.
  * - `lease-lost`: the attempt has ended, usually through `AdoptedLeases.report`. There are 10 s for the last log lines.
- * - `worker-stops` with `attempt.isReleased`: leave the work alone, because another process takes over.
+ * - `worker-stops`: leave the work alone, because another process takes over.
  */
 export interface Adoption {
   /**
@@ -29,6 +30,15 @@ export interface Adoption {
    * out before this time is over. It must be below `adoptedGraceMs`. Default: 0.
    */
   readonly reportDelayMs?: number;
+}
+
+/** What adoption adds to an attempt. */
+export interface AttemptAdoption {
+  readonly note: Uint8Array;
+  /** Set if an earlier session has begun the attempt: what that one has stored. */
+  readonly earlier?: Pick<taskd.AdoptedLease, 'logPosition' | 'storedSteps'>;
+  /** Another process has reported the attempt. If its signal was aborted before, only this field shows that. */
+  hasEndedElsewhere?: true;
 }
 
 /** What adoption adds to the `LeaseDriver` of one shard. */
@@ -50,11 +60,11 @@ export class Adopter {
 
   /** Asks for the attempt's note, unless it has one. Returns true if it has one afterwards. */
   readonly hasNote = (attempt: Attempt): boolean => {
-    if (attempt.note !== undefined) return true;
+    if (attempt.adoption !== undefined) return true;
     const note = this.#adoption.noteOf(attempt);
     if (note === undefined) return false;
     assert(note.length <= noteBytesMax, 'a note fits into its limit');
-    attempt.note = note;
+    attempt.adoption = { note };
     this.#waiting.add(attempt);
     return true;
   };

@@ -296,7 +296,6 @@ export class LeaseDriver {
     this.isClaimed = false;
     for (const attempt of [...this.core.held()]) {
       if (this.#begun.includes(attempt) || !this.#runner.withdraw(attempt)) continue;
-      attempt.isReleased = true;
       attempt.stop('worker-stops');
       this.#runner.artifacts.ended(attempt);
       this.logs.ended(attempt);
@@ -388,12 +387,12 @@ export class LeaseDriver {
       attempt.outputHost = this.#output;
       attempt.app = this.#options.app ?? '';
       this.#ownerLimitsPrefetch = dispatch.number !== 0;
-      for (const driver of this.#shards.all) if (driver.#throttles.covers(attempt)) void attempt.holdSteps();
+      for (const driver of this.#shards.all) if (driver.#throttles.covers(attempt)) void attempt.flow.hold();
       const terms = this.#batching?.termsOf(dispatch, now, this.session.skipsTime);
       if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);
       else if (this.core.dispatched(attempt, dispatch.epoch, now, terms) === 'return') this.#returnLease(attempt);
     }
-    for (const token of push.held) void this.core.lease(token)?.holdSteps();
+    for (const token of push.held) void this.core.lease(token)?.flow.hold();
     for (const token of push.awaited) this.core.lease(token)?.batch?.stopCollecting(now);
     for (const token of push.begun) {
       const attempt = this.core.lease(token);
@@ -421,7 +420,7 @@ export class LeaseDriver {
     for (const { core } of this.#shards.all) {
       for (const each of core.held()) {
         const mayGoOn = each !== thrower && !each.isHeld && each.report === undefined;
-        if (mayGoOn && this.#throttles.covers(each)) void each.holdSteps();
+        if (mayGoOn && this.#throttles.covers(each)) void each.flow.hold();
       }
     }
   }
@@ -560,7 +559,10 @@ export class LeaseDriver {
     const beginning = this.core.takeBeginning(this.#clock.monotonicMs(), this.adopter && this.#mayBegin);
     if (beginning.length > 0) {
       const leases = leaseList(shard, beginning);
-      connection.send(beginLeases, this.adopter ? { ...leases, notes: beginning.map(({ note }) => note!) } : leases);
+      connection.send(
+        beginLeases,
+        this.adopter ? { ...leases, notes: beginning.map((each) => each.adoption!.note) } : leases,
+      );
     }
     this.logs.flushEnded();
     this.#throttles.flush(connection, shard);

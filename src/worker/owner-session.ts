@@ -466,7 +466,7 @@ export class OwnerSession {
 
   /** Keeps these attempts from beginning further steps, and then tells the owner. Doesn't wait for running steps. */
   async #hold(session: OpenSession, tokens: readonly number[]): Promise<void> {
-    await Promise.all(tokens.map((token) => this.#core.lease(token)?.holdSteps()));
+    await Promise.all(tokens.map((token) => this.#core.lease(token)?.flow.hold()));
     session.hasHeld = true;
     if (this.#session === session) this.#ping(session, this.#runtime.clock.monotonicMs());
   }

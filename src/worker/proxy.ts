@@ -3,7 +3,7 @@
  * knows which attempts it has, and chooses its next proxy. So no start needs a record, and leases expire as usual.
  *
  * All proxies attach with the same id and incarnation. The first claim lists the worker's attempts as *inherited*, and the
- * processor is called for each with `attempt.isAdopted`. As in any claim, a lease that is omitted has not started.
+ * processor is called for each with `adoption.earlier`. As in any claim, a lease that is omitted has not started.
  */
 export interface Succession {
   /** See `AttachRequest.generation`. */

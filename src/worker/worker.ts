@@ -7,7 +7,7 @@ import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
 import type { BatchSettings } from '../model/batches.js';
-import { checkName, type Retry as RetrySettings } from '../model/job-definition.js';
+import { checkName } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import type { Clock } from '../runtime/clock.js';
@@ -32,7 +32,7 @@ import {
 } from './processors/processor.js';
 import { inlineProcessor } from './processors/processor-file.js';
 import { ProcessorPool } from './processors/processor-pool.js';
-import { stepRetryOf, withStepRetry } from './processors/step-retry.js';
+import { stepDefaultsOf, withStepDefaults } from './processors/step-defaults.js';
 import { WorkerDriver } from './worker-driver.js';
 import type { WorkerEvents } from './worker-events.js';
 import { runUntilStopped, type WorkerRunOptions } from './worker-process.js';
@@ -72,6 +72,7 @@ export type {
   RunContext,
   SchemaProcessor,
   StepDefaults,
+  StrictProcessor,
 } from './processors/processor.js';
 export type { Call, ChildRun, StepInfo, StepOptions, Steps, StepValue, WaitOptions } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
@@ -163,6 +164,7 @@ const workerOptions: OptionNames<WorkerOptions> = {
   codec: true,
   retryRule: true,
   stepRetry: true,
+  strictCancel: true,
   discoveryCache: true,
   logger: true,
   runtime: true,
@@ -198,7 +200,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     const { processors, managed, batches } = checkProcessors(runtime.clock, options.processors, {
       codec,
       middleware,
-      stepRetry: stepRetryOf(options),
+      ...stepDefaultsOf(options),
     });
     const slots = options.slots ?? slotsDefault;
     const prefetch = options.prefetch ?? Math.min(Math.max(slots, prefetchDefault), capacityMax - slots);
@@ -314,10 +316,9 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
 shareClass('Worker', Worker);
 
 /** The worker's options that apply to each of its processors. */
-interface SharedOptions {
+interface SharedOptions extends StepDefaults {
   readonly codec: PayloadCodec | undefined;
   readonly middleware: readonly Middleware[];
-  readonly stepRetry: RetrySettings | undefined;
 }
 
 function checkProcessors(
@@ -350,13 +351,13 @@ function checkProcessors(
 
 function processorOf(clock: Clock, name: string, given: unknown, shared: SharedOptions): Processor {
   const { codec, middleware } = shared;
-  const stepRetry = stepRetryOf(given) ?? shared.stepRetry;
-  if (isManaged(given)) return withStepRetry(stepRetry, around(middleware, checkManaged(name, given)));
+  const defaults = stepDefaultsOf(shared, given);
+  if (isManaged(given)) return withStepDefaults(defaults, around(middleware, checkManaged(name, given)));
   if (typeof given !== 'object' || given === null || !('file' in given)) {
-    return withStepRetry(stepRetry, around(middleware, callable(name, given)));
+    return withStepDefaults(defaults, around(middleware, callable(name, given)));
   }
   const options = given as FileProcessor;
   if (options.runIn === 'thread' || options.runIn === 'process')
-    return new ProcessorPool(clock, name, stepRetry ? { ...options, stepRetry } : options, codec, middleware);
-  return withStepRetry(stepRetry, inlineProcessor(name, options, codec, middleware));
+    return new ProcessorPool(clock, name, { ...options, ...defaults }, codec, middleware);
+  return withStepDefaults(defaults, inlineProcessor(name, options, codec, middleware));
 }

@@ -5,7 +5,8 @@ import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
-import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
+import type { Attempt } from '../../src/worker/attempts/attempt.js';
+import { AttemptContext } from '../../src/worker/attempts/attempt-context.js';
 import { ClusterLink } from '../../src/worker/cluster-link.js';
 import { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import type { RunContext } from '../../src/worker/worker.js';
@@ -46,7 +47,8 @@ export class Executor {
     this.#started = started;
   }
 
-  start({ runId, shard, token, note }: Attempt, { workMs }: Task): void {
+  start({ runId, shard, token, adoption }: Attempt, { workMs }: Task): void {
+    const note = adoption?.note;
     this.check(!this.#started.has(runId), `run ${runId} starts twice`);
     const other = [...this.works].find((work) => work.note[0] === note![0] && !this.hasEnded(work));
     this.check(other === undefined, `run ${runId} starts in the lane of ${other?.runId}`);
@@ -110,7 +112,7 @@ function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, pr
   const task = async (given: Task, context: RunContext): Promise<void> => {
     const attempt = AttemptContext.attemptOf(context);
     busy.add(attempt);
-    if (attempt.isAdopted) executor.adoptions++;
+    if (attempt.adoption?.earlier) executor.adoptions++;
     else if (isMine()) executor.start(attempt, given);
     try {
       for (let unknownMs = 0; attempt.stopCause === undefined; await elapse(runtime.clock, pollMs)) {
@@ -126,7 +128,7 @@ function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, pr
   };
   const noteOf = (attempt: Attempt): Uint8Array | undefined => {
     const lane = laneOf(attempt);
-    if ([...busy].some(({ note }) => note![0] === lane)) return undefined;
+    if ([...busy].some(({ adoption }) => adoption!.note[0] === lane)) return undefined;
     busy.add(attempt);
     promised();
     return Uint8Array.of(lane, ...runtime.random.bytes(4));

@@ -44,7 +44,7 @@ export function typed(): Worker<Tasks> {
   });
 }
 
-export function withStepRetry(): Worker<Tasks> {
+export function withStepDefaults(): Worker<Tasks> {
   return new Worker<Tasks>({
     app: 'hello',
     processors: {
@@ -73,6 +73,8 @@ export function untyped(): Worker {
         return call('c', { processor: 'whatever', arguments: date });
       },
       flow: { stepRetry: {}, run: ({ day }: { day: number }, { sleep }) => sleep('a', day) },
+      strict: { strictCancel: true, run: ({ day }: { day: number }, { sleep }) => sleep('a', day) },
+      both: { strictCancel: true, stepRetry: {}, run: (_, { sleep }) => sleep('a', 5) },
       managed: { process: (_, { sleep }) => sleep('a', 5) },
     },
   });

@@ -1,6 +1,7 @@
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
-import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
+import type { Attempt } from '../../src/worker/attempts/attempt.js';
+import { AttemptContext } from '../../src/worker/attempts/attempt-context.js';
 import type { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import { Rig } from '../roles/scheduler/rig.js';
 import t from '../support/tap.js';
@@ -56,16 +57,16 @@ t.test('an attempt outlives its session and its scheduler, and any process can r
   await first.driver.start();
   const { id } = await client.runs.submit('shop', { processor: 'p' });
   const started = await first.next();
-  t.same([started.isAdopted, first.driver.holds(started)], [undefined, true]);
+  t.same([started.adoption!.earlier, first.driver.holds(started)], [undefined, true]);
   await first.driver.release();
-  t.same([started.isReleased, first.driver.holds(started)], [true, false]);
+  t.same([started.stopCause, first.driver.holds(started)], ['worker-stops', false]);
 
   await rig.stopScheduler();
   await rig.startScheduler('node-2');
   t.match((await client.apps.stats('shop')).workers, [{ workerId: 'executor', busy: 1, isOrphaned: true }]);
   await second.driver.start();
   const adopted = await second.next();
-  t.same([adopted.isAdopted, adopted.token, [...adopted.note!]], [true, started.token, [1]]);
+  t.same(['earlier' in adopted.adoption!, adopted.token, [...adopted.adoption!.note]], [true, started.token, [1]]);
 
   t.equal(await leases.find(started.shard, started.token + 1), undefined);
   t.equal(await leases.find(99, started.token), undefined);
@@ -93,12 +94,12 @@ t.test('a standby takes over, with the position in the log and the pending cance
   const started = await first.next();
   t.equal(second.driver.isConnected, false);
   started.write({ text: 'copied' });
-  started.loggedUpTo(12);
+  started.lines!.position = 12;
   await first.driver.release();
   await client.runs.cancel(id);
   await tookOver;
   const adopted = await second.next();
-  t.same([adopted.isAdopted, adopted.logPosition], [true, 12]);
+  t.same(adopted.adoption!.earlier!.logPosition, 12);
   await aborted(adopted);
   t.equal(adopted.stopCause, 'cancelled');
 });

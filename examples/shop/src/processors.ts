@@ -16,7 +16,12 @@ export class ShopProcessors {
   ) {}
 
   readonly all: Required<Processors<Tasks>> = {
-    checkout: { schema: order, stepRetry: { attemptsMax: 10 }, run: (args, context) => this.checkout(args, context) },
+    checkout: {
+      schema: order,
+      stepRetry: { attemptsMax: 10 },
+      strictCancel: true,
+      run: (args, context) => this.checkout(args, context),
+    },
     reindex: { schema: product, run: ({ sku, cents }) => this.index.put(sku, cents) },
     sendMail: { schema: mail, run: ({ to, subject }) => this.mailer.send(to, subject) },
     salesReport: (_, context) => this.salesReport(context),
@@ -27,7 +32,7 @@ export class ShopProcessors {
     const tell = (subject: string) => call(subject, { processor: 'sendMail', arguments: { to: customer, subject } });
 
     if ((await waitFor('paid', { timeoutMs: day })) === undefined) {
-      await step('cancel', () => this.setStatus(id, 'cancelled'));
+      await step('cancel', () => this.setStatus(id, 'cancelled'), { cancellable: false });
       return 'cancelled';
     }
     await step('confirm', () => this.setStatus(id, 'paid'));

@@ -1,7 +1,8 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
-import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
+import type { Attempt } from '../../worker/attempts/attempt.js';
+import { AttemptContext } from '../../worker/attempts/attempt-context.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
@@ -33,13 +34,13 @@ export class HttpExecution {
 
   constructor(context: RunContext, announces: boolean, isDraining: () => boolean) {
     this.#attempt = AttemptContext.attemptOf(context);
-    const { journalLink, journalStart, stepHost } = this.#attempt;
-    this.#clock = stepHost!.clock;
+    const { link: journalLink, start: journalStart } = this.#attempt.flow;
+    this.#clock = this.#attempt.stepHost!.clock;
     this.#announces = announces;
     this.permits = new StepPermits(this.#clock, announces);
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journalLink, journalStart, () => (this.permits.isHeld ||= !isDraining()));
-    this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.isAdopted);
+    this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.adoption?.earlier);
   }
 
   get isDismissed(): boolean {
@@ -48,15 +49,15 @@ export class HttpExecution {
 
   /** False once the outcomes of the executing steps are no longer awaited: after a timeout, or a second cancel. */
   get mayFinish(): boolean {
-    return this.#attempt.stopCause === undefined || this.#attempt.delaysUndoing;
+    return this.#attempt.stopCause === undefined || this.#attempt.flow.delaysUndoing;
   }
 
   /** Resolves with true if the step may begin. */
   async announce(name: string): Promise<boolean> {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
-    if (this.#attempt.journalStart.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
+    if (this.#attempt.flow.start.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     this.log.release();
-    if (this.#attempt.stopCause === undefined) await this.#attempt.journalLink.permit?.();
+    if (this.#attempt.stopCause === undefined) await this.#attempt.flow.link.permit?.();
     return this.permits.announce(name, this.#attempt.stopCause !== undefined);
   }
 
@@ -96,8 +97,8 @@ export class HttpExecution {
   suspend(throttle?: Report): void {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
-    if (throttle !== undefined) this.#attempt.throttle = { ...throttle, knownEntries: this.steps.known };
-    this.#attempt.journalLink.suspend(this.steps.known, this.#isReady);
+    if (throttle !== undefined) this.#attempt.flow.throttle = { ...throttle, knownEntries: this.steps.known };
+    this.#attempt.flow.link.suspend(this.steps.known, this.#isReady);
   }
 
   /** Call this before the attempt is reported. */
@@ -108,7 +109,7 @@ export class HttpExecution {
 
   /** True if the run may have work left. Only an earlier server knew what the worker of an adopted attempt has seen. */
   get #isReady(): boolean {
-    return this.permits.hasDenied || this.steps.defersWaits || this.#attempt.isAdopted === true;
+    return this.permits.hasDenied || this.steps.defersWaits || this.#attempt.adoption?.earlier !== undefined;
   }
 
   /** Keeps a child in the run's trace, and stores the worker's span only if the run has no trace context. */

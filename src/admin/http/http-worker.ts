@@ -4,7 +4,8 @@ import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter, wokenWithin } from '../../runtime/waiting.js';
-import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
+import type { Attempt } from '../../worker/attempts/attempt.js';
+import { AttemptContext } from '../../worker/attempts/attempt-context.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
@@ -280,7 +281,7 @@ export class HttpWorker {
 
   /** Like `OutputLink.storeAt`. Resolves with the bytes that the run may still emit. */
   async emit(token: number, from: number, values: readonly OutputValue[]): Promise<number> {
-    const { outputLink } = AttemptContext.attemptOf(this.#requireRun(token).context);
+    const outputLink = AttemptContext.attemptOf(this.#requireRun(token).context).openOutput().link;
     const text = `the output is not on disk after ${storeMsMax} ms: send it again`;
     const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
     const { roomBytes, refusal } = await failAfter(clock, storeMsMax, outputLink.storeAt!(from, values), late);
@@ -290,7 +291,7 @@ export class HttpWorker {
 
   /** Begins the throttle of `report` while the run goes on. Resolves when it is in force. */
   async throttle(token: number, { throttle, retryAfterMs }: Report): Promise<void> {
-    const { journalLink } = AttemptContext.attemptOf(this.#requireRun(token).context);
+    const journalLink = AttemptContext.attemptOf(this.#requireRun(token).context).flow.link;
     const text = `the throttle is not on disk after ${storeMsMax} ms: send it again`;
     const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
     const refusal = await failAfter(clock, storeMsMax, journalLink.throttle!(throttle!, retryAfterMs!), late);
@@ -332,7 +333,7 @@ export class HttpWorker {
   #succeed(token: number, result: Uint8Array): HeldRun {
     const run = this.#removeForReport(token);
     if (run.execution?.isDismissed || run.execution?.steps.defersWaits) run.execution.suspend();
-    else if (!AttemptContext.attemptOf(run.context).journalStart.isCancelled) run.resolve(result);
+    else if (!AttemptContext.attemptOf(run.context).flow.start.isCancelled) run.resolve(result);
     else run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
     return run;
   }
@@ -446,7 +447,7 @@ export class HttpWorker {
       const attempt = AttemptContext.attemptOf(context);
       const { shard } = attempt;
       const token = context.leaseToken + (this.#driver.isExtra(shard) ? (shard + 1) * tokensPerShard : 0);
-      const isGiven = attempt.isAdopted === true;
+      const isGiven = attempt.adoption?.earlier !== undefined;
       const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, batch, isGiven, resolve, reject };
       this.#runs.set(token, run);
       if (this.#lostWhy !== undefined && !isGiven) this.#lose(token, run, this.#lostWhy);
@@ -454,7 +455,7 @@ export class HttpWorker {
         if (!run.isGiven) this.#lose(token, run, 'the run was stopped before a worker received it');
         else if (this.#poll?.isExchange) this.#poll.end();
       });
-      attempt.remoteSteps = {
+      attempt.flow.remote = {
         hold: async () => {
           if (run.isGiven) await run.execution?.permits.hold();
           else if (this.#runs.get(token) === run)
@@ -464,7 +465,7 @@ export class HttpWorker {
           return run.execution?.permits.isExecuting === true;
         },
       };
-      if (attempt.isHeld) void attempt.remoteSteps.hold();
+      if (attempt.isHeld) void attempt.flow.remote.hold();
       if (this.#hasSteps(run) && this.#runs.has(token)) void this.#load(run);
       else this.#poll?.end();
     });
@@ -476,7 +477,9 @@ export class HttpWorker {
     try {
       if (run.isGiven) {
         run.execution.permits.inherited();
-        return await run.execution.steps.resume(AttemptContext.attemptOf(run.context).storedSteps! > 0);
+        return await run.execution.steps.resume(
+          AttemptContext.attemptOf(run.context).adoption!.earlier!.storedSteps > 0,
+        );
       }
       run.stored = await run.execution.steps.load();
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();

@@ -38,7 +38,7 @@ export class AttemptLog {
   isAnnounced = false;
   /** True from the first cut line until the attempt ends. Meanwhile, `RunLogs` limits how much of this log it sends. */
   isFlooding = false;
-  /** See `Attempt.loggedUpTo`. */
+  /** Set this after writing lines that were copied from another log. See `AdoptedLease.log_position`. */
   position: number | undefined;
   #lines: LogLine[] = [];
   #bytesLeft = logAttemptBytesMax;

@@ -99,10 +99,8 @@ export class AttemptRunner {
 
   /** Like `start`, for an attempt that an earlier session has begun. It doesn't time out within `graceMs`. */
   adopt(attempt: Attempt, lease: taskd.AdoptedLease, now: number, graceMs: number): void {
-    attempt.note = new Uint8Array(lease.note);
-    attempt.isAdopted = true;
-    attempt.logPosition = lease.logPosition;
-    attempt.storedSteps = lease.storedSteps;
+    const { logPosition, storedSteps } = lease;
+    attempt.adoption = { note: new Uint8Array(lease.note), earlier: { logPosition, storedSteps } };
     attempt.startedMs = now - lease.ranMs;
     this.#startTimeout(attempt, Math.max(attempt.timeoutMs - lease.ranMs, graceMs));
     this.#events.started(attempt);
@@ -115,7 +113,7 @@ export class AttemptRunner {
    */
   stop(attempt: Attempt, cause: StopCause, reason?: string): void {
     if (attempt.phase !== LeasePhase.RUNNING) return;
-    if (cause === 'lease-lost' && attempt.delaysUndoing) attempt.cancelFinally();
+    if (cause === 'lease-lost' && attempt.flow.delaysUndoing) attempt.flow.cancelFinally();
     if (attempt.stopCause !== undefined) return;
     // Ignore the timeout if the processor has already returned, and its result is being uploaded as an artifact.
     if (cause === 'timed-out' && this.artifacts.isStoring(attempt)) return;
@@ -129,20 +127,20 @@ export class AttemptRunner {
   /** Stops the attempt with this token, if there is one, because another process has reported it. */
   endedElsewhere(token: number): void {
     const attempt = this.#core.lease(token);
-    if (attempt === undefined) return;
-    attempt.hasEndedElsewhere = true;
+    if (attempt?.adoption === undefined) return;
+    attempt.adoption.hasEndedElsewhere = true;
     this.stop(attempt, 'lease-lost', 'the end of the attempt has been reported');
   }
 
   /** Like `stop` for a cancel after which the run doesn't undo its work. May follow a first cancel. */
   cancelFinally(attempt: Attempt): void {
     this.stop(attempt, 'cancelled');
-    if (attempt.phase === LeasePhase.RUNNING) attempt.cancelFinally();
+    if (attempt.phase === LeasePhase.RUNNING) attempt.flow.cancelFinally();
   }
 
   #awaitStop(attempt: Attempt, totalMs: number): void {
     attempt.timeout = this.#timers.after(stopGraceMs, () => {
-      if (attempt.delaysUndoing && totalMs < compensationMsMax) {
+      if (attempt.flow.delaysUndoing && totalMs < compensationMsMax) {
         this.#awaitStop(attempt, totalMs + stopGraceMs);
         return;
       }
@@ -155,7 +153,7 @@ export class AttemptRunner {
   /** Reports an attempt whose processor only waits. See `JournalLink.suspend`. */
   suspend(attempt: Attempt, knownEntries = 0, isReady = false): void {
     attempt.suspended();
-    if (attempt.throttle !== undefined) this.#failed(attempt, new ReportedFailure(attempt.throttle));
+    if (attempt.flow.throttle !== undefined) this.#failed(attempt, new ReportedFailure(attempt.flow.throttle));
     else if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
     else if (
       this.finish(attempt, { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) })
@@ -255,7 +253,7 @@ export class AttemptRunner {
       return;
     }
     // The processor may have returned early because of its signal, with its work half done.
-    if (attempt.stopCause === 'lease-lost' && (attempt.usesSignal || attempt.note !== undefined)) {
+    if (attempt.stopCause === 'lease-lost' && (attempt.usesSignal || attempt.adoption !== undefined)) {
       this.#failed(attempt, attempt.signal.reason);
       return;
     }

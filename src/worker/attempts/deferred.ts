@@ -4,21 +4,28 @@ import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { thrownMessage } from '../../base/thrown.js';
 import type { Clock } from '../../runtime/clock.js';
+import { currentScope, type HandlerScope, inScope, type PartScope } from '../../runtime/node/scope.js';
 import { orAfter } from '../../runtime/waiting.js';
-import { isAwaitedBy } from '../steps/step-function.js';
 
 /** How long one function may delay the next, and the attempt's report. */
 const deferredMsMax = 10_000;
 
 export class Deferred {
   readonly #clock: Clock;
+  readonly #scope: PartScope;
   readonly #warn: (text: string) => void;
   readonly #functions: (() => unknown)[] = [];
   #done: Promise<void> = Promise.resolve();
 
-  constructor(clock: Clock, warn: (text: string) => void) {
+  constructor(clock: Clock, outer: HandlerScope, warn: (text: string) => void) {
     this.#clock = clock;
+    this.#scope = { outer };
     this.#warn = warn;
+  }
+
+  /** True in the code of the functions. */
+  get isCalling(): boolean {
+    return currentScope() === this.#scope;
   }
 
   add(fn: unknown): void {
@@ -35,19 +42,11 @@ export class Deferred {
   }
 
   #call(fn: () => unknown): Promise<void> {
-    const called = taskdDeferredFunction(fn).catch((error: unknown) =>
+    const called = inScope(this.#scope, async () => void (await fn())).catch((error: unknown) =>
       this.#warn(`a function given to defer has failed: ${thrownMessage(error)}`),
     );
     return orAfter(this.#clock, deferredMsMax, called, () =>
       this.#warn(`a function given to defer has not ended within ${deferredMsMax} ms: put slow work into a step`),
     );
   }
-}
-
-async function taskdDeferredFunction(fn: () => unknown): Promise<void> {
-  await fn();
-}
-
-export function isInDeferredFunction(): boolean {
-  return isAwaitedBy(taskdDeferredFunction);
 }

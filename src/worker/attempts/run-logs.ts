@@ -67,8 +67,8 @@ export class RunLogs implements LogSink {
   }
 
   /** Queues one or more lines of text. `line.timeMs` defaults to the current time. */
-  write(attempt: Attempt, line: LogLine): void {
-    if (attempt.report === undefined) this.#add(attempt, line);
+  write(attempt: Attempt, line: LogLine, isLate = false): void {
+    if (attempt.report === undefined || isLate) this.#add(attempt, line);
   }
 
   /**

@@ -4,8 +4,10 @@
  * - A value that the scheduler refuses later makes all further calls reject, and the attempt fail.
  * - The execution ends only when its values are stored. See `Attempt.cleanUp`.
  */
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { retryErrorKey } from '../../base/thrown.js';
+import { encodePayload } from '../../model/payload.js';
 import {
   type OutputValue,
   outputBytes,
@@ -14,8 +16,10 @@ import {
   outputRunBytesMax,
 } from '../../model/run-output.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
+import type { Attempt } from '../attempts/attempt.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Refusal } from '../steps/journal-link.js';
+import type { StepTry } from '../steps/output-origin.js';
 import type { OutputLink } from './output-link.js';
 
 const accepted = Promise.resolve();
@@ -45,8 +49,31 @@ class Rejection extends Promise<never> {
   }
 }
 
+/** See `ProcessorContext.emit`, and with `from`, `StepInfo.emit`. */
+export function emit(attempt: Attempt, value: unknown, from?: StepTry): Promise<void> {
+  const { execution } = attempt.flow;
+  const origin = execution?.tries.origin;
+  // The next execution repeats this code, and emits the value then.
+  if (execution?.isSuspended) return accepted;
+  if (attempt.hasEnded || attempt.report !== undefined) {
+    const problem = 'emit was called after the processor had returned or thrown, so its value is not in the output';
+    const text = `${problem}: await the code that emits`;
+    if (attempt.stopped === undefined) attempt.stepHost!.warn?.(attempt, text);
+    return tooLateToEmit(attempt.stopped ?? invalid(text));
+  }
+  if (from !== undefined && origin!.current(from) === undefined) {
+    return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
+  }
+  const caller = from ?? origin?.caller();
+  const encode = (): OutputValue => {
+    const bytes = encodePayload(value, 'the emitted values', attempt.stepHost!.codec, attempt.processorName);
+    return { value: bytes, ...origin?.next(caller) };
+  };
+  return attempt.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
+}
+
 export class Emitter {
-  readonly #link: OutputLink;
+  readonly link: OutputLink;
   /** False until the scheduler is known to store output. Until then, each call waits for its answer. */
   #isSupported: boolean;
   /** How much the run may emit after the values that were added. Too high until the first answer. */
@@ -62,7 +89,7 @@ export class Emitter {
   #refusals: WeakSet<object> | undefined;
 
   constructor(link: OutputLink, isSupported: boolean) {
-    this.#link = link;
+    this.link = link;
     this.#isSupported = isSupported;
   }
 
@@ -76,7 +103,7 @@ export class Emitter {
       const isFirst = this.#addedBytes === 0;
       this.#roomBytes -= outputBytes(value);
       this.#addedBytes += outputBytes(value);
-      this.#link.add(value);
+      this.link.add(value);
       const isFull = this.#addedBytes - this.#storedBytes >= outputPageBytes;
       // The first answer says how much room earlier executions have left.
       if (isFirst || isFull || !this.#isSupported) void this.#flushOnce();
@@ -102,19 +129,22 @@ export class Emitter {
     return refused?.rejection.isSeen === false ? refused : undefined;
   }
 
-  /** Call this after `flush`. Returns why the attempt must fail, or undefined. */
+  /** Call this after `close`. Returns why the attempt must fail, or undefined. */
   takeFailure(): { readonly error: unknown } | undefined {
     return this.#broken === undefined ? this.takeUnseen() : { error: this.#broken };
   }
 
-  /** Resolves when all values are stored, or one is refused. */
-  async flush(): Promise<void> {
+  /** Resolves after `cleaned`, when all values are stored, or one is refused. */
+  async close(cleaned: Promise<void> | undefined): Promise<void> {
     while (this.#storedBytes < this.#addedBytes && this.#broken === undefined) await this.#flushOnce();
+    await cleaned;
+    // The link also has the values from a thread or process, which may have died.
+    await this.link.flush();
   }
 
   #flushOnce(): Promise<void> {
     const bytes = this.#addedBytes;
-    return (this.#flushing ??= this.#link.flush().then(({ roomBytes, refusal }) => {
+    return (this.#flushing ??= this.link.flush().then(({ roomBytes, refusal }) => {
       this.#flushing = undefined;
       if (refusal !== undefined) {
         this.#broken ??= neverUnhandled(errorOf(refusal));
@@ -137,7 +167,7 @@ export class Emitter {
 }
 
 /** The promise of a call that comes too late. Nothing is left that could fail if no code looks at it. */
-export function tooLateToEmit(error: Error): Promise<never> {
+function tooLateToEmit(error: Error): Promise<never> {
   return Rejection.of(neverUnhandled(error));
 }
 

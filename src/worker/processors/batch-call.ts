@@ -11,7 +11,8 @@ import { invalid } from '../../base/errors.js';
 import { callHandler } from '../../base/handler-calls.js';
 import { shown } from '../../base/options.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import { type Attempt, AttemptContext } from '../attempts/attempt.js';
+import type { Attempt } from '../attempts/attempt.js';
+import { AttemptContext } from '../attempts/attempt-context.js';
 import type { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import type { RunContext } from './processor.js';
@@ -119,7 +120,7 @@ class Gathering<A> {
 function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
   const failAll = (error: unknown): void => {
     // The refusal of a value may be final, but the other runs can succeed without that run.
-    const emitter = members.find(({ attempt }) => attempt.isRefusalOfOutput(error));
+    const emitter = members.find(({ attempt }) => attempt.output?.hasRefusedWith(error));
     const ofOthers = emitter
       ? new Error(`the batch has failed, because a value of its run ${emitter.context.runId} was refused`)
       : error;

@@ -20,6 +20,7 @@ const remedies: Readonly<Record<string, string>> = {
   runIn: noFile,
   process: 'name it run',
   stepRetry: 'it has no steps',
+  strictCancel: 'it has no steps',
 };
 
 /** Throws INVALID if `given` is wrong. */

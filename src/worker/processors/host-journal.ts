@@ -2,6 +2,7 @@
  * Connects an execution in a processor's thread or process to its run's journal. The execution lives in the host, and
  * only the calls of its `JournalLink` go to the worker.
  */
+import type { Attempt } from '../attempts/attempt.js';
 import type { JournalLink, JournalPage, Refusal, RemoteSteps, Step, StoreAnswer } from '../steps/journal-link.js';
 
 type Request =
@@ -98,16 +99,13 @@ export class RemoteJournal implements JournalLink {
 /** The worker's end, for one attempt. */
 export class HostSteps implements RemoteSteps {
   isExecuting = false;
-  readonly #attempt: { readonly journalLink: JournalLink; readonly isHeld?: true };
+  readonly #attempt: Attempt;
   readonly #post: (message: StepsMessage) => void;
   /** True from the processor's first step to its end. Other processors may be too busy to confirm a hold. */
   #isOpen = false;
   readonly #onHeld: (() => void)[] = [];
 
-  constructor(
-    attempt: { readonly journalLink: JournalLink; readonly isHeld?: true },
-    post: (message: StepsMessage) => void,
-  ) {
+  constructor(attempt: Attempt, post: (message: StepsMessage) => void) {
     this.#attempt = attempt;
     this.#post = post;
   }
@@ -138,7 +136,7 @@ export class HostSteps implements RemoteSteps {
 
   /** Returns undefined if the request gets no answer. */
   #perform(request: Request): Promise<unknown> | undefined {
-    const link = this.#attempt.journalLink;
+    const link = this.#attempt.flow.link;
     switch (request.method) {
       case 'permit':
         this.#isOpen = true;

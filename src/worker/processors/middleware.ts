@@ -2,7 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
-import { AttemptContext } from '../attempts/attempt.js';
+import { AttemptContext } from '../attempts/attempt-context.js';
 import { ReportedFailure, resultReport } from '../attempts/report.js';
 import { Suspended } from '../attempts/run-error.js';
 import { functionProblem, type Processor, type RunContext } from './processor.js';
@@ -100,10 +100,10 @@ function callChain(
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     try {
       const value = await processor();
-      if (suspended !== undefined) void attempt.endedLate();
+      if (suspended !== undefined) attempt.flow.execution?.suspension.wentOn();
       return value;
     } catch (failure) {
-      if (suspended !== undefined) void attempt.endedLate(failure);
+      if (suspended !== undefined) attempt.flow.execution?.suspension.failed(failure);
       if (!(failure instanceof ReportedFailure)) throw failure;
       reported = { failure, error: failure.original };
       throw reported.error;
@@ -149,7 +149,7 @@ function callChain(
     }
   }
 
-  attempt.whenSuspended(() => {
+  attempt.flow.onSuspended.push(() => {
     suspended = new Suspended();
     pending.at(-1)?.(suspended);
   });

@@ -9,9 +9,15 @@ import { LoadFailure } from '../attempts/report.js';
 import { parseJsonArguments } from './json-arguments.js';
 import { aroundFile, type Middleware } from './middleware.js';
 import { callable, type FileProcessor, hasJsonRun, type Processor, type ProcessorContext } from './processor.js';
-import { stepRetryOf, withStepRetry } from './step-retry.js';
+import { stepDefaultsOf, withStepDefaults } from './step-defaults.js';
 
-const options: OptionNames<FileProcessor> = { file: true, runIn: true, slots: true, stepRetry: true };
+const options: OptionNames<FileProcessor> = {
+  file: true,
+  runIn: true,
+  slots: true,
+  stepRetry: true,
+  strictCancel: true,
+};
 const poolSlotsMax = 256;
 
 /** Returns the URL of a processor's file. Throws INVALID if `given` is invalid. */
@@ -51,7 +57,7 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
     byDefault;
   if (found === undefined)
     throw new Error(`${url} has no export named "${name}" and no default export: export the processor`);
-  return withStepRetry(stepRetryOf(found), callable(name, found));
+  return withStepDefaults(stepDefaultsOf(found), callable(name, found));
 }
 
 /**

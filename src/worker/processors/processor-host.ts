@@ -61,8 +61,8 @@ const answer = listenToParent((received) => {
   }
   if (message.kind === 'journal') link?.answered(message);
   else if (message.kind === 'flushed') output?.flushed(message);
-  else if (message.kind === 'hold') void present?.holdSteps().then(() => link?.held());
-  else if (message.kind === 'final cancel') present?.cancelFinally();
+  else if (message.kind === 'hold') void present?.flow.hold().then(() => link?.held());
+  else if (message.kind === 'final cancel') present?.flow.cancelFinally();
   else {
     stopCause = message.cause;
     present?.stop(stopCause, message.reason);
@@ -108,7 +108,7 @@ async function run({
   deadline,
   span,
   journal,
-  stepRetry,
+  stepDefaults,
   takesOutput,
 }: HostRun): Promise<Pick<HostReport, 'report' | 'thrown' | 'throttle'>> {
   let attempt: Attempt | undefined;
@@ -133,15 +133,15 @@ async function run({
     attempt.deadline = deadline;
     attempt.app = app;
     attempt.related = decoded(context, codec);
-    attempt.journalStart = journal;
-    attempt.stepRetry = stepRetry;
+    attempt.flow.start = journal;
+    attempt.flow.defaults = stepDefaults;
     const ownOutput = new RemoteOutput(token, answer);
     attempt.outputHost = { isSupported: takesOutput, linkOf: () => ownOutput };
     output = ownOutput;
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
-    return { report: await execute(attempt, span, codec ?? json), throttle: attempt.throttle };
+    return { report: await execute(attempt, span, codec ?? json), throttle: attempt.flow.throttle };
   } catch (error) {
     const report = failureReport(error, attempt?.stopCause);
     if (folder === undefined) report.unfit = true;
@@ -168,8 +168,8 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
       return created;
     };
     // This message must follow the report of the suspension.
-    const wentOn = (_: Attempt, busyMs: number): void =>
-      clock.defer(() => answer({ kind: 'taskd went on', leaseToken: attempt.token, busyMs } satisfies HostWentOn));
+    const wentOn = ({ token: leaseToken }: Attempt, busyMs: number, warning?: string): void =>
+      clock.defer(() => answer({ kind: 'taskd went on', leaseToken, busyMs, warning } satisfies HostWentOn));
     attempt.stepHost = { clock, codec, linkOf, wentOn };
     callHandler(attempt, {
       call: () => attempt.execute(span).then((value) => resultReport(value, codec, name)),

@@ -8,16 +8,17 @@
  *                 └── ends by itself, or is killed ──► (gone), the attempt fails
  * ```
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
-import type { Retry } from '../../model/job-definition.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { coreCount, programFile } from '../../runtime/node/program-file.js';
 import { SideScript } from '../../runtime/node/side-script.js';
 import { activeTraceparent } from '../../runtime/node/tracing.js';
-import { type Attempt, AttemptContext } from '../attempts/attempt.js';
+import type { Attempt } from '../attempts/attempt.js';
+import { AttemptContext } from '../attempts/attempt-context.js';
 import type { LogLine } from '../attempts/attempt-log.js';
 import type { ErrorCopy } from '../attempts/error-copy.js';
 import { type Report, ReportedFailure } from '../attempts/report.js';
@@ -29,8 +30,9 @@ import { HostSteps, type JournalCall, type StepsMessage } from './host-journal.j
 import { OutputLines } from './host-log.js';
 import { type OutputCall, type OutputFlushed, performOutput } from './host-output.js';
 import { aroundHost, type Middleware } from './middleware.js';
-import type { BytesProcessor, FileProcessor, RunContext } from './processor.js';
+import type { BytesProcessor, FileProcessor, RunContext, StepDefaults } from './processor.js';
 import { checkFileProcessor, codecUrl } from './processor-file.js';
+import { stepDefaultsOf } from './step-defaults.js';
 
 const killGraceMs = 5_000;
 /** Maximum size of `Host.suspended`. */
@@ -46,7 +48,7 @@ export interface HostRun {
   /** The attempt's tracing span, as a W3C `traceparent` string. Empty if the worker has not started a span. */
   readonly span: string;
   readonly journal: JournalStart;
-  readonly stepRetry: Retry | undefined;
+  readonly stepDefaults: StepDefaults;
   /** See `OutputHost.isSupported`. */
   readonly takesOutput: boolean;
 }
@@ -58,7 +60,7 @@ export interface HostRun {
 export interface HostReport {
   readonly kind: 'taskd report';
   readonly leaseToken: number;
-  /** See `Attempt.throttle`. */
+  /** See `AttemptFlow.throttle`. */
   readonly throttle?: Report | undefined;
   /** With OUTCOME_SUSPENDED, only `knownEntries` and `isReady` count: the worker decides how the attempt is reported. */
   readonly report: Report;
@@ -90,6 +92,7 @@ export interface HostWentOn {
   readonly kind: 'taskd went on';
   readonly leaseToken: number;
   readonly busyMs: number;
+  readonly warning: string | undefined;
 }
 
 /** A warning that JSON has emptied a value, for the worker's logger. */
@@ -158,7 +161,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly #codecUrl: string;
   readonly #hostScript: URL = hostScript();
   readonly #runIn: 'thread' | 'process';
-  readonly #stepRetry: Retry | undefined;
+  readonly #stepDefaults: StepDefaults;
   readonly #hosts = new Set<Host>();
   readonly #idle = new Set<Host>();
 
@@ -175,7 +178,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     this.#url = checkFileProcessor(name, options);
     this.#codecUrl = codec === undefined ? '' : codecUrl(codec);
     this.#runIn = options.runIn === 'process' ? 'process' : 'thread';
-    this.#stepRetry = options.stepRetry;
+    this.#stepDefaults = stepDefaultsOf(options);
     this.slots = new Slots(options.slots ?? coreCount());
     this.run = aroundHost(middleware, codec, this.#run);
   }
@@ -197,11 +200,11 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     const active = activeTraceparent() || (source.span?.traceparent ?? '');
     const span = active === traceparent ? '' : active;
     const steps = new HostSteps(source, (message) => host.script.post(message));
-    source.remoteSteps = steps;
+    source.flow.remote = steps;
     let kill: Timer | undefined;
     const planKill = (): void => {
       kill = this.#clock.timer(killGraceMs, () => {
-        if (source.delaysUndoing && source.phase === LeasePhase.RUNNING) planKill();
+        if (source.flow.delaysUndoing && source.phase === LeasePhase.RUNNING) planKill();
         else {
           host.killedFor = source.stopCause;
           host.script.kill();
@@ -230,7 +233,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           awaitedBy.set(source, awaited);
         };
         host.called = (call) => steps.called(call);
-        host.emitted = (call) => performOutput(source.outputLink, call, (message) => host.script.post(message));
+        host.emitted = (call) => performOutput(source.openOutput().link, call, (message) => host.script.post(message));
         host.failed = reject;
         host.leaseToken = leaseToken;
         host.runsTotal++;
@@ -245,7 +248,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           traceparent,
           ...source.related,
         };
-        const journal = source.journalStart;
+        const journal = source.flow.start;
         host.script.post({
           kind: 'run',
           arguments: args,
@@ -253,7 +256,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           deadline,
           span,
           journal,
-          stepRetry: this.#stepRetry,
+          stepDefaults: this.#stepDefaults,
           takesOutput: source.outputHost?.isSupported ?? false,
         } satisfies HostMessage);
       });
@@ -263,8 +266,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
         host.suspended.set(leaseToken, source);
         if (host.suspended.size > suspendedMax) host.suspended.delete(host.suspended.keys().next().value!);
-        source.throttle = throttle;
-        source.journalLink.suspend(report.knownEntries!, report.isReady === true);
+        source.flow.throttle = throttle;
+        source.flow.link.suspend(report.knownEntries!, report.isReady === true);
         return new Promise(() => {});
       }
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);
@@ -309,7 +312,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         if (answer.kind === 'taskd went on') {
           // The report of the suspension may still be waiting for the host's output.
           script.afterOutput(() =>
-            this.#clock.defer(() => host.suspended.get(answer.leaseToken)?.wentOn(answer.busyMs)),
+            this.#clock.defer(() => host.suspended.get(answer.leaseToken)?.wentOn(answer.busyMs, answer.warning)),
           );
         }
         if (answer.leaseToken !== host.leaseToken) return;

@@ -92,7 +92,7 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
   readonly emit: (value: V) => Promise<void>;
 }
 
-/** A setting that workers and all processors that are objects can have. */
+/** Settings that workers and all processors that are objects can have. */
 export interface StepDefaults {
   /**
    * The `retry` of each step that has none of its own. A step is then tried again before the code sees its error, and
@@ -100,16 +100,31 @@ export interface StepDefaults {
    * the worker's. Default: steps have no retries of their own.
    */
   readonly stepRetry?: Retry;
+  /**
+   * After a cancel, only steps and calls with `cancellable: false` begin. Any other throws `AttemptStopped`, and the run's
+   * log names the first. A processor's value replaces the worker's. Default: false, so they begin as usual.
+   */
+  readonly strictCancel?: boolean | undefined;
 }
 
 /** A function with a default for the retries of its steps. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> extends Required<StepDefaults> {
+export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> extends StepDefaults {
+  /** See `StepDefaults`. */
+  readonly stepRetry: Retry;
   /** Handles a run. Its steps are retried as `stepRetry` says, unless they have their own `retry`. */
   readonly run: JsonProcessor<A, R, C>;
   readonly bytes?: undefined;
   readonly schema?: undefined;
   readonly batch?: undefined;
+}
+
+/** Like `FlowProcessor`, with only `strictCancel`. */
+export interface StrictProcessor<A, R = unknown, C = ProcessorContext>
+  extends Omit<FlowProcessor<A, R, C>, 'stepRetry'> {
+  /** See `StepDefaults`. */
+  readonly strictCancel: boolean;
+  readonly stepRetry?: undefined;
 }
 
 /** The context's fields for the run's key, its labels, its scheduled time, its parent or parts, and its upstream runs. */
@@ -165,6 +180,7 @@ export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {
   readonly batch: BatchSettings;
   readonly bytes?: undefined;
   readonly stepRetry?: undefined;
+  readonly strictCancel?: undefined;
   /**
    * Checks each item, as in a `SchemaProcessor`. An item that doesn't match is left out of the call. With a schema, the
    * compiler can't infer the parameters of `run`, so write their types.
@@ -246,7 +262,7 @@ export type ProcessorType<S, A = any, R = unknown, C = RunContext> = (settings: 
 type NotBytes<P> = NotBatch<P> & { readonly bytes?: unknown };
 export type NotBatch<P> = P & { readonly batch?: unknown };
 /** The same for the properties whose absence shows that a `run` is that of a batch processor. */
-type BesideBatch<P> = P & { readonly schema?: unknown; readonly stepRetry?: unknown };
+type BesideBatch<P> = P & { readonly schema?: unknown; readonly stepRetry?: unknown; readonly strictCancel?: unknown };
 
 export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProcessor<A, R, C> | FileProcessor>;
 
@@ -265,6 +281,7 @@ type Decoding<A, R, C> =
   | BesideBatch<WithoutRun<A, R, C>>
   | SchemaProcessor<AnyInput, A, R, C>
   | FlowProcessor<A, R, C>
+  | StrictProcessor<A, R, C>
   | (BatchProcessor<A, R, C> & { readonly schema?: undefined })
   | UninferredBatch<A, R, C>;
 
@@ -295,6 +312,7 @@ type Untyped<O> =
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
   | BesideBatch<WithoutRun<any, unknown, ProcessorContext> | NotBatch<BytesProcessor<unknown, ProcessorContext>>>
   | FlowProcessor<O>
+  | StrictProcessor<O>
   | BatchProcessor
   | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
 
@@ -302,7 +320,12 @@ type Untyped<O> =
 export type InferredProcessors<O> =
   | { readonly [P in keyof O]: Untyped<O[P]> }
   // For a choice between objects with different names.
-  | Readonly<Record<string, Exclude<Untyped<never>, { readonly schema: unknown } | Required<StepDefaults>>>>;
+  | Readonly<
+      Record<
+        string,
+        Exclude<Untyped<never>, { readonly schema: unknown } | FlowProcessor<never> | StrictProcessor<never>>
+      >
+    >;
 
 /** The processors of a worker, by name. A worker doesn't have to implement every processor that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
@@ -332,7 +355,8 @@ export function hasJsonRun(given: unknown): boolean {
 function isFlow(given: unknown): given is FlowProcessor {
   if (typeof given !== 'object' || given === null) return false;
   const { schema, run, bytes } = given as Record<string, unknown>;
-  return bytes !== true && typeof run === 'function' && schema === undefined && 'stepRetry' in given;
+  const hasDefaults = 'stepRetry' in given || 'strictCancel' in given;
+  return bytes !== true && typeof run === 'function' && schema === undefined && hasDefaults;
 }
 
 function hasSchema(given: unknown): given is SchemaProcessor {

@@ -48,7 +48,7 @@ export class Slot<A> implements Due {
   ask: A | undefined;
   /** True once the processor has awaited it. Its outcome is then handed out, even if it has lost a race. */
   isAwaited = false;
-  /** The function of another step may have asked for it, and then waits for it. So a drain must not hold it back. */
+  /** It was asked for in the scope of another step, which may wait for it. So a drain must not hold it back. */
   mayBeNested = false;
   /** The id of its first entry. 0 if it has none. */
   firstId = 0;
@@ -119,6 +119,8 @@ export class ExecutionCore<A> {
   isDraining = false;
   /** Set this too if not even a step that only may be nested is allowed to begin. */
   isHeld = false;
+  /** See `StepDefaults.strictCancel`. */
+  isStrict = false;
   /** True once the cancel was thrown into the processor. */
   isCancelHanded = false;
   /** The steps whose function is running. */
@@ -218,15 +220,16 @@ export class ExecutionCore<A> {
   }
 
   /** Returns the name's slot. If its `kind` differs, the journal has the name for another kind, and nothing is asked. */
-  ask(name: string, kind: SlotKind, ask: A, isCancellable: boolean): Slot<A> {
+  ask(name: string, kind: SlotKind, ask: A, isCancellable: boolean, mayBeNested: boolean): Slot<A> {
     const slot = this.#slotOf(name, kind);
     if (slot.kind !== kind) return slot;
     slot.ask = ask;
-    slot.mayBeNested = this.executing.size > 0 && !this.#hasJustHanded;
+    slot.mayBeNested = mayBeNested;
     slot.askNumber = ++this.#asks;
     if (slot.state === 'done') return slot;
     this.#pending.add(slot);
-    if (!isCancellable) this.#spared.add(slot);
+    // The scheduler goes by the entry of a call, which older code may have stored.
+    if (kind === 'call' && slot.wait ? slot.wait.step.isSpared : !isCancellable) this.#spared.add(slot);
     this.#toBegin.push(slot);
     return slot;
   }
@@ -410,8 +413,8 @@ export class ExecutionCore<A> {
   #cancelWaits(): void {
     for (const slot of this.#toBegin) {
       const isWait = slot.kind === 'sleep' || slot.kind === 'waitFor';
-      const isOld = !this.#spared.has(slot) && slot.firstId !== 0 && slot.firstId < this.#cancelId;
-      if ((isWait || isOld) && (slot.state === 'new' || slot.state === 'open')) this.#cancel(slot);
+      const isRefused = !this.#spared.has(slot) && (slot.firstId === 0 ? this.isStrict : slot.firstId < this.#cancelId);
+      if ((isWait || isRefused) && (slot.state === 'new' || slot.state === 'open')) this.#cancel(slot);
     }
   }
 
@@ -470,7 +473,8 @@ export class ExecutionCore<A> {
       slot.lateFailure = step.errorCopy ? step : undefined;
       slot.state = 'open';
       // Without the child's arguments, which may be large.
-      slot.wait = { id, step: { delayMs: step.delayMs ?? null, untilMs: step.untilMs ?? null } };
+      const { delayMs = null, untilMs = null, isSpared = null } = step;
+      slot.wait = { id, step: { delayMs, untilMs, isSpared } };
       this.#byWait.set(id, slot);
     } else if (step.kind === StepKind.STEP_KIND_DUE && slot.kind === 'step') {
       // The cancel of this step may be on its way.

@@ -106,8 +106,8 @@ export interface StepHost<A> {
   readonly codec: PayloadCodec | undefined;
   /** Called at most once by an attempt, when its processor first uses a step, or is throttled. */
   linkOf(attempt: A): JournalLink;
-  /** The processor has gone on after it was suspended, so it had been at work outside steps, for `busyMs`. */
-  wentOn?(attempt: A, busyMs: number): void;
+  /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed. */
+  wentOn?(attempt: A, busyMs: number, warning?: string): void;
   /** Writes a warning about the processor's code to the worker's log. */
   warn?(attempt: A, message: string): void;
 }
@@ -118,6 +118,6 @@ export interface RemoteSteps {
   readonly isExecuting: boolean;
   /** Resolves when no further step can begin. */
   hold(): Promise<void>;
-  /** See `Attempt.cancelFinally`. */
+  /** See `AttemptFlow.cancelFinally`. */
   cancelFinally?(): void;
 }

@@ -11,7 +11,7 @@ import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { settingBeyond } from '../../model/needed-rules.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
-import { replayRulesNewest, replayRulesResumptions } from '../../model/replay-rules.js';
+import { replayRulesNewest, replayRulesResumptions, replayRulesTogether } from '../../model/replay-rules.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -118,9 +118,9 @@ export class SessionSteps implements StepHost<Attempt> {
   linkOf(attempt: Attempt): JournalLink {
     const lease: Lease = {
       attempt,
-      sequence: 1 + (attempt.storedSteps ?? 0),
+      sequence: 1 + (attempt.adoption?.earlier?.storedSteps ?? 0),
       known: 0,
-      length: attempt.journalStart.length,
+      length: attempt.flow.start.length,
       stalledMs: undefined,
       isLeaving: false,
       isPlaceNeeded: false,
@@ -229,14 +229,16 @@ export class SessionSteps implements StepHost<Attempt> {
   async #store(lease: Lease, given: readonly Step[]): Promise<StoreAnswer> {
     this.ended(lease.attempt);
     // A stored step is not executed again, so its output must be stored first.
-    const refusal = lease.attempt.hasOutput ? (await lease.attempt.outputLink.flush()).refusal : undefined;
+    const refusal = lease.attempt.output && (await lease.attempt.output.link.flush()).refusal;
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
     const steps: Step[] = [];
     let bytes = 0;
+    const rules = this.#session().location?.rules ?? replayRulesNewest;
     for (let step of given) {
+      // The entry must not claim a protection that the child lacks. A refusal would leave its work undone for sure.
+      if (step.isSpared && rules < replayRulesTogether) step = { ...step, isSpared: null };
       // An older scheduler would ignore the option.
-      const newer =
-        step.child && settingBeyond(step.child.policy, this.#session().location?.rules ?? replayRulesNewest);
+      const newer = step.child && settingBeyond(step.child.policy, rules);
       if (newer) {
         if (steps.length > 0) break;
         const problem = invalid(`${newer.name} needs newer schedulers: update the scheduler of an older release first`);

@@ -56,6 +56,8 @@ export interface ChildRun extends Omit<Submission, 'idempotencyKey' | 'idempoten
   readonly overlap?: 'cancel-previous';
   /** The child's app. The worker's token needs the right to submit to it. Default: the parent's app. */
   readonly app?: string;
+  /** As for a step: with false, a first cancel of the caller lets this child begin and finish. Default: true. */
+  readonly cancellable?: boolean;
 }
 
 /** What a step gives if its function returns `R`: JSON's view of it, or `R` itself if `T` is wrapped in `WithCodec`. */

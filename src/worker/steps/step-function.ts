@@ -1,81 +1,24 @@
-/** Calls the function of a step, so that code can find out that it runs in one. */
-import { callHandler } from '../../base/handler-calls.js';
-import type { StepInfo } from './step-context.js';
-
 /**
- * Makes the key and the signal when they are read. They are own properties, so that a spread copies them. All objects
- * share the two getters: new getters would be allocated in the old generation, and keep each execution alive there.
+ * Guesses from V8's async stack trace whether the function of a step awaits some code. A scope can't say that, and released
+ * programs need it: a step may await a call that the processor has begun, and a queue that a step shares with the processor
+ * runs the processor's code in the step's scope. A chain of promises that leads through a callback is not found.
  */
-export class LazyStepInfo implements StepInfo {
-  declare readonly idempotencyKey: string;
-  declare readonly signal: AbortSignal;
-  readonly emit: StepInfo['emit'];
-  readonly #key: () => string;
-  readonly #signal: () => AbortSignal;
 
-  static readonly #keyProperty: PropertyDescriptor = {
-    enumerable: true,
-    get(this: LazyStepInfo) {
-      return this.#key();
-    },
-  };
+/** Minifiers leave a name in a string alone. */
+const name = 'taskd step function';
 
-  static readonly #signalProperty: PropertyDescriptor = {
-    enumerable: true,
-    get(this: LazyStepInfo) {
-      return this.#signal();
-    },
-  };
+export const callStepFunction: (call: () => unknown) => Promise<unknown> = {
+  [name]: async (call: () => unknown) => await call(),
+}[name];
 
-  constructor(key: () => string, signal: () => AbortSignal, emit: StepInfo['emit']) {
-    this.emit = emit;
-    this.#key = key;
-    this.#signal = signal;
-    Object.defineProperty(this, 'idempotencyKey', LazyStepInfo.#keyProperty);
-    Object.defineProperty(this, 'signal', LazyStepInfo.#signalProperty);
+export function isAwaitedByStep(): boolean {
+  const { stackTraceLimit, prepareStackTrace } = Error;
+  try {
+    Object.assign(Error, { stackTraceLimit: 200, prepareStackTrace: undefined });
+    return String(new Error('where').stack).includes(name);
+  } finally {
+    Object.assign(Error, { stackTraceLimit, prepareStackTrace });
   }
-}
-
-/**
- * In `fn`, `callingHandler` returns `attempt`, `isInStepFunction` returns true, and `laneOfStepFunction` returns `lane`,
- * which tells apart the steps of an attempt that execute at the same time.
- */
-export function callStepFunction(
-  attempt: object,
-  fn: (info: StepInfo) => unknown,
-  info: StepInfo,
-  lane: number,
-): Promise<unknown> {
-  const caller = lane === 0 ? taskdStepFunction : numberedStepFunction(lane);
-  return new Promise((resolve, reject) => {
-    callHandler(attempt, {
-      call: () => caller(fn, info),
-      returned: (_, value) => resolve(value),
-      threw: (_, error) => reject(error),
-    });
-  });
-}
-
-async function taskdStepFunction(fn: (info: StepInfo) => unknown, info: StepInfo): Promise<unknown> {
-  return await fn(info);
-}
-
-/** Like `taskdStepFunction`, with the lane in the name that a stack trace shows. */
-function numberedStepFunction(lane: number): typeof taskdStepFunction {
-  const name = `${lane}:${taskdStepFunction.name}`;
-  return { [name]: async (fn: (info: StepInfo) => unknown, info: StepInfo) => await fn(info) }[name]!;
-}
-
-const laneInStack = new RegExp(`(?:(\\d+):)?${taskdStepFunction.name.replaceAll('$', '\\$')} \\(`);
-
-/** Undefined unless the function of a step has called or awaits the current code. */
-export function laneOfStepFunction(): number | undefined {
-  const found = laneInStack.exec(asyncStack());
-  return found === null ? undefined : Number(found[1] ?? 0);
-}
-
-export function isInStepFunction(): boolean {
-  return isAwaitedBy(taskdStepFunction);
 }
 
 /**
@@ -86,27 +29,9 @@ export function leadsToStepFunction(settle: (value: unknown) => unknown): Promis
   return new Promise((answer) => {
     const probe = async (): Promise<void> => {
       await undefined;
-      answer(isInStepFunction());
+      answer(isAwaitedByStep());
       await new Promise(() => {});
     };
     void probe().then(settle);
   });
-}
-
-/**
- * True if `caller` has called or awaits the current code. Uses the async stack trace, because `AsyncLocalStorage` would
- * slow down all promises of the process. A call from a timer or a listener is not found.
- */
-export function isAwaitedBy(caller: { readonly name: string }): boolean {
-  return asyncStack().includes(`${caller.name} (`);
-}
-
-function asyncStack(): string {
-  const { stackTraceLimit } = Error;
-  try {
-    Error.stackTraceLimit = 50;
-    return String(new Error('where').stack);
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit;
-  }
 }

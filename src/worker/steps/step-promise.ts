@@ -5,7 +5,8 @@
  * does nothing else that can be seen, so each read counts as a subscription. A combinator then calls `then`, and passes
  * the same settling function to all its members. Once one member has called it, the others' subscriptions have ended.
  *
- * In doubt, a promise counts as awaited. For example, it can't be seen that a promise of another class has won a race.
+ * This is a guess, because nothing in JavaScript says who awaits a promise. Without it, the loser of a race would suspend
+ * the work after the race. In doubt, a promise counts as awaited.
  */
 import { leadsToStepFunction } from './step-function.js';
 

@@ -33,11 +33,10 @@ const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
 const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
-const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true };
+const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true };
 const once = 'leave it out, because a call submits its child only once';
-const inStep = 'a cancel always reaches the children, so do this work in a step with cancellable: false';
 const ownChild = 'each call has a child of its own, so use runs.submit in a step';
-const childRemedies = { idempotencyKey: once, idempotencyMs: once, debounce: ownChild, cancellable: inStep };
+const childRemedies = { idempotencyKey: once, idempotencyMs: once, debounce: ownChild };
 
 /** `what` begins the error message. */
 export function checkStepName(name: unknown, what: string): asserts name is string {
@@ -96,10 +95,19 @@ export function waitStep(name: string, number: number, options: WaitOptions = {}
   };
 }
 
-export function callStep(name: string, run: ChildRun, clock: Clock, codec: PayloadCodec | undefined): Step {
+/** `cancellable` also counts where a step has it, because ignoring it there would leave work undone. */
+export function callStep(
+  name: string,
+  run: ChildRun,
+  options: StepOptions | undefined,
+  clock: Clock,
+  codec: PayloadCodec | undefined,
+): Step {
   checkOptions(run, `the run of call "${name}"`, childOptions, childRemedies);
-  const { app, ...submission } = run;
+  const { app, cancellable = options?.cancellable, ...submission } = run;
+  checkBoolean(cancellable, `cancellable of call "${name}"`);
   if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
   if (app !== undefined) checkName(app, `the app of call "${name}"`);
-  return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child: runSubmit(0, submission, clock, codec) };
+  const child = runSubmit(0, submission, clock, codec);
+  return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child, isSpared: cancellable === false || null };
 }

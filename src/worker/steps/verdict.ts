@@ -34,7 +34,7 @@ export class Verdict<A> {
     const report = failureReport(original);
     if (report.throttle != null) return original;
     const parts = partsOf(thrown).filter((each) => this.#handed.has(each));
-    const failure = parts.length > 0 ? parts.find((each) => this.#isStored(each)) : this.#quotedIn(report.error ?? '');
+    const failure = parts.find((each) => this.#isStored(each));
     const slot = this.#handed.get(failure);
     if (slot?.isCancelled && failure === thrown) return cancelled(thrown as AttemptStopped);
     const redoSteps = this.#core.redoSteps(slot);
@@ -54,24 +54,10 @@ export class Verdict<A> {
     return !this.#handed.get(error)!.isUnstored;
   }
 
-  /** The stored failures that the processor has got, latest first. */
-  #storedFailures(): Error[] {
-    const isFailure = (each: unknown): boolean => this.#isStored(each) && !(each instanceof AttemptStopped);
-    return [...this.#handed.keys()].filter(isFailure).reverse() as Error[];
-  }
-
-  /** Finds a failure that was wrapped without `cause`. After slow work, the same message may be that of a new error. */
-  #quotedIn(text: string): Error | undefined {
-    if (!this.#core.isPrompt) return undefined;
-    const quote = withoutStack(text);
-    return this.#storedFailures().find(
-      ({ message }) => message !== '' && quote.includes(`: ${message}`, quote.indexOf(':') + 1),
-    );
-  }
-
   /** For an error that may follow from a stored failure, such as "2 of 5 have failed". */
   #hint(): string {
-    const slot = this.#handed.get(this.#storedFailures().find((each) => !(each instanceof StepFailed)));
+    const hadOneTry = (each: unknown): boolean => !(each instanceof AttemptStopped || each instanceof StepFailed);
+    const slot = this.#handed.get([...this.#handed.keys()].findLast((each) => this.#isStored(each) && hadOneTry(each)));
     if (slot?.kind !== 'step') return '';
     return `The failure of "${slot.name}" is stored, so no attempt tries that step again. If it has caused this error, replay with fromStep. ${retryAdvice}`;
   }

@@ -32,9 +32,10 @@ import {
   type Processor,
   type ProcessorContext,
   type SchemaProcessor,
+  type StrictProcessor,
   type WithoutRun,
 } from '../processors/processor.js';
-import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
+import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
 
@@ -82,6 +83,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   signals: true,
   children: true,
   stepRetry: true,
+  strictCancel: true,
   ...{ key: true, labels: true, fireMs: true, part: true, parts: true, caller: true, after: true },
 };
 
@@ -91,6 +93,7 @@ type AnyProcessor<A, R, O> =
   | WithoutRun<A, R, ProcessorContext>
   | NotBatch<BytesProcessor<R, ProcessorContext>>
   | FlowProcessor<O, R>
+  | StrictProcessor<O, R>
   | SchemaProcessor<A, O, R, ProcessorContext>
   // For a value of the type `ProcessorOf`, which may be any kind of processor.
   | { readonly batch: BatchSettings; readonly bytes?: undefined };
@@ -138,13 +141,13 @@ export async function runProcessor(
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }
   if (isBatch(processor)) return runBatch(processor, args, options);
-  const stepRetry = stepRetryOf(processor) ?? stepRetryOf(options);
+  const defaults = stepDefaultsOf(options, processor);
   if (!isManaged(processor))
-    return runAttempt(withStepRetry(stepRetry, callable('runProcessor', processor)), args, options);
+    return runAttempt(withStepDefaults(defaults, callable('runProcessor', processor)), args, options);
   const handle = checkManaged('runProcessor', processor);
   await processor.start?.();
   try {
-    return await runAttempt(withStepRetry(stepRetry, handle), args, options);
+    return await runAttempt(withStepDefaults(defaults, handle), args, options);
   } finally {
     await processor.close?.();
   }

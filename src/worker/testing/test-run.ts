@@ -23,7 +23,7 @@ import {
   type Related,
   type StepDefaults,
 } from '../processors/processor.js';
-import { stepRetryOf, withStepRetry } from '../processors/step-retry.js';
+import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
 import { type ChildEnd, MemoryJournal } from './memory-journal.js';
 import { MemoryOutput } from './memory-output.js';
 
@@ -174,13 +174,15 @@ export class TestRun {
       return await new Promise<Ending>((resolve, reject) => {
         const { signal } = attempt;
         const wait = (): void =>
-          void timers.push(clock.timer(stopGraceMs, () => (attempt.delaysUndoing ? wait() : reject(signal.reason))));
+          void timers.push(
+            clock.timer(stopGraceMs, () => (attempt.flow.delaysUndoing ? wait() : reject(signal.reason))),
+          );
         if (signal.aborted) wait();
         else signal.addEventListener('abort', wait, { once: true });
         const suspended = (knownEntries: number): void => {
           attempt.suspended();
           if (signal.aborted) reject(signal.reason);
-          else if (attempt.throttle !== undefined) reject(new ReportedFailure(attempt.throttle));
+          else if (attempt.flow.throttle !== undefined) reject(new ReportedFailure(attempt.flow.throttle));
           else resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
         };
         attempt.stepHost = {
@@ -219,10 +221,10 @@ export class TestRun {
     if (this.batch !== undefined) (attempt.batch = this.batch).leases.add(attempt);
     attempt.related = options;
     attempt.outputHost = this.#output;
-    attempt.stepRetry = options.stepRetry;
+    attempt.flow.defaults = stepDefaultsOf(options);
     attempt.app = options.app ?? 'test';
     // With a fixed time, the idempotency keys of steps depend only on the run's id.
-    attempt.journalStart = {
+    attempt.flow.start = {
       length: this.journal.entries.length,
       shard,
       originRun: run,
@@ -234,7 +236,7 @@ export class TestRun {
   }
 
   async #runChild(child: taskd.RunSubmit.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
-    const { children = {}, codec, middleware = [], stepRetry } = this.#options;
+    const { children = {}, codec, middleware = [] } = this.#options;
     const name = child.processor!;
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
@@ -244,7 +246,7 @@ export class TestRun {
     const processor = isBatched
       ? batchOf(name, given).single
       : typeof given === 'function' || hasJsonRun(given)
-        ? withStepRetry(stepRetryOf(given), callable(name, given))
+        ? withStepDefaults(stepDefaultsOf(given), callable(name, given))
         : () => given;
     const options = {
       runId,
@@ -257,7 +259,7 @@ export class TestRun {
       key: child.policy?.key || undefined,
       labels: labelsIn(childLabels(checkedLabels(this.#options.labels ?? {}), child.policy?.labels ?? [])),
       ...(codec && { codec }),
-      ...(stepRetry && { stepRetry }),
+      ...stepDefaultsOf(this.#options),
     };
     const startMs = Math.max(nowMs + (child.delayMs ?? 0), child.runAtMs ?? 0);
     const run = new TestRun(processor, child.arguments!, options, this.#family, startMs);

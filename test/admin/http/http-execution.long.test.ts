@@ -3,7 +3,7 @@ import { HttpWorker } from '../../../src/admin/http/http-worker.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt-context.js';
 import { ClusterLink } from '../../../src/worker/cluster-link.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { address, onStage, type Stage } from '../../roles/scheduler/policy-world.js';
@@ -137,7 +137,7 @@ t.test('no step may begin if the shard cannot store it', (t) =>
   onStage(async (stage) => {
     const { run } = await begin(stage, true);
     const attempt = AttemptContext.attemptOf(run.context);
-    attempt.journalStart = { ...attempt.journalStart, originMs: 0 };
+    attempt.flow.start = { ...attempt.flow.start, originMs: 0 };
     await t.rejects(run.announce('charge'), { code: ErrorCode.UNSUPPORTED_VERSION });
   }),
 );

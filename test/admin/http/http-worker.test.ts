@@ -5,7 +5,7 @@ import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import { returnLeases } from '../../../src/net/wire/methods.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt-context.js';
 import type { Lookahead } from '../../../src/worker/proxy.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -164,7 +164,7 @@ t.test('a progress of 0 is a progress', async (t) => {
 
 t.test('refused output has a code that invites no repeat', async (t) => {
   const { worker, poll } = await polling({});
-  const { outputLink } = AttemptContext.attemptOf((await poll)[0]!.context);
+  const outputLink = AttemptContext.attemptOf((await poll)[0]!.context).openOutput().link;
   for (const [code, shown] of [
     [ErrorCode.CONFLICT, ErrorCode.NOT_FOUND],
     [ErrorCode.QUOTA, ErrorCode.TOO_LARGE],

@@ -1,5 +1,5 @@
 import type { TaskdClient } from '../../../src/client/client.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt-context.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, Peak, range, type Stage } from './policy-world.js';
@@ -118,7 +118,7 @@ t.test('running flows take their next steps within a lowered concurrency', (t) =
 t.test('a worker that cannot hold its steps delays a pause for a bounded time, and is named', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
     const flow = (_: unknown, context: ProcessorContext): Promise<void> => {
-      AttemptContext.attemptOf(context).holdSteps = () => new Promise(() => {});
+      AttemptContext.attemptOf(context).flow.hold = () => new Promise(() => {});
       return elapse(60_000);
     };
     await worker({ flow }, { workerId: 'busy' });

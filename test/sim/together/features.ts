@@ -36,7 +36,7 @@ export type Feature =
   | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory'
-  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner';
+  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel';
 
 interface Row {
   /**
@@ -114,6 +114,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'children in another app': { of: 'run', needs: ['children'] },
   "children on their callers' keys": { of: 'run', needs: ['children', 'key'] },
   'children that undo': { of: 'run', chance: 0.1, needs: ['children'] },
+  strictCancel: { of: 'cluster', needs: ['steps'] },
   'step retries': { of: 'run', needs: ['steps', 'failures'] },
   'large values': { of: 'run', chance: 0.1 },
   batch: { of: 'run', excludes: ['steps'] },

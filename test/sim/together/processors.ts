@@ -37,9 +37,10 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
   const processors = { work: run, other: run, summary: run, batch: { batch, run: runAll } };
   const place = workerId === 'worker-1' ? { tags: ['large'], zone: 'zone-1' } : { zone: 'zone-2' };
   const slots = ledger.dice.for(workerId).pick(1, 2, 4, 8);
+  const options = { servers, runtime, workerId, processors, slots, strictCancel: ledger.has('strictCancel'), ...place };
   return apps
     .filter((app) => app === 'shop' || ledger.has('children in another app'))
-    .map((app) => new Worker({ servers, runtime, workerId, app, processors, slots, ...place }).on('failed', () => {}));
+    .map((app) => new Worker({ ...options, app }).on('failed', () => {}));
 }
 
 /** One call of a processor. */
@@ -123,6 +124,10 @@ class Execution {
 
   async #undo(context: ProcessorContext): Promise<void> {
     const { recipe, did } = this.#call.run;
+    if (this.#ledger.has('strictCancel')) {
+      const problem = `steps: ${this.#call.run} begins a cancellable step after its cancel`;
+      await context.step('queued', () => this.#ledger.broken(problem)).catch(() => {});
+    }
     await this.#step(context, 'undo');
     if (recipe!.undoer === undefined) return;
     await this.#callChild(context, recipe!.undoer).catch((error: unknown) => {
@@ -133,7 +138,9 @@ class Execution {
 
   async #callChild(context: ProcessorContext, child: Recipe): Promise<void> {
     const task = taskOf(child, this.#call.task.number);
-    const value = await context.call(child.name, { ...(child.settings as ChildRun), app: child.app, arguments: task });
+    const cancellable = !this.#ledger.has('strictCancel') || child !== this.#call.run.recipe!.undoer;
+    const settings = { ...(child.settings as ChildRun), app: child.app, arguments: task, cancellable };
+    const value = await context.call(child.name, settings);
     const { parts, broadcast, summary } = child.settings;
     if (value !== resultOf(task) && (summary || !(parts || broadcast)))
       this.#ledger.broken(`results: ${this.#call.run} has got another value from its child ${child.name}`);

@@ -115,7 +115,7 @@ t.test('after a cancel, the code sees nothing until all steps have ended', async
     );
     executed.attempt.stop('cancelled');
     await journal.clock.advance(59_999);
-    t.same([seen, executed.attempt.delaysUndoing], [[], true]);
+    t.same([seen, executed.attempt.flow.delaysUndoing], [[], true]);
     await journal.clock.advance(1);
     t.same([seen, journal.listed], [['AttemptStopped'], ['RESULT slow']]);
   }
@@ -146,7 +146,7 @@ t.test('no step begins after a hold', async (t) => {
       elapse(journal.clock, 5).then(() => step('b', String)),
     ]),
   );
-  await executed.attempt.holdSteps();
+  await executed.attempt.flow.hold();
   await journal.clock.advance(900);
   t.same([journal.listed, executed.isReady], [['RESULT slow'], true]);
 });
@@ -164,10 +164,21 @@ t.test('an error that only repeats a stored failure uses no more attempts, and n
   t.match(await reportOf((cause) => cause), { error, nonRetryable: true });
   t.match(await reportOf((cause) => new Error('no order', { cause })), { error, nonRetryable: true });
   t.match(await reportOf((cause) => new AggregateError([cause])), { error, nonRetryable: true });
-  t.match(await reportOf(({ message }) => new Error(`no order: ${message}`)), { error, nonRetryable: true });
+  t.match(await reportOf(({ message }) => new Error(`no order: ${message}`)), { error, nonRetryable: false });
   t.match(await reportOf(() => new Error('ECONNRESET')), { error, nonRetryable: false }, 'this may be a new error');
   const undoing = (cause: Error, { step }: ProcessorContext) =>
     step('release', () => Promise.reject(new Error('down'))).catch(() => new Error('not undone', { cause }));
   t.match(await reportOf(undoing), { nonRetryable: false }, 'the next attempt tries the release again');
   t.match(await reportOf((cause, { step }) => step('mail', () => Promise.reject(cause))), { nonRetryable: false });
+});
+
+t.test("a step that a shared queue begins in another step's scope is not refused", async (t) => {
+  const journal = new FakeJournal();
+  const { value } = await journal.run(({ step }) => {
+    let queued!: () => void;
+    const second = new Promise((resolve) => (queued = () => resolve(step('second', () => 2))));
+    return Promise.all([step('first', () => new Promise((end) => queueMicrotask(() => end(queued() ?? 1)))), second]);
+  });
+  t.same(value, [1, 2]);
+  t.match(journal.warnings, [/"second" was called in the function of a step/]);
 });

@@ -1,3 +1,4 @@
+import type { ProcessorContext } from '../../../src/worker/worker.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -46,7 +47,7 @@ for (const cancels of [1, 2]) {
   );
 }
 
-t.test('behind middleware, a late return wakes the run, and a leftover time limit does not', (t) =>
+t.test('behind middleware, a late return wakes the run, and a leftover time limit does not fail it', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     const late = (ends: string) =>
       elapse(8_000).then(() => (ends === 'work' ? ends : Promise.reject(new DOMException('too long', 'TimeoutError'))));
@@ -93,3 +94,61 @@ t.test('each attempt has its own log lines, once', (t) =>
     t.same(lines, ['try 1', 'try 2']);
   }),
 );
+
+t.test('a late failure wakes the run once for each place, whatever its name, and the log has it', (t) =>
+  onStage(async ({ client, worker, elapse, outage }) => {
+    const executions = new Map<string, number>();
+    await worker({
+      p(name: string, { sleep }) {
+        executions.set(name, (executions.get(name) ?? 0) + 1);
+        const limit = elapse(8_000).then(() => Promise.reject(new DOMException('too long', name)));
+        return Promise.race([sleep('one', 90_000).then(() => sleep('two', 90_000)), limit]);
+      },
+    });
+    for (const name of ['TimeoutError', 'Reset']) {
+      const { id } = await client.runs.submit('a', { processor: 'p', arguments: name });
+      await elapse(12_000);
+      await outage(100);
+      t.match(await client.runs.result(id, 300_000), { state: 'SUCCEEDED', attempt: 1 });
+      t.equal(executions.get(name), 5);
+      const lines: string[] = [];
+      for await (const { text } of client.runs.logs(id)) lines.push(text);
+      t.match(lines[0], /failed after its run was suspended .*too long.*put slow work into a step/);
+    }
+  }),
+);
+
+for (const app of ['a', 'other']) {
+  for (const cancels of [1, 2]) {
+    t.test(
+      `a child in "${app}" that is not cancellable ${cancels === 1 ? 'outlasts a' : 'gets the second'} cancel`,
+      (t) =>
+        onStage(async ({ client, worker, elapse, outage }) => {
+          const done: string[] = [];
+          const refund = (_: unknown, { sleep }: ProcessorContext) =>
+            sleep('bank', 60_000).then(() => done.push('refund'));
+          await worker({ refund }, { app: 'other' });
+          await worker({
+            refund,
+            p: {
+              strictCancel: true,
+              async run(_, { call, step }) {
+                await call('refund', { app, processor: 'refund', cancellable: false });
+                for (const name of ['gets the cancel', 'first', 'second'])
+                  await step(name, () => done.push(name)).catch(String);
+                await call('again', { app, processor: 'refund', cancellable: false });
+              },
+            },
+          });
+          const { id } = await client.runs.submit('a', { processor: 'p' });
+          await elapse(5_000);
+          await outage(100);
+          for (let i = 0; i < cancels; i++) await elapse(10_000).then(() => client.runs.cancel(id));
+          await elapse(200_000);
+          t.equal((await client.runs.get(id)).state, 'CANCELLED');
+          for await (const { text } of client.runs.logs(id)) done.push(text.split(',')[0]!);
+          t.same(done, cancels === 1 ? ['refund', 'refund', 'step "first" has not begun'] : []);
+        }),
+    );
+  }
+}

@@ -4,7 +4,7 @@ import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { rawPayload } from '../../../text/raw-json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
-import { AttemptContext } from '../../../worker/attempts/attempt.js';
+import { AttemptContext } from '../../../worker/attempts/attempt-context.js';
 import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
@@ -122,7 +122,7 @@ function takenJson({
     ...(Object.keys(labels).length > 0 && { labels }),
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, budgets: AttemptContext.attemptOf(context).budgets?.slice(), after: afterJson(context) }),
-    ...(stored && AttemptContext.attemptOf(context).journalStart.originMs === 0 && { stepsError: schedulerTooOld }),
+    ...(stored && AttemptContext.attemptOf(context).flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
   };
 }
@@ -132,7 +132,7 @@ function journalJson(context: HttpRun['context']): {
   isCancelled: boolean;
   isResumed: boolean;
 } {
-  const start = AttemptContext.attemptOf(context).journalStart;
+  const start = AttemptContext.attemptOf(context).flow.start;
   return {
     idempotencyBase: idempotencyBase(start),
     isCancelled: start.isCancelled,

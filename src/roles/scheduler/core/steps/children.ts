@@ -61,8 +61,7 @@ export class Children {
    * open, and the children's ends won't close them: the worker does, with the failure of a cancel.
    */
   cancelOpen(journal: Journal | undefined, offset: number, appendMs: number): void {
-    this.#windDowns.beginOpen(journal);
-    for (const id of journal?.waits?.keys() ?? []) this.cancel(id, offset, appendMs);
+    for (const { id } of this.#windDowns.beginOpen(journal)) this.cancel(id, offset, appendMs);
   }
 
   /**

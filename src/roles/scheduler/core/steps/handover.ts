@@ -22,6 +22,7 @@ export function handOver(state: ShardState, children: Children, dead: number, ro
     journal.originMs = runs.created.get(row);
   }
   journal.redoSteps = undefined;
+  journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
   if (runs.hasTrait(dead, Trait.COMPENSATES)) compensations.add(row);
   waitTimers.armAll(journal, appendMs);

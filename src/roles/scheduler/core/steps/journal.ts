@@ -30,6 +30,8 @@ export interface Wait {
   readonly sinceMs: number;
   /** The handle of its timer in `WaitTimers`, or 0. Only the owner has timers. */
   timer: number;
+  /** See `Step.is_spared`. */
+  isSpared?: true;
 }
 
 /** A signal that no wait has taken. */
@@ -69,6 +71,8 @@ export class Journal {
   began: { readonly dueMs: number; readonly startedMs: number } | undefined;
   /** True if a RunWoken came during the current lease. */
   isWoken = false;
+  /** True if a failure has woken the run since the last entry. */
+  hasFailedLate = false;
   /** For a cancelled run: how many of its children are still at work. See children.ts. */
   stoppingChildren = 0;
   /** For such a child: the id of its caller. */
@@ -186,6 +190,7 @@ export class Journal {
     if (this.#numbers.length < exactNumbersMax) this.#numbers = this.#numbers.concat(at, closes, appendMs);
     else this.#numbers.push(at, closes, appendMs);
     this.idleSuspensions = 0;
+    this.hasFailedLate = false;
     if (this.waits?.delete(closes) && this.waits.size === 0) this.waits = undefined;
   }
 }

@@ -4,13 +4,13 @@ import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { copyFields, type Section } from '../checkpoints/section.js';
 import { Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
-import type { Journal, Signal } from './journal.js';
+import type { Journal, Signal, Wait } from './journal.js';
 import { SmallMap } from './small-map.js';
 
 /** These fields are saved as they are. */
 // biome-ignore format: a list of fields
 const plainFields = [
-  'originRun', 'originMs', 'isSuspended', 'isResumed', 'idleSuspensions', 'steps',
+  'originRun', 'originMs', 'isSuspended', 'isResumed', 'idleSuspensions', 'steps', 'hasFailedLate',
   'bytes', 'busyMs', 'isWoken', 'stoppingChildren', 'compensatesSinceMs', 'answeredEntries',
 ] as const;
 
@@ -35,8 +35,8 @@ function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
     numbers[2 * length + i] = appendMs;
   }
   const waits: taskd.SavedWait.$Properties[] = [];
-  for (const { id, kind, name, dueMs, sinceMs } of journal.waits?.values() ?? []) {
-    waits.push({ id, kind, name, dueMs: dueMs < 0 ? null : dueMs, sinceMs });
+  for (const { id, kind, name, dueMs, sinceMs, isSpared = null } of journal.waits?.values() ?? []) {
+    waits.push({ id, kind, name, dueMs: dueMs < 0 ? null : dueMs, sinceMs, isSpared });
   }
   const saved: taskd.SavedJournal.$Properties = {
     run,
@@ -65,8 +65,10 @@ function restoreJournal(state: ShardState, saved: taskd.SavedJournal): void {
   for (let i = 0; i < length; i++) {
     journal.add({ at: numbers[i]!, closes: numbers[length + i]!, appendMs: numbers[2 * length + i]! });
   }
-  for (const { id, kind, name, dueMs, sinceMs } of saved.waits as taskd.SavedWait[]) {
-    (journal.waits ??= new SmallMap()).set(id, { id, kind, name, dueMs: dueMs ?? -1, sinceMs, timer: 0 });
+  for (const { id, kind, name, dueMs, sinceMs, isSpared } of saved.waits as taskd.SavedWait[]) {
+    const wait: Wait = { id, kind, name, dueMs: dueMs ?? -1, sinceMs, timer: 0 };
+    if (isSpared) wait.isSpared = true;
+    (journal.waits ??= new SmallMap()).set(id, wait);
   }
   journal.inbox = restoredSignals(saved.inbox);
   journal.taken = restoredSignals(saved.taken);

@@ -43,7 +43,10 @@ export class StepMachine {
     if (step.afterEntries != null) (journal.places ??= new Map()).set(offset, step.afterEntries);
     this.#state.outputs.stepStored(row, step);
     this.add(row, { at: offset, closes: step.closes ?? -1, appendMs });
-    if (opensWait(step.kind)) this.#open(row, journal, waitOf(step, offset, appendMs), appendMs);
+    if (!opensWait(step.kind)) return true;
+    const wait = waitOf(step, offset, appendMs);
+    if (step.isSpared && this.#state.rules >= replayRulesTogether) wait.isSpared = true;
+    this.#open(row, journal, wait, appendMs);
     return true;
   }
 
@@ -73,6 +76,10 @@ export class StepMachine {
     const row = runs.find(run);
     const journal = journals.of(row);
     if (journal === undefined || !runs.isLive(row)) return false;
+    if (busyMs === 0 && this.#state.rules >= replayRulesTogether) {
+      if (journal.hasFailedLate) return false;
+      journal.hasFailedLate = true;
+    }
     journal.busyMs = Math.max(journal.busyMs, busyMs);
     this.#state.outputs.woken(row);
     // Code that goes on each time, and never gets further, must not keep its run busy for ever.

@@ -64,7 +64,8 @@ export function checkWake(state: ShardState, appId: number, { run, token, busyMs
   const { runs, queues, hasResumptions } = state;
   const row = runs.find(run);
   const records: NewRecord[] = [];
-  const isStale = busyMs! > staleBusyMsMax && runs.lease.get(row) > token;
+  // A later execution has already repeated the code that has failed.
+  const isStale = (busyMs === 0 || busyMs! > staleBusyMsMax) && runs.lease.get(row) > token;
   if (hasResumptions && row !== 0 && !isStale && runs.isLive(row) && queues.of(row).app.id === appId) {
     records.push({ type: taskd.RecordType.RUN_WOKEN, value: taskd.RunWoken.encode({ run, busyMs: busyMs! }).finish() });
   }

@@ -17,10 +17,19 @@ export class WindDownMachine {
     this.#waiting = waiting;
   }
 
-  /** Call this before the journal's open calls are cancelled, while its run still has its keys. */
-  beginOpen(journal: Journal | undefined): void {
-    if (journal?.waits === undefined) return;
-    this.begin([...journal.waits.keys()].flatMap((id) => this.#state.calls.open.get(id) ?? []));
+  /**
+   * Call this before the journal's open calls are cancelled, while its run still has its keys. Returns these calls. Until
+   * the run has ended, its spared calls are not among them.
+   */
+  beginOpen(journal: Journal | undefined): Call[] {
+    if (journal?.waits === undefined) return [];
+    const { runs, calls } = this.#state;
+    const waits = [...journal.waits.values()].filter(
+      ({ isSpared }) => !isSpared || !runs.isLive(runs.find(journal.run)),
+    );
+    const open = waits.flatMap(({ id }) => calls.open.get(id) ?? []);
+    this.begin(open);
+    return open;
   }
 
   /** Begins the wind-downs that these calls of one run lack. They also keep the places of an `earlier` run. */

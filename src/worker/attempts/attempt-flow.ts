@@ -1,0 +1,135 @@
+/** What steps add to an attempt. Its execution is in this thread, or `remote` stands for one elsewhere. */
+import { invalid } from '../../base/errors.js';
+import { stepsInBatch } from '../../model/batches.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import type { StepDefaults } from '../processors/processor.js';
+import { Execution, tooLate } from '../steps/execution.js';
+import type { JournalLink, JournalStart, RemoteSteps } from '../steps/journal-link.js';
+import type { Steps } from '../steps/step-context.js';
+import type { Attempt } from './attempt.js';
+import type { LogLine } from './attempt-log.js';
+import { EarlyThrottle, failureReport, type Report } from './report.js';
+
+const repeatedLinesMax = 100;
+const noDefaults: StepDefaults = {};
+
+export class AttemptFlow {
+  start: JournalStart;
+  defaults: StepDefaults = noDefaults;
+  /** Created when the processor first uses a step. */
+  execution: Execution | undefined;
+  remote: RemoteSteps | undefined;
+  /** Set before a suspension if a step was throttled. It is reported instead of the suspension. */
+  throttle: Report | undefined;
+  /** The lines since the latest outcome that were left out of the log, because an earlier execution has written them. */
+  repeatedLines: LogLine[] | undefined;
+  /** The processor's promise never settles after a suspension, so code around it must listen here. */
+  readonly onSuspended: (() => void)[] = [];
+  readonly #attempt: Attempt;
+  #link: JournalLink | undefined;
+  #isCancelFinal = false;
+  #warned: Set<string> | undefined;
+
+  constructor(attempt: Attempt, head?: taskd.JournalHead.$Properties) {
+    this.#attempt = attempt;
+    this.start = {
+      length: head?.length ?? 0,
+      shard: attempt.shard,
+      originRun: head ? (head.originRun ?? 0) : attempt.run,
+      originMs: head ? (head.originMs ?? 0) : attempt.createdMs,
+      isCancelled: head?.isCancelled ?? false,
+      seenEntries: head?.seenEntries ?? 0,
+      answeredEntries: head?.answeredEntries ?? 0,
+      busyMs: head?.busyMs ?? 0,
+      isNewAttempt: head?.isNewAttempt ?? false,
+    };
+  }
+
+  get link(): JournalLink {
+    return (this.#link ??= this.#attempt.stepHost!.linkOf(this.#attempt));
+  }
+
+  /** Calls the function `kind` of the context. */
+  ask(kind: keyof Steps, name: string, second?: unknown, third?: unknown): Promise<unknown> {
+    const attempt = this.#attempt;
+    if (attempt.deferred?.isCalling) {
+      return Promise.reject(invalid(`it has called ${kind}, but the execution has ended: use finally for steps`));
+    }
+    if (this.execution === undefined) {
+      if (attempt.hasEnded) return tooLate(kind, name);
+      if (attempt.batch !== undefined) return Promise.reject(invalid(stepsInBatch));
+      if (attempt.ownSlots !== undefined) {
+        const problem = `middleware can't use ${kind} around a thread or process`;
+        return Promise.reject(invalid(`${problem}: use it in the processor`));
+      }
+      this.execution = new Execution(attempt);
+      if (attempt.stopped !== undefined) this.stop();
+      if (attempt.isHeld) this.execution.hold();
+    }
+    return this.execution.ask(kind, name, second, third);
+  }
+
+  /** Resolves when no further step can begin. The run is suspended once the steps that execute are stored. */
+  async hold(): Promise<void> {
+    this.#attempt.isHeld = true;
+    this.execution?.hold();
+    await this.remote?.hold();
+  }
+
+  /** Passes the attempt's stop on to its steps. */
+  stop(): void {
+    this.execution?.stop(this.#attempt.stopped!, this.#isFirstCancel);
+  }
+
+  get #isFirstCancel(): boolean {
+    return this.#attempt.stopCause === 'cancelled' && !this.start.isCancelled && !this.#isCancelFinal;
+  }
+
+  /** True if the attempt was cancelled, and must not end yet, because the run would undo work that is still under way. */
+  get delaysUndoing(): boolean {
+    return this.#isFirstCancel && (this.execution?.isInStep ?? this.remote?.isExecuting ?? false);
+  }
+
+  /** The run will not undo its work, so no step is spared or waited for. Call this after the attempt's `stop`. */
+  cancelFinally(): void {
+    this.#isCancelFinal = true;
+    this.stop();
+    this.remote?.cancelFinally?.();
+  }
+
+  /** Holds other runs back at once, because the report may be late. Returns undefined unless `thrown` is a `Throttled`. */
+  beginThrottle(thrown: unknown): EarlyThrottle | undefined {
+    const report = failureReport(thrown);
+    if (report.throttle == null) return undefined;
+    const begun = this.link.throttle?.(report.throttle, report.retryAfterMs!);
+    // Without a scheduler, as in `runProcessor`, the throttle doesn't begin, so none of its time passes.
+    return new EarlyThrottle(report, thrown, begun ? this.#attempt.stepHost!.clock : { monotonicMs: () => 0 });
+  }
+
+  /** Returns true, and keeps the line, if an earlier execution has written it. */
+  holdsBack(line: LogLine): boolean {
+    const isResumed = this.start.length > 0 && !this.start.isNewAttempt && this.remote === undefined;
+    if (!isResumed || this.execution?.isRepeating === false) return false;
+    if ((this.repeatedLines ??= []).push(line) > repeatedLinesMax) this.repeatedLines.shift();
+    return true;
+  }
+
+  /** The processor has ended where earlier executions went on, so its last lines may be new, and may say why. */
+  writeRepeated(): void {
+    if (this.repeatedLines === undefined || this.remote !== undefined) return;
+    for (const line of this.repeatedLines.splice(0)) if (line.progress == null) this.#attempt.write(line);
+  }
+
+  /** Writes the first warning about a subject. Without `text`, an earlier execution has done that. */
+  warnOnce(subject: string, text?: string): void {
+    if (text !== undefined && !this.#warned?.has(subject)) this.#attempt.warn(text);
+    (this.#warned ??= new Set()).add(subject);
+  }
+
+  /** The processor has asked for something cancellable after it has got the cancel. */
+  noteRefusal(kind: string, name: string, isRepeated = false): void {
+    if (!this.defaults.strictCancel || (kind !== 'step' && kind !== 'call')) return;
+    const text = `${kind} "${name}" has not begun, because the run is cancelled and has strictCancel: if it undoes work, give it cancellable: false`;
+    this.warnOnce('strictCancel', isRepeated ? undefined : text);
+  }
+}

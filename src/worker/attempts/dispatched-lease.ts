@@ -1,0 +1,94 @@
+import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { byInput, linksOf } from '../../model/run-links.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { HeldLease } from '../lease-core.js';
+import type { Processor, Related } from '../processors/processor.js';
+import { Slots } from '../slots.js';
+
+const unrelated: Related = {};
+
+/** A lease, with what its dispatch says about the run. */
+export class DispatchedLease extends HeldLease {
+  readonly attempt: number;
+  readonly job: string;
+  /** See `Dispatch.external_id`. Empty if there is none. */
+  readonly externalId: string;
+  readonly dueMs: number;
+  readonly createdMs: number;
+  /** See `Dispatch.start_by_ms`. */
+  readonly startByMs: number | undefined;
+  /** The app's name. Must be set before the processor is called. */
+  app = '';
+  readonly traceparent: string;
+  /**
+   * The dispatch's number. The worker sends it back to tell the scheduler that the attempt has started. 0 if the
+   * scheduler doesn't expect that message.
+   */
+  readonly number: number;
+  /** 0 means no timeout. */
+  readonly timeoutMs: number;
+  readonly processorName: string;
+  readonly processor: Processor | undefined;
+  readonly shard: number;
+  /** The digest of the artifact that contains the arguments, or empty. */
+  readonly argumentsArtifact: string;
+  /** What the scheduler has sent about the run's key, fire and related runs. */
+  related: Related = unrelated;
+  /** The results in `related.after`, still encoded. Set only for processors that take bytes. */
+  afterBytes: Readonly<Record<string, Uint8Array>> | undefined;
+  /** See `Dispatch.budgets`. */
+  declare budgets?: readonly string[];
+
+  /** `codec` decodes the results of upstream jobs (`after`), unless the processor's own thread or process does that. */
+  constructor(dispatch: taskd.Dispatch, shard: number, processor: Processor | undefined, codec?: PayloadCodec) {
+    const slots = ownSlots(processor);
+    super(dispatch.run, dispatch.token, dispatch.guarded, slots);
+    this.number = dispatch.number;
+    this.attempt = dispatch.attempt;
+    this.job = dispatch.job;
+    this.externalId = dispatch.externalId;
+    this.dueMs = dispatch.dueMs;
+    this.traceparent = dispatch.traceparent;
+    this.timeoutMs = dispatch.timeoutMs;
+    this.processorName = dispatch.processor;
+    this.processor = processor;
+    this.shard = shard;
+    this.createdMs = dispatch.createdMs;
+    this.startByMs = dispatch.startByMs ?? undefined;
+    this.argumentsArtifact = dispatch.argumentsArtifact;
+    if (dispatch.budgets.length > 0) this.budgets = dispatch.budgets;
+    const { links } = dispatch;
+    if (links != null) this.related = relatedOf(shard, links, slots !== undefined, codec);
+    if (links?.inputs?.length && typeof processor === 'object')
+      this.afterBytes = byInput(links, (_, { result }) => new Uint8Array(result));
+  }
+
+  get runId(): string {
+    return `${this.shard}:${this.run}`;
+  }
+}
+
+/**
+ * Converts a dispatch's links (the run's key, fire and related runs) to fields of the processor's context. If
+ * `isEncoded` is true, the results of upstream jobs (`after`) are left as bytes.
+ */
+function relatedOf(
+  shard: number,
+  links: taskd.RunLinks.$Properties,
+  isEncoded: boolean,
+  codec?: PayloadCodec,
+): Related {
+  if (!links.inputs?.length) return linksOf(shard, links);
+  const after = byInput(links, (runId, { result, fireMs }) => {
+    // Copy the result, because it points into a reused receive buffer.
+    const bytes = new Uint8Array(result);
+    return { runId, value: isEncoded ? bytes : resultValue(bytes, codec), ...(fireMs == null ? {} : { fireMs }) };
+  });
+  return { ...linksOf(shard, links), after };
+}
+
+/** The slots of a processor that runs in threads or processes (a `ProcessorPool`). Undefined for any other. */
+function ownSlots(processor: Processor | undefined): Slots | undefined {
+  if (typeof processor !== 'object' || !('slots' in processor)) return undefined;
+  return processor.slots instanceof Slots ? processor.slots : undefined;
+}

@@ -1,0 +1,27 @@
+/** The options `stepRetry` and `strictCancel` of workers and processors. */
+import { checkBoolean } from '../../base/option-values.js';
+import { checkRetry } from '../../model/job-definition.js';
+import { AttemptContext } from '../attempts/attempt-context.js';
+import type { Processor, ProcessorContext, StepDefaults } from './processor.js';
+
+/** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */
+export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
+  return holders.reduce((defaults: StepDefaults, holder) => {
+    const { stepRetry, strictCancel } = (holder ?? {}) as StepDefaults;
+    checkRetry(stepRetry, 'stepRetry');
+    checkBoolean(strictCancel, 'strictCancel');
+    return Object.assign(defaults, stepRetry && { stepRetry }, strictCancel !== undefined && { strictCancel });
+  }, {});
+}
+
+/** Of several such wrappers, the innermost that sets an option counts. */
+export function withStepDefaults(defaults: StepDefaults, processor: Processor): Processor {
+  if (Object.keys(defaults).length === 0) return processor;
+  const prepared = (context: ProcessorContext): ProcessorContext => {
+    const { flow } = AttemptContext.attemptOf(context);
+    flow.defaults = { ...flow.defaults, ...defaults };
+    return context;
+  };
+  if (typeof processor === 'function') return (args, context) => processor(args, prepared(context));
+  return { bytes: true, run: (bytes, context) => processor.run(bytes, prepared(context)) };
+}

@@ -1,0 +1,206 @@
+/** Takes the processor's calls of `step`, `sleep`, `waitFor`, `call` and `patched`, and settles their promises. */
+import { invalid } from '../../base/errors.js';
+import { decodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { neverUnhandled } from '../../runtime/node/unhandled.js';
+import { AttemptStopped } from '../attempts/run-error.js';
+import { Ask, type Shared } from './ask.js';
+import type { Hand, Slot, SlotKind } from './execution-core.js';
+import type { Step } from './journal-link.js';
+import type { ChildRun, StepOptions, WaitOptions } from './step-context.js';
+import { StepFailed, storedError } from './step-errors.js';
+import { isAwaitedByStep } from './step-function.js';
+import { patchName } from './step-keys.js';
+import { callStep, checkStepName, sleepStep, stepWork, waitStep } from './step-requests.js';
+import { resultsOf, type StepTries } from './step-tries.js';
+import { Verdict } from './verdict.js';
+
+const { StepKind } = taskd;
+
+export class Asks {
+  readonly verdict: Verdict<Ask>;
+  readonly #shared: Shared;
+  readonly #tries: StepTries;
+  readonly #onAwaited: (ask: Ask) => void;
+  readonly #names = new Set<string>();
+  /** The latest wait for each signal, and its number. */
+  #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
+  /** The requests that came before the journal was read. */
+  #early: (() => void)[] = [];
+  #hands = 0;
+
+  constructor(shared: Shared, tries: StepTries, onAwaited: (ask: Ask) => void) {
+    this.#shared = shared;
+    this.#tries = tries;
+    this.#onAwaited = onAwaited;
+    this.verdict = new Verdict(shared.core);
+  }
+
+  /** `given` and `options` are the second and third argument of the function `kind`. */
+  add(kind: SlotKind, name: string, given: unknown, options: unknown): Promise<unknown> {
+    const ask: Ask = new Ask(kind, name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
+    try {
+      checkStepName(name, `the name of a ${kind}`);
+      this.#checkAllowed(kind, name);
+      this.#prepare(ask, given, options as StepOptions | undefined);
+      if (this.#names.has(ask.name)) {
+        const remedy = "in a loop, add the item's id or index to the name";
+        throw invalid(`the name "${ask.name}" is used twice in this run: ${remedy}`);
+      }
+      this.#names.add(ask.name);
+      this.#shared.unsettled.add(ask);
+      this.#whenLoaded(() => this.#enter(ask));
+    } catch (error) {
+      ask.reject(error);
+    }
+    return ask.promise;
+  }
+
+  patched(name: string): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      checkStepName(name, 'the name of a patch');
+      this.#checkAllowed('patched', name);
+      this.#whenLoaded(() => {
+        const { core, broken } = this.#shared;
+        if (broken === undefined) resolve(core.patched(patchName(name)));
+        else reject(stopFor(broken));
+      });
+    });
+  }
+
+  /** Call this when the journal was read, or can't be. */
+  enterEarly(): void {
+    for (const enter of this.#early.splice(0)) enter();
+  }
+
+  hand({ slot, outcome }: Hand<Ask>): void {
+    const ask = slot.ask!;
+    this.#hands++;
+    this.#shared.unsettled.delete(ask);
+    try {
+      if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(valueOfOutcome(slot, outcome, this.#shared.codec));
+      else {
+        // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
+        const isStop = slot.isUnstored && this.#shared.core.isStopped;
+        const error = isStop ? this.#tries.abortReason : errorOfOutcome(slot, outcome);
+        this.verdict.handed(error, slot, ask.thrown);
+        ask.reject(error instanceof AttemptStopped ? neverUnhandled(error) : error);
+      }
+    } catch (error) {
+      ask.reject(error);
+    }
+    ask.begin = undefined;
+  }
+
+  /** Call this when the processor returns. Warns of the steps and calls that it leaves behind, except the losers of races. */
+  warnOfForgotten(): void {
+    const [first, ...others] = [...this.#shared.unsettled].filter(({ kind, slot, isAwaited, handsBefore }) => {
+      if ((kind !== 'step' && kind !== 'call') || slot?.state === 'done') return false;
+      return !(slot?.isAwaited ?? isAwaited) || ((slot?.state ?? 'new') === 'new' && handsBefore === this.#hands);
+    });
+    if (first === undefined) return;
+    const what = `${first.kind} "${first.name}"${others.length === 0 ? '' : ` and ${others.length} more`}`;
+    const problem = `the processor has returned without waiting for ${what}, so that work may not be done`;
+    this.#shared.attempt.warn(`${problem}: await each step and call`);
+  }
+
+  /** Checks the arguments, and sets `ask.begin`. */
+  #prepare(ask: Ask, given: unknown, options: StepOptions | undefined): void {
+    const { attempt, clock, codec, spans } = this.#shared;
+    const { kind, name } = ask;
+    if (kind === 'step') {
+      const work = stepWork(name, given, options, attempt.flow.defaults.stepRetry);
+      ask.isCancellable = work.isCancellable;
+      void this.#tries.make(ask, work);
+    } else if (kind === 'call') {
+      const step = callStep(name, given as ChildRun, options, clock, codec);
+      const [parent, { traceparent }] = [spans?.active, given as ChildRun];
+      ask.isCancellable = !step.isSpared;
+      ask.begin = () => {
+        const own = parent && spans!.beginCall(step, parent);
+        if (own !== undefined) step.child!.traceparent = traceparent ?? own;
+        return step;
+      };
+    } else {
+      const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as WaitOptions);
+      ask.begin = () => step;
+    }
+  }
+
+  #nextWait(ask: Ask, options: WaitOptions | undefined): Step {
+    const { name } = ask;
+    const last = this.#signalWaits?.get(name);
+    if (last !== undefined && this.#shared.unsettled.has(last.ask)) {
+      const problem = `waitFor "${name}" is used twice at the same time, because the earlier wait is still open`;
+      throw invalid(`${problem}: call waitFor once and await its promise in each round, until it has ended`);
+    }
+    const number = (last?.number ?? 0) + 1;
+    const step = waitStep(name, number, options);
+    ask.name = step.name!;
+    (this.#signalWaits ??= new Map()).set(name, { ask, number });
+    return step;
+  }
+
+  #whenLoaded(enter: () => void): void {
+    if (this.#shared.core.isLoaded) enter();
+    else this.#early.push(enter);
+    this.#shared.plan();
+  }
+
+  #checkAllowed(kind: string, name: string): void {
+    if (this.#shared.broken !== undefined) throw stopFor(this.#shared.broken);
+    if (this.#tries.origin.current() === undefined) return;
+    const text = `${kind} "${name}" was called in the function of a step: call it in the processor, before or after that step`;
+    if (isAwaitedByStep()) throw invalid(text);
+    this.#shared.attempt.flow.warnOnce('nested', `${text}, unless a queue that both share has called it`);
+  }
+
+  #enter(ask: Ask): void {
+    const { attempt, core, unsettled } = this.#shared;
+    const { kind, name, isCancellable } = ask;
+    const slot = core.ask(name, kind, ask, isCancellable, this.#tries.origin.current() !== undefined);
+    if (slot.kind !== kind) {
+      const problem = `this run has stored "${name}" as a ${slot.kind}, but the code uses the name for a ${kind}`;
+      unsettled.delete(ask);
+      ask.reject(invalid(`${problem}: give the ${kind} another name`));
+      return;
+    }
+    ask.slot = slot;
+    if (ask.isAwaited) core.awaited(slot);
+    if (core.isCancelHanded && isCancellable && (slot.firstId === 0 || slot.isCancelled)) {
+      attempt.flow.noteRefusal(kind, name, slot.isCancelled);
+    }
+  }
+
+  #awaited(ask: Ask, isAwaited: boolean): void {
+    const { core, unsettled, plan } = this.#shared;
+    if (!unsettled.has(ask)) return;
+    if (isAwaited) this.#onAwaited(ask);
+    ask.isAwaited = isAwaited;
+    if (ask.slot !== undefined && isAwaited) core.awaited(ask.slot);
+    else if (ask.slot !== undefined) core.abandoned(ask.slot);
+    plan();
+  }
+}
+
+/** What the requests of an execution reject with when it has to give up its lease because of `error`. */
+export function stopFor(error: Error): AttemptStopped {
+  return neverUnhandled(Object.assign(new AttemptStopped('lease-lost', error.message), { cause: error }));
+}
+
+function valueOfOutcome({ kind, name }: Slot<Ask>, outcome: Step, codec: PayloadCodec | undefined): unknown {
+  if (outcome.kind === StepKind.STEP_KIND_DUE) return undefined;
+  const bytes = outcome.value ?? new Uint8Array(0);
+  if (kind === 'waitFor') return { value: resultValue(bytes, codec) };
+  if (kind === 'call') return resultValue(bytes, codec);
+  return outcome.isBytes ? Buffer.from(bytes) : decodePayload(bytes, resultsOf(name), codec);
+}
+
+function errorOfOutcome(slot: Slot<Ask>, failure: Step): unknown {
+  const { name, kind, childRun } = slot;
+  if (failure.isCancel) {
+    return Object.assign(new AttemptStopped('cancelled'), failure.errorCopy ? { cause: storedError(failure) } : {});
+  }
+  if (failure.afterEntries != null) return Object.assign(storedError(failure), { stack: failure.error });
+  return new StepFailed(name, storedError(failure), kind === 'call' && childRun !== '' ? childRun : undefined);
+}

@@ -1,0 +1,200 @@
+/** Calls the functions of an execution's steps, and turns what they return or throw into entries of the journal. */
+
+import { isBytes } from '../../base/options.js';
+import { retryErrorKey } from '../../base/thrown.js';
+import { retryDelayMsMax } from '../../model/job-definition.js';
+import { encodePayload } from '../../model/payload.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { inScope } from '../../runtime/node/scope.js';
+import { type EarlyThrottle, failureReport } from '../attempts/report.js';
+import { NonRetryable } from '../attempts/run-error.js';
+import { emit } from '../output/emitter.js';
+import type { Ask, Shared } from './ask.js';
+import type { Slot } from './execution-core.js';
+import type { Step } from './journal-link.js';
+import { OutputOrigin, type StepTry } from './output-origin.js';
+import type { StepInfo } from './step-context.js';
+import { failureStep } from './step-errors.js';
+import { callStepFunction } from './step-function.js';
+import { stepKey } from './step-keys.js';
+import type { StepWork } from './step-requests.js';
+
+const { StepKind } = taskd;
+
+export class StepTries {
+  /** Why the signals of steps are aborted. */
+  abortReason: Error | undefined;
+  readonly origin: OutputOrigin;
+  readonly #shared: Shared;
+  readonly #core: Shared['core'];
+  #throttle: EarlyThrottle | undefined;
+  #hasThrottledStep = false;
+
+  constructor(shared: Shared) {
+    this.#shared = shared;
+    this.#core = shared.core;
+    this.origin = new OutputOrigin(shared.attempt, shared.attempt.flow.start.seenEntries ?? 0);
+  }
+
+  /** Of the throttles that the steps and the processor have thrown, the one that lasts longest. */
+  longestThrottle(): EarlyThrottle | undefined {
+    if (this.#hasThrottledStep) this.#throttle!.knownEntries = this.#core.known;
+    return this.#throttle;
+  }
+
+  /**
+   * Makes a try at each `ask.begin`. Call it together with `step`, so that the step's function has the processor's async
+   * context, such as its tracing span.
+   */
+  async make(ask: Ask, work: StepWork): Promise<void> {
+    const { attempt, clock, spans, plan } = this.#shared;
+    const { fn } = work;
+    for (;;) {
+      await new Promise<void>((resolve) => {
+        ask.begin = () => void resolve();
+      });
+      const begun = this.origin.began(ask.name);
+      const call = (): Promise<unknown> => inScope(begun, () => callStepFunction(() => fn(this.#infoOf(ask, begun))));
+      const beganMs = clock.monotonicMs();
+      const ranMs = (): number => Math.round(clock.monotonicMs() - beganMs);
+      try {
+        const value: unknown = await (spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call());
+        // The function may have caught the rejection of its call, so its value may not be the real one.
+        if (this.#shared.broken !== undefined) throw this.#shared.broken;
+        const unseen = attempt.output?.takeUnseen();
+        if (unseen !== undefined) throw unseen.error;
+        this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs()));
+      } catch (thrown) {
+        this.#tryFailed(ask, work, thrown, ranMs());
+      }
+      this.origin.ended(begun);
+      ask.controller = undefined;
+      plan();
+    }
+  }
+
+  #keyOf({ key, name }: Slot<Ask>): string {
+    return key || stepKey(this.#shared.attempt.flow.start, name);
+  }
+
+  #infoOf(ask: Ask, begun: StepTry): StepInfo {
+    const key = (): string => this.#keyOf(ask.slot!);
+    const signal = (): AbortSignal => {
+      ask.controller ??= new AbortController();
+      if (this.abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.abortReason);
+      return ask.controller.signal;
+    };
+    return new LazyStepInfo(key, signal, (value) => emit(this.#shared.attempt, value, begun));
+  }
+
+  #resultStep(name: string, given: unknown, ranMs: number): Step {
+    // `return new NonRetryable(…)` means `throw`, as in a processor.
+    if (typeof given === 'object' && given !== null && retryErrorKey in given) throw given;
+    try {
+      const value = encodePayload(given, resultsOf(name), this.#shared.codec);
+      return { kind: StepKind.STEP_KIND_RESULT, name, value, isBytes: isBytes(given), ranMs };
+    } catch (error) {
+      throw new NonRetryable((error as Error).message, { cause: error });
+    }
+  }
+
+  #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, ranMs: number): void {
+    const slot = ask.slot!;
+    const failure = { ...failureStep(slot.name, thrown), ranMs };
+    const retryEntry = ({ delayMs }: { delayMs: number }): Step => {
+      return { ...failure, kind: StepKind.STEP_KIND_RETRY, delayMs, idempotencyKey: this.#keyOf(slot) };
+    };
+    const isAborted = this.#core.isStopped && /^(AttemptStopped|AbortError|CanceledError)$/.test(failure.errorName!);
+    if (isAborted) {
+      this.failUnstored(slot, thrown, ranMs);
+      return;
+    }
+    if (this.throttled(thrown)) {
+      this.#hasThrottledStep = true;
+      this.#core.throttled(slot);
+      return;
+    }
+    const isStopped = this.#core.isStopped && !this.#isSpared(ask);
+    // The execution that compensates ends the step, with the cancel and this error.
+    if (isStopped && this.#core.isCancelling) {
+      this.#core.store(slot, retryEntry({ delayMs: 0 }));
+      return;
+    }
+    if (retry === undefined || isStopped || this.#shared.broken !== undefined) {
+      this.failUnstored(slot, thrown, ranMs);
+      return;
+    }
+    const { nonRetryable, retryAfterMs } = failureReport(thrown);
+    if (nonRetryable || slot.failedTries + 1 >= retry.attemptsMax) {
+      this.#core.store(slot, failure);
+      return;
+    }
+    const usualMs = retry.delaysMs[Math.min(slot.failedTries, retry.delaysMs.length - 1)]!;
+    const delayMs = Math.min(retryAfterMs ?? usualMs, retryDelayMsMax);
+    this.#core.store(slot, { ...retryEntry({ delayMs }), errorCopy: '' });
+  }
+
+  /** Begins the throttle. Returns false unless `thrown` is a valid `Throttled`. */
+  throttled(thrown: unknown): boolean {
+    // The next turn comes before the sending. If it ends the attempt, the throttle needs no record besides the report.
+    this.#shared.plan();
+    const throttle = this.#shared.attempt.flow.beginThrottle(thrown);
+    if (throttle === undefined) return false;
+    if (throttle.untilMs > (this.#throttle?.untilMs ?? Number.NEGATIVE_INFINITY)) this.#throttle = throttle;
+    return true;
+  }
+
+  failUnstored(slot: Slot<Ask>, thrown: unknown, ranMs = 0): void {
+    slot.ask!.thrown = thrown;
+    this.#core.failUnstored(slot, { ...failureStep(slot.name, thrown), ranMs });
+    this.#shared.plan();
+  }
+
+  abort(reason: Error): void {
+    this.abortReason ??= reason;
+    for (const { ask } of [...this.#core.executing])
+      if (!this.#isSpared(ask!)) ask!.controller?.abort(this.abortReason);
+  }
+
+  #isSpared(ask: Ask): boolean {
+    return this.#core.isCancelling && !ask.isCancellable;
+  }
+}
+
+export function resultsOf(name: string): string {
+  return `the results of step "${name}"`;
+}
+
+/**
+ * Makes the key and the signal when they are read. They are own properties, so that a spread copies them. All objects
+ * share the two getters: new getters would be allocated in the old generation, and keep each execution alive there.
+ */
+class LazyStepInfo implements StepInfo {
+  declare readonly idempotencyKey: string;
+  declare readonly signal: AbortSignal;
+  readonly emit: StepInfo['emit'];
+  readonly #key: () => string;
+  readonly #signal: () => AbortSignal;
+
+  static readonly #keyProperty: PropertyDescriptor = {
+    enumerable: true,
+    get(this: LazyStepInfo) {
+      return this.#key();
+    },
+  };
+
+  static readonly #signalProperty: PropertyDescriptor = {
+    enumerable: true,
+    get(this: LazyStepInfo) {
+      return this.#signal();
+    },
+  };
+
+  constructor(key: () => string, signal: () => AbortSignal, emit: StepInfo['emit']) {
+    this.emit = emit;
+    this.#key = key;
+    this.#signal = signal;
+    Object.defineProperty(this, 'idempotencyKey', LazyStepInfo.#keyProperty);
+    Object.defineProperty(this, 'signal', LazyStepInfo.#signalProperty);
+  }
+}

@@ -1,0 +1,82 @@
+import { thrownLine } from '../../base/user-code.js';
+import type { Timer } from '../../runtime/clock.js';
+import type { EarlyThrottle } from '../attempts/report.js';
+import type { Shared } from './ask.js';
+
+/** Code that is known to work outside steps stays for at most this part of the time that its attempt has left. */
+const busyShare = 0.9;
+
+export class Suspension {
+  /** Identifies the linger in progress. */
+  linger: { isOver: boolean } | undefined;
+  readonly #shared: Shared;
+  /** When the execution last did anything but wait. */
+  #activeMs: number;
+  #busyTimer: Timer | undefined;
+  /** Resolves when the link was told of the suspension. Undefined before that begins, and after a wake. */
+  #reported: Promise<void> | undefined;
+
+  constructor(shared: Shared) {
+    this.#shared = shared;
+    this.#activeMs = shared.clock.monotonicMs();
+  }
+
+  beginLingering(): void {
+    const { attempt, core, link, clock, plan } = this.#shared;
+    const linger = { isOver: false };
+    this.linger = linger;
+    const offerSlot = (): void => {
+      void link.linger(core.lingerMs(clock.wallMs()), core.mayBeAtWork).then(() => {
+        linger.isOver = true;
+        plan();
+      });
+    };
+    const { busyMs = 0 } = attempt.flow.start;
+    if (busyMs === 0) offerSlot();
+    else {
+      // An earlier execution seemed to wait while it worked. Give this one the time to finish that work.
+      const leftMs = (attempt.deadline ?? Number.POSITIVE_INFINITY) - clock.wallMs();
+      this.#busyTimer = clock.timer(Math.max(0, Math.min(2 * busyMs + 100, leftMs * busyShare)), offerSlot);
+    }
+    // Read only in the next turn, because the linger may end at once.
+    plan();
+  }
+
+  stopLingering(): void {
+    this.linger = undefined;
+    this.#busyTimer?.cancel();
+    this.#activeMs = this.#shared.clock.monotonicMs();
+  }
+
+  suspend(isReady: boolean, throttle: EarlyThrottle | undefined): void {
+    const { attempt, core, link } = this.#shared;
+    core.observer = undefined;
+    this.#busyTimer?.cancel();
+    const { known } = core;
+    const report = (): void => {
+      attempt.flow.throttle = throttle?.report;
+      link.suspend(known, isReady);
+    };
+    this.#reported = attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
+  }
+
+  /** The processor has made a request or returned. If a longer stay has not helped, the wakes may never get it further. */
+  wentOn(): void {
+    const { attempt, clock } = this.#shared;
+    const busyMs = Math.max(1, Math.ceil(clock.monotonicMs() - this.#activeMs));
+    const text = `the run was suspended again while it did ${busyMs} ms of work outside steps, so what follows that work has not begun: put the work into a step`;
+    this.#wake(busyMs, attempt.flow.start.busyMs ? text : undefined);
+  }
+
+  failed(thrown: unknown): void {
+    const problem = `the processor has failed after its run was suspended (${thrownLine(thrown)})`;
+    const rule =
+      'The run executes again once; if it fails at the same place, it goes on only when one of its waits ends';
+    this.#wake(0, `${problem}. ${rule}: put slow work into a step, and clear timers with defer`);
+  }
+
+  #wake(busyMs: number, warning: string | undefined): void {
+    void this.#reported?.then(() => this.#shared.attempt.wentOn(busyMs, warning));
+    this.#reported = undefined;
+  }
+}
