@@ -1,5 +1,4 @@
 import { Retry as ErrorRetry, invalid } from '../base/errors.js';
-import { callingHandler } from '../base/handler-calls.js';
 import { isBytes, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
@@ -296,11 +295,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * A consumer's handler may await this method without deadlocking: the promise resolves even though that handler is
    * still running.
    */
-  async close(): Promise<void> {
-    const caller = callingHandler();
-    const consumers = [...this.#consumers];
-    const closed = this.#closeAll();
-    await Promise.race([closed, ...consumers.flatMap((consumer) => consumer.waitForOthers(caller) ?? [])]);
+  close(): Promise<void> {
+    return Consumer.closing([...this.#consumers], this.#closeAll());
   }
 
   async #closeAll(): Promise<void> {

@@ -2,9 +2,11 @@
  * Records which runs a processor waits for, so that its worker can detect a deadlock (see worker/slot-deadlock.ts). The
  * client writes these records, because only it sees the waiting. A worker and a client know nothing else of each other.
  */
-import { callingHandler } from '../base/handler-calls.js';
+
 import { sharedValue } from '../base/package-copies.js';
 import { hasCode } from '../base/reason-sentences.js';
+import { callingHandler } from '../runtime/node/scope.js';
+import { awaitingHandler } from '../runtime/node/who-awaits.js';
 import { olderReason } from './older-reasons.js';
 import type { Run } from './run.js';
 
@@ -68,10 +70,13 @@ export function attributeWaits(current: () => AwaitedRuns | undefined): void {
   soleHandler.current = current;
 }
 
-/** Returns the record of the handler that awaits the current code, if there is one. Takes a stack trace. */
-export function callersAwaitedRuns(): AwaitedRuns | undefined {
+/** The workers of 0.3.0 have no scopes. */
+const anyCaller = (): object | undefined => callingHandler() ?? awaitingHandler();
+
+/** Returns the record of the handler that `find` returns, if there is one. */
+export function callersAwaitedRuns(find: () => object | undefined = anyCaller): AwaitedRuns | undefined {
   if (soleHandler.current !== undefined) return soleHandler.current();
-  const handler = callingHandler();
+  const handler = find();
   if (handler === undefined) return undefined;
   if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns());
   return awaitedBy.get(handler);

@@ -39,7 +39,7 @@ import type { StepCallers } from './steps/step-callers.js';
 import { Waits } from './waits.js';
 import type { WorkerEmitter } from './worker-events.js';
 
-export const tickMs = 250;
+const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
 /**

@@ -6,17 +6,15 @@
  */
 
 import { invalid } from '../base/errors.js';
-import { callingHandler } from '../base/handler-calls.js';
-import { asyncOrigin } from '../runtime/node/async-origin.js';
+import { outsideScope } from '../runtime/node/scope.js';
+import { ShutdownPromise } from '../runtime/node/who-awaits.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Attempt } from './attempts/attempt.js';
-import { ForkedPromise } from './drain-callers.js';
 import { isRunning } from './lease-core.js';
 import {
   type HomeEvents,
   LeaseDriver,
   type LeaseDriverOptions,
-  tickMs,
   type WorkerParts,
   type WorkerState,
 } from './lease-driver.js';
@@ -36,16 +34,13 @@ import { WorkerEmitter } from './worker-events.js';
 const disconnectedMs = 10_000;
 /** How long `handBack` waits for its reports to be on disk. That leaves time to append them, if the owner is away. */
 export const handBackMs = 3_000;
-/**
- * If a processor calls `drain` on its own worker and is still running after this long, assume that the processor is
- * waiting for `drain` to resolve.
- */
-const callerGraceMs = 500;
-/** The same for a processor whose timer or callback calls `drain`. That is weaker evidence. */
-const originGraceMs = 15_000;
+/** A processor that awaits a drain may end the process next, so the reports of the other runs get this long. */
+const lastReportsMs = 500;
 /** A drain logs the runs that it still waits for after this long. By default, Kubernetes kills a pod after 30 s. */
 const slowDrainMs = 20_000;
 const loggedRunsMax = 10;
+/** The attempts that await a drain. All workers share this, because their processors may drain each other's worker. */
+const awaitingDrain = new WeakSet<object>();
 
 export interface WorkerDriverOptions extends LeaseDriverOptions {
   /** The processors to start and close, with their names. */
@@ -63,6 +58,8 @@ export class WorkerDriver {
   /** Settles the promise of `start`. Undefined once that is done. */
   #starting: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
   #drained: Promise<void> | undefined;
+  /** When the first `timeoutMs` of a drain ends. */
+  #drainEndMs = Number.POSITIVE_INFINITY;
   #closed: Promise<unknown> | undefined;
 
   constructor(runtime: Runtime, link: OwnerLink, options: WorkerDriverOptions) {
@@ -124,7 +121,7 @@ export class WorkerDriver {
     if (this.state !== 'idle') return Promise.reject(invalid('a worker can be started only once: create a new one'));
     this.#parts.state = 'working';
     const connect = (): void => {
-      if (this.state === 'working') this.shards.home.start();
+      if (this.state === 'working') outsideScope(() => this.shards.home.start());
     };
     if (this.#managed === undefined) connect();
     else this.#managed.start().then(connect, (error: Error) => this.#failStart(error));
@@ -146,38 +143,33 @@ export class WorkerDriver {
 
   /**
    * Accepts no more runs, and waits until all running attempts have ended and their reports are on disk. Then stops the
-   * worker. Waits only a few seconds for the last reports. When called from a processor, doesn't wait for
-   * the processors that have called `drain`, to avoid a deadlock. The worker then stops after they end. After
-   * `timeoutMs`, calls `handBack`.
+   * worker. Waits only a few seconds for the last reports. A processor that awaits the result waits only for the other
+   * processors, and the worker stops after it has ended. After `timeoutMs`, calls `handBack`.
    */
   drain(timeoutMs?: number): Promise<void> {
-    const caller = callingHandler();
-    this.#drained ??= this.#drainAll();
-    // The drain rejects too if the stop fails.
-    if (timeoutMs !== undefined) void this.#waits.untilStopped(timeoutMs).then(() => this.handBack().catch(() => {}));
-    if (caller instanceof Attempt) return this.#drainFor(caller);
-    const origin = asyncOrigin();
-    return new ForkedPromise(this.#drained, () => this.#drainForAwaiter(origin));
-  }
-
-  /** Waits for the drain, and looks in each tick whether a processor awaits this call. See drain-callers.ts. */
-  async #drainForAwaiter(origin: object | undefined): Promise<void> {
-    for (let waitedMs = 0; this.state !== 'stopped' && this.runningCount > 0; waitedMs += tickMs) {
-      await this.#waits.untilStopped(tickMs);
-      const caller = callingHandler() ?? (waitedMs >= originGraceMs ? origin : undefined);
-      if (caller instanceof Attempt && isRunning(caller)) return this.#drainFor(caller);
+    const { runtime } = this.#parts;
+    const nowMs = runtime.clock.monotonicMs();
+    this.#drained ??= outsideScope(() => this.#drainAll());
+    if (timeoutMs !== undefined) {
+      this.#drainEndMs = Math.min(this.#drainEndMs, nowMs + timeoutMs);
+      // The drain rejects too if the stop fails.
+      void this.#waits.untilStopped(timeoutMs).then(() => this.handBack().catch(() => {}));
     }
-    return this.#drained;
+    return new ShutdownPromise(runtime, {
+      ended: this.#drained,
+      limitMs: this.#drainEndMs - nowMs,
+      waitForOthers: (handler) => {
+        const own = handler instanceof Attempt ? [...(handler.batch?.leases ?? [handler])] : [];
+        return own.some(isRunning) ? this.#waitForOthers(own) : undefined;
+      },
+    });
   }
 
-  async #drainFor(caller: Attempt): Promise<void> {
-    for (const attempt of caller.batch?.leases ?? [caller]) (attempt as Attempt).hasCalledDrain = true;
+  async #waitForOthers(own: readonly object[]): Promise<void> {
+    for (const attempt of own) awaitingDrain.add(attempt);
     this.#waits.check();
-    await this.#waits.until(() => this.#running().every(({ hasCalledDrain }) => hasCalledDrain));
-    if (this.#running().length === 0) return this.#drained;
-    // Usually the calling processor doesn't await `drain` and ends soon. The worker then stops, which ends this wait.
-    // If the processor does await `drain`, the time limit ends the wait and prevents a deadlock.
-    await this.#waits.untilStopped(callerGraceMs);
+    await this.#waits.until(() => this.#running().every((attempt) => awaitingDrain.has(attempt)));
+    await (this.#running().length === 0 ? this.#drained : this.#waits.untilStopped(lastReportsMs));
   }
 
   async #drainAll(): Promise<void> {
@@ -216,8 +208,8 @@ export class WorkerDriver {
     const drivers = this.shards.all;
     if (this.state === 'stopped' || drivers.every((driver) => driver.core.isIdle)) return this.stop();
     // Drain first, so that the owner doesn't send the same runs here again.
-    this.#drained ??= this.#drainAll();
-    for (const driver of drivers) driver.abandon();
+    this.#drained ??= outsideScope(() => this.#drainAll());
+    for (const driver of drivers) outsideScope(() => driver.abandon());
     await this.#waits.untilStopped(handBackMs);
     for (const driver of drivers) driver.warnOfUnreported();
     await this.stop();

@@ -4,6 +4,7 @@ import type { Logger } from '../base/logger.js';
 import { nearestName, shown } from '../base/options.js';
 import { describeThrown } from '../base/thrown.js';
 import type { Clock } from '../runtime/clock.js';
+import { outsideScope } from '../runtime/node/scope.js';
 import type { Attempt } from './attempts/attempt.js';
 import { errorOf } from './attempts/error-copy.js';
 import { errorTextMax, type StopCause, type Throttle } from './attempts/run-error.js';
@@ -147,7 +148,7 @@ export class WorkerEmitter {
     };
     for (const listener of [...this.#listeners[event]] as ((...details: WorkerEvents[E]) => unknown)[]) {
       try {
-        Promise.resolve(listener(...details)).catch(failed);
+        Promise.resolve(outsideScope(() => listener(...details))).catch(failed);
       } catch (error) {
         failed(error);
       }

@@ -14,6 +14,21 @@ const ways: Record<string, (stage: Stage, worker: () => Worker) => () => Promise
     await stage.elapse(10);
     await new Promise((done) => later(stage, async () => done(await worker().drain())));
   },
+  'a callback on a function with another name': (stage, worker) => {
+    const quit = () => worker().drain();
+    return () => new Promise<void>((done) => later(stage, () => quit().then(() => done())));
+  },
+  'a promise with two listeners': (stage, worker) => {
+    const quit = async () => {
+      await stage.elapse(10);
+      await worker().drain();
+    };
+    return async () => {
+      const over = quit();
+      over.catch(() => {});
+      await over;
+    };
+  },
   'an event that follows the drain': (stage, worker) => () => {
     const bus = new EventEmitter();
     later(stage, async () => bus.emit('over', await worker().drain()));
@@ -42,6 +57,76 @@ for (const [way, make] of Object.entries(ways)) {
       t.match(await client.runs.get(id), { state: 'SUCCEEDED', attempt: 1 });
     }),
   );
+}
+
+for (const [where, runMs, options] of [
+  ['processor', 20_000, {}],
+  ['timer', 20_000, {}],
+  ['timer', 9_000, { timeoutMs: 10_000 }],
+  ['timer', 100_000, { timeoutMs: 120_000 }],
+] as const) {
+  t.test(`a callback on a drain in a ${where} waits for its run of ${runMs} ms`, (t) =>
+    onStage(async (stage) => {
+      const bus = new EventEmitter();
+      const work = (): Promise<void> => {
+        const quit = (): void => void worker.drain(options).then(() => bus.emit('exit'));
+        if (where === 'timer') later(stage, quit);
+        else quit();
+        return stage.elapse(runMs);
+      };
+      const worker: Worker = await stage.worker({ work });
+      const { id } = await stage.client.runs.submit('a', { processor: 'work' });
+      await once(bus, 'exit');
+      t.match(await stage.client.runs.get(id), { state: 'SUCCEEDED', attempt: 1 });
+    }),
+  );
+}
+
+t.test('a processor that waits through a callback ends before a short limit', (t) =>
+  onStage(async (stage) => {
+    const quit = () => new Promise<void>((done) => worker.drain({ timeoutMs: 3_000 }).then(() => done()));
+    const worker: Worker = await stage.worker({ quit });
+    const { id } = await stage.client.runs.submit('a', { processor: 'quit' });
+    t.match(await stage.client.runs.result(id, 5_000), { state: 'SUCCEEDED', attempt: 1 });
+    t.match(stage.logged().join('\n'), /may be waiting for it through a callback/);
+  }),
+);
+
+t.test('a batch may await a drain through a callback', (t) =>
+  onStage(async (stage) => {
+    const quit = () => worker.drain();
+    const run = (items: unknown[]) =>
+      new Promise<unknown[]>((done) => later(stage, () => quit().then(() => done(items))));
+    const worker: Worker = await stage.worker({ work: { batch: { size: 2, waitMs: 1_000 }, run } });
+    const runs = await Promise.all([1, 2].map(() => stage.client.runs.submit('a', { processor: 'work' })));
+    for (const { id } of runs) t.match(await stage.client.runs.result(id, 30_000), { state: 'SUCCEEDED' });
+  }),
+);
+
+for (const closed of ['consumer', 'client'] as const) {
+  for (const [way, expected] of Object.entries({ waits: ['closed', 'handled'], 'works on': ['handled', 'closed'] })) {
+    t.test(`a handler gives a callback to the close of its ${closed}, and ${way}`, (t) =>
+      onStage(async (stage) => {
+        await stage.client.topics.create('t', { partitions: 1 });
+        await stage.client.producer().send('t', { value: 'a' });
+        const client = stage.newClient();
+        const consumer = client.consumer({ topics: ['t'], group: 'g' });
+        const events: string[] = [];
+        const close = () => ({ consumer, client })[closed].close().then(() => events.push('closed'));
+        await consumer.run(async () => {
+          if (way === 'waits') await new Promise<void>((done) => later(stage, () => close().then(() => done())));
+          else {
+            void close();
+            await stage.elapse(20_000);
+          }
+          events.push('handled');
+        });
+        await stage.elapse(1_000);
+        t.same(events, expected);
+        t.match((await stage.client.groups.describe('g')).partitions, [{ lag: 0 }]);
+      }),
+    );
+  }
 }
 
 t.test('a signal handler waits for the processors that share its drain', (t) =>

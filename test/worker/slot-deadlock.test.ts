@@ -54,6 +54,17 @@ for (const [way, wait] of Object.entries(ways)) {
   );
 }
 
+t.test('a wait through a callback is explained later, because the processor may only be busy', (t) =>
+  onStage(async (stage) => {
+    const wait: Waiting = (client, id) => new Promise<void>((done) => client.runs.result(id).then(() => done()));
+    const { errors } = await family(stage, wait, 2);
+    await stage.elapse(10_000);
+    t.same(errors, []);
+    await stage.elapse(30_000);
+    t.match(errors, [/context\.call/]);
+  }),
+);
+
 t.test('a drain that waits for a child is explained too', (t) =>
   onStage(async (stage) => {
     const { worker, errors } = await family(stage, ways['result']!, 1, { delayMs: 1_000 });

@@ -1,7 +1,8 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { callHandler } from '../../base/handler-calls.js';
 import { loggedText } from '../../base/logged-error.js';
 import { callListener } from '../../base/user-code.js';
+import { type HandlerScope, inScope, outsideScope } from '../../runtime/node/scope.js';
+import { callHandler } from '../../runtime/node/who-awaits.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { within } from '../../runtime/waiting.js';
 import type { ConsumerSettings } from './consumer-options.js';
@@ -81,17 +82,19 @@ export class Callbacks {
     const callback = this.#settings.callbacks[name];
     const visible = partitions.filter(({ topic }) => !this.#retryTopics.has(topic));
     if (callback === undefined || visible.length === 0) return;
+    const scope: HandlerScope = { handler: this };
     try {
       const call = (): unknown => callback(visible.map(({ topic, partition }) => ({ topic, partition })));
-      // `close` waits for `onRevoked`, so it must know if that callback has called it.
-      if (name !== 'onRevoked') await call();
+      // `close` waits for `onRevoked`, so it must know if that callback awaits it.
+      if (name !== 'onRevoked') await outsideScope(call);
       else
         await new Promise<unknown>((returned, reject) =>
-          callHandler(this, { call, returned, threw: (_, error) => reject(error) }),
+          callHandler(this, { call: () => inScope(scope, call), returned, threw: (_, error) => reject(error) }),
         );
     } catch (cause) {
       this.trouble(new TaskdError(ErrorCode.INTERNAL, `${name} failed: ${describeError(cause)}`, { cause }));
     }
+    scope.handler = undefined;
   }
 
   trouble(error: Error, partition?: TopicPartition): void {
@@ -105,7 +108,7 @@ export class Callbacks {
       logger.debug(fields, 'a consumer encountered a problem');
       const failed = (thrown: unknown): void =>
         logger.error({ ...fields, thrown: describeError(thrown) }, 'onTrouble failed; the consumer continues');
-      callListener(() => onTrouble(error, topicPartition), failed);
+      callListener(() => outsideScope(() => onTrouble(error, topicPartition)), failed);
     }
   }
 }

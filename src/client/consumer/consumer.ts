@@ -1,9 +1,10 @@
 import { type AbortOptions, abortableIterator } from '../../base/abortable.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import { callingHandler } from '../../base/handler-calls.js';
 import { checkNotMisplaced, checkOptions, isGeneratorFunction, isPromise, shown } from '../../base/options.js';
 import { copyable } from '../../base/signal-context.js';
 import type { BrokerNetwork } from '../../link/topic-directory.js';
+import { inScope, outsideScope } from '../../runtime/node/scope.js';
+import { isReadByStream, ShutdownPromise } from '../../runtime/node/who-awaits.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
 import type { Progress } from './committer.js';
 import { ConsumerDriver } from './consumer-driver.js';
@@ -100,7 +101,9 @@ export class Consumer {
   async run(handler: RecordHandler, misplaced?: never): Promise<void> {
     checkNotMisplaced(misplaced, 'run', 'one', optionsRemedy);
     if (!isCallable(handler)) throw notAHandler('run', handler, 'record');
-    return this.#run('one', (handling) => allOf(handler(handling.records[0]!, copyable(new SingleContext(handling)))));
+    return this.#run('one', (handling) =>
+      allOf(inScope(handling.scope, () => handler(handling.records[0]!, copyable(new SingleContext(handling))))),
+    );
   }
 
   /**
@@ -117,7 +120,7 @@ export class Consumer {
     }
     // Pass a copy, because the program may change the array.
     return this.#run('batch', (handling) =>
-      allOf(handler([...handling.records], copyable(new BatchHandlerContext(handling)))),
+      allOf(inScope(handling.scope, () => handler([...handling.records], copyable(new BatchHandlerContext(handling))))),
     );
   }
 
@@ -259,10 +262,21 @@ export class Consumer {
    * A handler may await `close` without deadlocking. The promise then resolves without waiting for that handler. The
    * handler's record is committed after the handler returns.
    */
-  async close(): Promise<void> {
-    const caller = callingHandler();
-    const closed = this.closeAll();
-    await Promise.race([closed, this.waitForOthers(caller) ?? closed]);
+  close(): Promise<void> {
+    return Consumer.closing([this], this.closeAll());
+  }
+
+  /**
+   * Returns `ended`, which waits for `consumers` to close, in a form that their handlers can await.
+   * @internal
+   */
+  static closing(consumers: readonly Consumer[], ended: Promise<void>): Promise<void> {
+    if (consumers.length === 0) return ended;
+    return new ShutdownPromise(consumers[0]!.#network.runtime, {
+      ended,
+      limitMs: Math.min(...consumers.map((each) => each.#settings.closeTimeoutMs)),
+      waitForOthers: (handler) => consumers.flatMap((each) => each.#waitForOthers(handler) ?? [])[0],
+    });
   }
 
   /**
@@ -271,16 +285,12 @@ export class Consumer {
    */
   async closeAll(): Promise<void> {
     this.#isClosed = true;
-    await this.#driver?.close();
+    await outsideScope(() => this.#driver?.close());
     this.#ended(this);
   }
 
-  /**
-   * Lets a handler await `close` without deadlocking. The promise resolves once every other handler has finished or has
-   * also called `close`. For `onRevoked`, it resolves at once. Returns undefined for any other `caller`.
-   * @internal
-   */
-  waitForOthers(caller: object | undefined): Promise<void> | undefined {
+  /** See `Shutdown`. For `onRevoked`, it resolves at once. */
+  #waitForOthers(caller: object | undefined): Promise<void> | undefined {
     if (this.#driver?.isCallback(caller)) return Promise.resolve();
     const runner = this.#driver?.runner;
     return runner?.isRunning(caller) === true ? runner.waitForOthers(caller) : undefined;
@@ -293,11 +303,11 @@ export class Consumer {
     }
     this.#driver = new ConsumerDriver(this.#network, this.#settings, perCall === 'batch', call);
     if (this.#isPaused) this.#driver.pauseAll(true);
-    return this.#driver.run().finally(() => this.#ended(this));
+    return outsideScope(() => this.#driver!.run()).finally(() => this.#ended(this));
   }
 
   #checkForStream(): void {
-    this.#isReadAhead ||= streamCaller.test(deepStack());
+    this.#isReadAhead ||= isReadByStream();
     if (this.#settings.autoCommit) this.#warnOfReadAhead();
   }
 
@@ -363,20 +373,8 @@ function allOf(result: unknown): unknown {
   return Promise.allSettled(result).then(() => Promise.all(result));
 }
 
-/** Matches the stack of `records()` if one of Node's streams asked for a record, maybe through generators. */
-const streamCaller = /\.next .*\n.*node:internal\/(web)?streams\//;
 const readAheadWarning =
   'a stream reads ahead from records(), so a failure loses the records in its buffer: use runBatch() and await the call that stores the batch, or set autoCommit: false and retry: false, and commit explicit offsets';
-
-/** The current stack, with enough frames for a long chain of generators. */
-function deepStack(): string {
-  const { stackTraceLimit } = Error;
-  // Unlike an assignment, `Reflect.set` doesn't throw with `node --frozen-intrinsics`.
-  Reflect.set(Error, 'stackTraceLimit', 100);
-  const error = new Error();
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return String(error.stack);
-}
 
 const optionsRemedy = 'give options such as autoCommit to client.consumer()';
 

@@ -1,6 +1,7 @@
 import { invalid } from '../../base/errors.js';
 import { shareClass } from '../../base/package-copies.js';
 import { SignalContext } from '../../base/signal-context.js';
+import type { HandlerScope } from '../../runtime/node/scope.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { describeError } from './failure.js';
 import type { FailureAction } from './retry-topics.js';
@@ -78,6 +79,7 @@ export class Handling {
   readonly tasks: readonly Task<ConsumerRecord>[];
   /** The records of `tasks`, in the same order. */
   readonly records: readonly ConsumerRecord[];
+  readonly scope: HandlerScope = { handler: this };
   /** When the handler received the records. Infinity until then. */
   startedMs: number;
   /** How many times the time limit was extended because the event loop was blocked. */

@@ -12,10 +12,10 @@
  * handler, to keep their order. All other work continues, including heartbeats.
  */
 import { isTaskdError, TaskdError } from '../../base/errors.js';
-import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
 import { isRetryError } from '../../base/thrown.js';
 import { Backoff } from '../../net/rpc/backoff.js';
 import type { Timer } from '../../runtime/clock.js';
+import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Timers } from '../../timer/timers.js';
@@ -68,11 +68,8 @@ const extensionsMax = 10;
 /** A handler that runs longer than this is reported once. */
 const slowMs = 60_000;
 const sweepMs = 5_000;
-/**
- * If a handler closes its own consumer, `close()` waits this long for the handler to end. If the handler is still
- * running after that, it is probably awaiting `close()`, so waiting longer would deadlock.
- */
-const callerGraceMs = 500;
+/** A handler that awaits `close()` may end the process next, so the commits of the other handlers get this long. */
+const lastCommitsMs = 500;
 const callerPollMs = 10;
 /**
  * Maximum time spent on starting handlers in one turn. The runner then yields to the event loop, so that commits and
@@ -91,7 +88,7 @@ export class HandlerRunner {
   readonly #isBatching: boolean;
   readonly #timers: Timers;
   readonly #running = new Set<Handling>();
-  /** Running handlers that have called `close` on this consumer. */
+  /** Running handlers that await `close` on this consumer. */
   readonly #closers = new Set<Handling>();
   readonly #kind: HandlerKind<Handling> = {
     call: (handling) => this.#events.call(handling),
@@ -147,17 +144,14 @@ export class HandlerRunner {
     return this.#running.has(handler as Handling);
   }
 
-  /**
-   * Used when the handler `caller` closes its own consumer. First waits until every other handler has ended or is
-   * closing the consumer too. Then gives `caller` half a second to end.
-   */
+  /** For a handler that awaits `close`. Waits until every other handler has ended or awaits it too. */
   async waitForOthers(caller: Handling): Promise<void> {
     const { clock } = this.#runtime;
     this.#closers.add(caller);
     let endMs = Number.POSITIVE_INFINITY;
     while (!this.#isClosed && this.#running.size > 0 && clock.monotonicMs() < endMs) {
       if (endMs === Number.POSITIVE_INFINITY && [...this.#running].every((each) => this.#closers.has(each))) {
-        endMs = clock.monotonicMs() + callerGraceMs;
+        endMs = clock.monotonicMs() + lastCommitsMs;
       }
       await elapse(clock, callerPollMs);
     }
@@ -280,6 +274,7 @@ export class HandlerRunner {
   #end(handling: Handling): boolean {
     if (handling.isOver) return false;
     handling.isOver = true;
+    handling.scope.handler = undefined;
     this.#timers.cancel(handling.timer);
     return true;
   }

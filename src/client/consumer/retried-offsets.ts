@@ -3,7 +3,7 @@
  * was read from a retry topic. Taken literally, its offset would move the group back in the original partition, and
  * leave the retry uncommitted.
  */
-import { callingHandler } from '../../base/handler-calls.js';
+import { callingHandler } from '../../runtime/node/scope.js';
 import type { Progress } from './committer.js';
 import type { Handling } from './handler-context.js';
 import { deliveredEnd, type OpenPartition, type TopicPartition } from './open-partition.js';

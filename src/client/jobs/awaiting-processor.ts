@@ -1,11 +1,13 @@
 import { invalid } from '../../base/errors.js';
-import { callingHandler } from '../../base/handler-calls.js';
 import { type AwaitedRuns, callersAwaitedRuns, type Look, waitsBehind } from '../../model/awaited-runs.js';
 import type { Clock } from '../../runtime/clock.js';
+import { awaitingHandler } from '../../runtime/node/who-awaits.js';
 import { orAfter } from '../../runtime/waiting.js';
 
 /** After this long, `result` finds out whether a processor awaits it. That is too slow to do for each call. */
 const longWaitMs = 1_000;
+/** After this long, a processor that has made the call and still runs may be waiting through a callback. */
+const callerWaitMs = 20_000;
 const nothing = (): undefined => undefined;
 
 /**
@@ -15,13 +17,15 @@ const nothing = (): undefined => undefined;
  */
 export class AwaitingProcessor {
   readonly #clock: Clock;
+  readonly #beganMs: number;
   readonly #look: Look;
   #awaited: AwaitedRuns | undefined;
 
   constructor(clock: Clock, beganMs: number, look: Look) {
     this.#clock = clock;
+    this.#beganMs = beganMs;
     this.#look = look;
-    if (clock.monotonicMs() - beganMs >= longWaitMs) this.#awaited = callersAwaitedRuns();
+    if (clock.monotonicMs() - beganMs >= longWaitMs) this.#awaited = callersAwaitedRuns(awaitingHandler);
   }
 
   /**
@@ -31,12 +35,13 @@ export class AwaitingProcessor {
   async pollBegan(answer: Promise<unknown>, isEndless: boolean): Promise<void> {
     const answered = answer.then(nothing, nothing);
     if (this.#awaited === undefined && (await orAfter(this.#clock, longWaitMs, answered, () => true))) {
-      this.#awaited = callersAwaitedRuns();
+      this.#awaited = callersAwaitedRuns(awaitingHandler);
     }
+    if (this.#clock.monotonicMs() - this.#beganMs >= callerWaitMs) this.#awaited ??= callersAwaitedRuns();
     this.#awaited?.pending.add(this.#look);
     if (this.#awaited === undefined || !isEndless) return;
-    // In a processor's own thread, `#awaited` is also set for a call that the processor doesn't await.
-    const ownId = (callingHandler() as { readonly runId?: string } | undefined)?.runId;
+    // `#awaited` may also be set for a call that the processor doesn't await.
+    const ownId = (awaitingHandler() as { readonly runId?: string } | undefined)?.runId;
     if (ownId === undefined) return;
     const run = await Promise.race([answered, this.#look().catch(nothing)]);
     if (run !== undefined && waitsBehind(run, ownId)) {

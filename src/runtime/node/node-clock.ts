@@ -4,6 +4,7 @@ import type { Clock, Timer } from '../clock.js';
 import { type Due, DueHeap } from '../due-heap.js';
 import { SuspensionMeter } from '../suspension-meter.js';
 import { clearImmediate, clearTimeout, performanceNow, setImmediate, setTimeout } from './real-timers.js';
+import { outsideScope } from './scope.js';
 
 /** The longest delay that `setTimeout` accepts. Longer waits consist of several timeouts. */
 const nodeDelayMaxMs = 0x7fff_ffff;
@@ -53,7 +54,7 @@ export class NodeClock implements Clock {
    * All callbacks run in the async context in which the clock was created. They share Node's timers, so they would
    * otherwise see the `AsyncLocalStorage` stores of an unrelated caller.
    */
-  readonly #context = new AsyncResource('TaskdClock');
+  readonly #context = outsideScope(() => new AsyncResource('TaskdClock'));
   #order = 0;
   #armed: object | undefined;
   #armedDueMs = Number.POSITIVE_INFINITY;

@@ -23,6 +23,7 @@ import { toNetError } from './node-net-error.js';
 import { ReadBuffer } from './read-buffer.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
 import { RegionSender } from './region-sender.js';
+import { outsideScope } from './scope.js';
 import { TlsAcceptor } from './tls-acceptor.js';
 import { connectTls } from './tls-client.js';
 
@@ -110,11 +111,13 @@ export class NodeNet implements Net {
 
   async dial(address: Address, timeoutMs: number, trust?: TlsTrust, signal?: AbortSignal): Promise<Connection> {
     if (trust !== undefined) {
-      const socket = await connectTls(address, trust, () => connect(address, timeoutMs, signal), timeoutMs);
+      const socket = await outsideScope(() =>
+        connectTls(address, trust, () => connect(address, timeoutMs, signal), timeoutMs),
+      );
       return new NodeConnection(socket, this.#sender);
     }
     const { onread, connection } = this.#readBuffer.reader();
-    return connection(await connect(address, timeoutMs, signal, onread));
+    return connection(await outsideScope(() => connect(address, timeoutMs, signal, onread)));
   }
 }
 

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { parentPort, Worker as Thread, workerData } from 'node:worker_threads';
 import type { OnOutput } from './own-output.js';
 import { setImmediate } from './real-timers.js';
+import { outsideScope } from './scope.js';
 
 const readyMessage = 'taskd script is ready';
 /**
@@ -44,7 +45,7 @@ export class SideScript {
   #hasEnded = false;
 
   constructor({ runIn, script, arguments: args = [], isPlain, onOutput, onMessage, onEnd }: SideScriptOptions) {
-    this.#target =
+    this.#target = outsideScope(() =>
       runIn === 'thread'
         ? startThread(script, args, isPlain === true)
         : fork(fileURLToPath(script), args, {
@@ -52,7 +53,8 @@ export class SideScript {
             serialization: 'advanced',
             stdio: ['inherit', 'pipe', 'pipe', 'ipc', 1, 2],
             execArgv: isPlain === true ? [] : processOptions(),
-          });
+          }),
+    );
     if (runIn === 'process') this.#waiting = [];
     let cause: unknown;
     const ended = (how: string): void => {

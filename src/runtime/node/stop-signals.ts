@@ -1,4 +1,5 @@
 import { setTimeout } from './real-timers.js';
+import { outsideScope } from './scope.js';
 
 /** A signal to a process group arrives twice under `npm start`, because npm passes its own copy on. */
 const echoMs = 100;
@@ -11,9 +12,10 @@ export function onStopSignals(listener: (signal: string) => void): () => Promise
     if (echoes.has(signal)) return;
     if (hasEchoes)
       echoes.set(signal, new Promise((resolve) => setTimeout(() => resolve(echoes.delete(signal)), echoMs)));
-    listener(signal);
+    // Node.js calls all listeners of a signal in the scope that has added the first.
+    outsideScope(() => listener(signal));
   };
-  process.on('SIGTERM', handle).on('SIGINT', handle);
+  outsideScope(() => process.on('SIGTERM', handle).on('SIGINT', handle));
   return async () => {
     // Without a handler, an echo would end the process while it cleans up.
     await Promise.all(echoes.values());

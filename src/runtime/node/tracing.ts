@@ -94,7 +94,7 @@ export class Span {
     const contexts = registry()?.context;
     try {
       const result = contexts === undefined ? call() : contexts.with(this.#context, call);
-      // Return the derived promise. A second listener on `result` would hide the caller from base/handler-calls.ts.
+      // Return the derived promise. A second listener on `result` would hide the caller from who-awaits.ts.
       return result instanceof Promise ? result.then(ended, failed) : ended(result);
     } catch (error) {
       return failed(error);

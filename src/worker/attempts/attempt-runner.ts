@@ -7,13 +7,14 @@
  * ```
  * After a first cancel, these 10 s are repeated while a step executes, so that the run undoes no work that is under way.
  */
-import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
+
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { compensationMsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { Timers } from '../../timer/timers.js';
 import { type LeaseCore, LeasePhase } from '../lease-core.js';
@@ -176,6 +177,7 @@ export class AttemptRunner {
   withdraw(attempt: Attempt): boolean {
     if (attempt.phase !== LeasePhase.RUNNING || this.#core.lease(attempt.token) !== attempt) return false;
     this.#core.drop(attempt);
+    attempt.scope.handler = undefined;
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
     attempt.timeout = undefined;
     return true;
@@ -205,6 +207,7 @@ export class AttemptRunner {
     const now = this.#runtime.clock.monotonicMs();
     const wasRunning = attempt.phase === LeasePhase.RUNNING;
     if (!this.#core.finish(attempt, now)) return false;
+    attempt.scope.handler = undefined;
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
     attempt.timeout = undefined;
     report.run = attempt.run;

@@ -49,8 +49,6 @@ export class Attempt extends DispatchedLease {
   report: Report | undefined;
   /** A built-in processor sets this once its work is done. If the worker stops, the attempt succeeds with this result. */
   resultIfStopped: object | undefined;
-  /** True once the processor has called `drain` on any worker. */
-  hasCalledDrain = false;
   readonly #sink: LogSink | undefined;
   /** Log lines waiting to be sent. Undefined if the attempt has logged nothing. */
   lines: AttemptLog | undefined;

@@ -8,9 +8,10 @@
  */
 import { isError } from '../../base/credentials.js';
 import { invalid } from '../../base/errors.js';
-import { callHandler } from '../../base/handler-calls.js';
 import { shown } from '../../base/options.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
+import { type HandlerScope, inPresentContext, inScope } from '../../runtime/node/scope.js';
+import { callHandler } from '../../runtime/node/who-awaits.js';
 import type { Attempt } from '../attempts/attempt.js';
 import { AttemptContext } from '../attempts/attempt-context.js';
 import type { LeaseBatch } from '../batch-queue.js';
@@ -36,15 +37,17 @@ interface Member<A> {
 
 /** Returns the processor of a single run, which joins the call of `run` for the run's batch. */
 export function batched<A>(name: string, run: BatchRun<A>): (item: A, context: RunContext) => Promise<unknown> {
+  // Otherwise the call would see what middleware has stored for one of the runs, such as its tenant.
+  const callWith = inPresentContext((members: readonly Member<A>[]) => call(name, run, members));
   return (item, context) =>
     new Promise((resolve, reject) => {
       const attempt = AttemptContext.attemptOf(context);
       const member = { item, context, attempt, resolve, reject };
       const { batch } = attempt;
-      if (batch === undefined) call(name, run, [member]);
+      if (batch === undefined) callWith([member]);
       else if (!batch.leases.has(attempt)) reject(attempt.signal.reason);
       else {
-        batch.listener ??= new Gathering<A>(batch, attempt.stepHost!.clock, (members) => call(name, run, members));
+        batch.listener ??= new Gathering<A>(batch, attempt.stepHost!.clock, callWith);
         (batch.listener as Gathering<A>).join(member);
       }
     });
@@ -118,7 +121,9 @@ class Gathering<A> {
 
 /** The first attempt stands for the call when `drain` or the search for deadlocks asks who is calling. */
 function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
+  const scope: HandlerScope = { handler: members[0]!.attempt };
   const failAll = (error: unknown): void => {
+    scope.handler = undefined;
     // The refusal of a value may be final, but the other runs can succeed without that run.
     const emitter = members.find(({ attempt }) => attempt.output?.hasRefusedWith(error));
     const ofOthers = emitter
@@ -128,13 +133,16 @@ function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]):
   };
   callHandler(members[0]!.attempt, {
     call: () =>
-      run(
-        members.map(({ item }) => item),
-        members.map(({ context }) => context),
+      inScope(scope, () =>
+        run(
+          members.map(({ item }) => item),
+          members.map(({ context }) => context),
+        ),
       ),
     returned: (_, list) => {
       if (Array.isArray(list) && list.length === members.length) {
-        for (const [index, member] of members.entries()) settle(member, list[index]);
+        const settled = members.map((member, index) => settle(member, list[index]));
+        void Promise.all(settled).then(() => (scope.handler = undefined));
         return;
       }
       const got = Array.isArray(list) ? `a list of length ${list.length}` : shown(list);
@@ -145,6 +153,6 @@ function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]):
   });
 }
 
-function settle<A>({ resolve, reject }: Member<A>, entry: unknown): void {
-  Promise.resolve(entry).then((value) => (isError(value) ? reject(value) : resolve(value)), reject);
+function settle<A>({ resolve, reject }: Member<A>, entry: unknown): Promise<void> {
+  return Promise.resolve(entry).then((value) => (isError(value) ? reject(value) : resolve(value)), reject);
 }

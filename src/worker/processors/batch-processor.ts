@@ -2,17 +2,8 @@
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
-import { inPresentContext } from '../../runtime/node/async-origin.js';
-import { tracedIfDraining } from '../drain-callers.js';
 import { batched } from './batch-call.js';
-import {
-  type BatchProcessor,
-  callable,
-  functionProblem,
-  type Processor,
-  type ProcessorContext,
-  type RunContext,
-} from './processor.js';
+import { type BatchProcessor, callable, functionProblem, type Processor, type ProcessorContext } from './processor.js';
 
 const noFile = 'import the function, and give { batch, run }';
 const remedies: Readonly<Record<string, string>> = {
@@ -35,11 +26,7 @@ export function batchOf(name: string, given: BatchProcessor): { settings: BatchS
     throw invalid(`${what} has batch, but its run is ${shown(run)}: give (items, contexts) => results`);
   }
   if (functionProblem(run) !== '') throw invalid(`${what} ${functionProblem(run)}`);
-  const call = tracedIfDraining(given, (items: unknown[], contexts: RunContext[]) =>
-    given.run(items, contexts as ProcessorContext[]),
-  );
-  // Otherwise the call would see what middleware has stored for one of the runs, such as its tenant.
-  const join = batched(name, inPresentContext(call));
+  const join = batched<unknown>(name, (items, contexts) => given.run(items, contexts as ProcessorContext[]));
   return {
     settings,
     single: callable(name, schema === undefined && bytes !== true ? join : { schema, bytes, run: join }),

@@ -118,7 +118,7 @@ function callChain(
       if (inner !== undefined) return refused(`middleware[${index}] has called next() twice: call it once`);
       if (hasEnded) return refused(`middleware[${index}] has called next() after it had ended: await next()`);
       inner = new Promise((resolve, reject) => {
-        // Mark it as handled only when it fails: a second handler would hide the caller from base/handler-calls.ts.
+        // Mark it as handled only when it fails: a second handler would hide the caller from who-awaits.ts.
         const fail = (error: unknown): void => {
           pending.splice(index);
           inner!.catch(ignore);

@@ -2,13 +2,14 @@
  * Entry point of a processor's thread or process. Loads the processor from its file and executes one run at a time. The
  * parent is a `ProcessorPool`, which kills this thread or process if a run doesn't stop in time.
  */
-import { callHandler } from '../../base/handler-calls.js';
+
 import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
 import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { watchOutput } from '../../runtime/node/own-output.js';
 import { listenToParent, onOwnExit, sideArguments, workingFolder } from '../../runtime/node/side-script.js';
+import { callHandler } from '../../runtime/node/who-awaits.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Attempt } from '../attempts/attempt.js';
 import { copyOfError } from '../attempts/error-copy.js';
@@ -148,6 +149,7 @@ async function run({
     if (attempt?.rootSpan) report.traceparent = attempt.rootSpan;
     return { report, thrown: copyOfError(originalOf(error)) };
   } finally {
+    if (attempt !== undefined) attempt.scope.handler = undefined;
     present = undefined;
     link = undefined;
     log.end();

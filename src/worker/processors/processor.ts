@@ -7,7 +7,6 @@ import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
-import { tracedIfDraining } from '../drain-callers.js';
 import type { Steps } from '../steps/step-context.js';
 import { isStandardSchema, withParsed } from './schema-check.js';
 
@@ -340,11 +339,9 @@ export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
 export function callable(name: string, given: unknown): Processor {
   const problem = problemOf(given);
   if (problem !== '') throw invalid(`processor "${name}" ${problem}`);
-  if (isFlow(given)) return tracedIfDraining(given, (args, context) => given.run(args, context));
-  if (!hasSchema(given)) return tracedIfDraining(given, given as Processor);
-  return tracedIfDraining(given, (args, context) =>
-    withParsed(given.schema, args, (parsed) => given.run(parsed, context)),
-  );
+  if (isFlow(given)) return (args, context) => given.run(args, context);
+  if (!hasSchema(given)) return given as Processor;
+  return (args, context) => withParsed(given.schema, args, (parsed) => given.run(parsed, context));
 }
 
 /** True for an object whose `run` gets decoded arguments. */

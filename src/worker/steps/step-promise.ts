@@ -8,7 +8,7 @@
  * This is a guess, because nothing in JavaScript says who awaits a promise. Without it, the loser of a race would suspend
  * the work after the race. In doubt, a promise counts as awaited.
  */
-import { leadsToStepFunction } from './step-function.js';
+import { leadsToStepFunction } from '../../runtime/node/who-awaits.js';
 
 const ignore = (): void => {};
 const settled = Promise.resolve();

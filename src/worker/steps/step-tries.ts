@@ -6,6 +6,7 @@ import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inScope } from '../../runtime/node/scope.js';
+import { callStepFunction } from '../../runtime/node/who-awaits.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
 import { NonRetryable } from '../attempts/run-error.js';
 import { emit } from '../output/emitter.js';
@@ -15,7 +16,6 @@ import type { Step } from './journal-link.js';
 import { OutputOrigin, type StepTry } from './output-origin.js';
 import type { StepInfo } from './step-context.js';
 import { failureStep } from './step-errors.js';
-import { callStepFunction } from './step-function.js';
 import { stepKey } from './step-keys.js';
 import type { StepWork } from './step-requests.js';
 
@@ -54,7 +54,8 @@ export class StepTries {
         ask.begin = () => void resolve();
       });
       const begun = this.origin.began(ask.name);
-      const call = (): Promise<unknown> => inScope(begun, () => callStepFunction(() => fn(this.#infoOf(ask, begun))));
+      const call = (): Promise<unknown> =>
+        inScope(begun, () => callStepFunction(attempt, () => fn(this.#infoOf(ask, begun))));
       const beganMs = clock.monotonicMs();
       const ranMs = (): number => Math.round(clock.monotonicMs() - beganMs);
       try {

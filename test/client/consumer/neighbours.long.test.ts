@@ -102,8 +102,7 @@ for (const values of [
     void consumer.run(async (record) => {
       if (record.text() === 'bad' && record.attempt === 1) throw new Error('no');
       if (record.attempt > 1) await rig.until(() => done.length === 2);
-      await Promise.resolve();
-      await commitAfter(consumer, record);
+      await new Promise<void>((ended) => setImmediate(() => commitAfter(consumer, record).then(() => ended())));
       done.push(record);
       rig.changed();
     });

@@ -1,50 +1,54 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { callHandler, callingHandler } from '../../src/base/handler-calls.js';
-import t from '../support/tap.js';
+import { awaitingHandler, callHandler } from '../../../src/runtime/node/who-awaits.js';
+import t from '../../support/tap.js';
 
-/** Calls `handler`, which `callingHandler` then returns as `one`. Resolves or rejects with the result of the call. */
+/** Calls `handler`, which `awaitingHandler` then returns as `one`. Resolves or rejects with the result of the call. */
 const run = (one: object, handler: () => unknown): Promise<unknown> =>
   new Promise((resolve, reject) => {
     callHandler(one, { call: handler, returned: (_, value) => resolve(value), threw: (_, error) => reject(error) });
   });
 
-t.test('`callingHandler` returns the handler from which it is called, at any depth', async (t) => {
+t.test('`awaitingHandler` returns the handler from which it is called, at any depth', async (t) => {
   const ask = async (): Promise<unknown> => {
     await turn();
-    return callingHandler();
+    return awaitingHandler();
   };
   const ways: Record<string, () => unknown> = {
-    'before the first await': () => callingHandler(),
+    'before the first await': () => awaitingHandler(),
     'after an await': async () => {
       await turn();
-      return callingHandler();
+      return awaitingHandler();
     },
     'in a function that is awaited': async () => await ask(),
     'in Promise.all': async () => (await Promise.all([turn(), ask()]))[1],
-    'in then': () => turn().then(() => callingHandler()),
+    'in then': () => turn().then(() => awaitingHandler()),
   };
   const calls = Object.entries(ways).map(async ([way, handler]) => {
     const one = { way };
     t.equal(await run(one, handler), one, way);
   });
   await Promise.all(calls);
-  t.equal(callingHandler(), undefined);
+  t.equal(awaitingHandler(), undefined);
 });
 
-t.test('an `Error.prepareStackTrace` of the program is kept', async (t) => {
+t.test('the settings of the program for stack traces have no effect, and are kept', async (t) => {
   const prepare = (_error: Error, sites: unknown[]): unknown => sites;
+  const { stackTraceLimit } = Error;
+  t.teardown(() => void (Error.stackTraceLimit = stackTraceLimit));
+  Error.stackTraceLimit = 0;
   Error.prepareStackTrace = prepare;
   const one = {};
   const found = await run(one, async () => {
     await turn();
-    return callingHandler();
+    return awaitingHandler();
   });
   const { prepareStackTrace } = Error;
   Reflect.deleteProperty(Error, 'prepareStackTrace');
   t.equal(found, one);
   t.equal(prepareStackTrace, prepare);
+  t.equal(Error.stackTraceLimit, 0);
 });
 
 t.test('errors of a handler are passed on unchanged', async (t) => {
@@ -57,7 +61,7 @@ t.test('errors of a handler are passed on unchanged', async (t) => {
     run({}, () => Promise.reject(fault)),
     fault,
   );
-  t.equal(callingHandler(), undefined);
+  t.equal(awaitingHandler(), undefined);
 });
 
 t.test('a handler whose promise can never settle is garbage-collected', async (t) => {
@@ -71,5 +75,5 @@ t.test('a handler whose promise can never settle is garbage-collected', async (t
   await turn();
   collect();
   t.equal(reference.deref(), undefined);
-  t.equal(callingHandler(), undefined);
+  t.equal(awaitingHandler(), undefined);
 });

@@ -1,0 +1,224 @@
+/**
+ * The guesses about who awaits a call of the library. A scope (scope.ts) only says who has made the call.
+ *
+ * Released programs need the difference. If a handler awaits `drain()` or `close()`, that promise must resolve before the
+ * handler ends, or neither would. In `drain().then(() => process.exit())` it must not. JavaScript shows who awaits a
+ * promise only in async stack traces, and not at all behind a callback or a promise with two listeners.
+ *
+ * Steps need it too. A step may await a call that the processor has begun. And a queue that a step shares with the
+ * processor runs the processor's code in the step's scope, which must not be refused as a step inside a step.
+ */
+import { sharedValue } from '../../base/package-copies.js';
+import type { Runtime } from '../runtime.js';
+import { wokenWithin } from '../waiting.js';
+import { callingHandler } from './scope.js';
+
+/** How to call a handler, and where its result goes. `H` stands for one call of user code, as an `Attempt` does. */
+export interface HandlerKind<H extends object> {
+  call(handler: H): unknown;
+  returned(handler: H, value: unknown): void;
+  threw(handler: H, error: unknown): void;
+}
+
+/** The wait for a handler's promise. These are reused, because a `WeakRef` for each run would be slow. */
+interface Wait {
+  handler: object | undefined;
+  /** Follows the handler's promise. Undefined once `findCaller` awaits it. */
+  reported: Promise<void> | undefined;
+}
+
+/** The references are weak, so that a promise that never settles doesn't leak its handler. */
+const waits = new Map<number, WeakRef<Wait>>();
+const collected = new FinalizationRegistry<number>((number) => waits.delete(number));
+const free: Wait[] = [];
+let nextNumber = 0;
+/** The handler whose synchronous part is running. */
+let calling: object | undefined;
+
+/** A handler may use a client of another copy of this library, also of 0.3.0, which has no scopes. */
+const shared = sharedValue('handlerCalls', { call, findCaller });
+
+/** Calls a handler so that `awaitingHandler` can find it. */
+export const callHandler: <H extends object>(handler: H, kind: HandlerKind<H>) => void = shared.call;
+
+/** The handler that can't go on before the current code has ended, as far as a stack trace shows. */
+export const awaitingHandler: () => object | undefined = shared.findCaller;
+
+function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
+  const before = calling;
+  calling = handler;
+  let result: unknown;
+  let isPending: boolean;
+  try {
+    result = kind.call(handler);
+    isPending = typeof result === 'object' && typeof (result as { then?: unknown } | null)?.then === 'function';
+  } catch (error) {
+    calling = before;
+    kind.threw(handler, error);
+    return;
+  }
+  calling = before;
+  if (!isPending) {
+    kind.returned(handler, result);
+    return;
+  }
+  const wait = free.pop() ?? newWait();
+  wait.handler = handler;
+  wait.reported = Promise.resolve(result).then(
+    (value) => kind.returned(endWait(wait) as H, value),
+    (error) => kind.threw(endWait(wait) as H, error),
+  );
+}
+
+function newWait(): Wait {
+  const wait = { handler: undefined, reported: undefined };
+  waits.set(nextNumber, new WeakRef(wait));
+  collected.register(wait, nextNumber++);
+  return wait;
+}
+
+function endWait(wait: Wait): object | undefined {
+  const { handler } = wait;
+  wait.handler = wait.reported = undefined;
+  free.push(wait);
+  return handler;
+}
+
+/** Awaits each handler in a function with a number in its name, which no minifier changes, and looks for such a name. */
+function findCaller(): object | undefined {
+  if (calling !== undefined || waits.size === free.length) return calling;
+  for (const [number, reference] of waits) {
+    const wait = reference.deref();
+    if (wait?.reported === undefined) continue;
+    const name = `taskd handler ${number}`;
+    void { [name]: async (reported: unknown) => void (await reported) }[name]!(wait.reported);
+    wait.reported = undefined;
+  }
+  return waits.get(Number(/taskd handler (\d+)/.exec(stack())?.[1]))?.deref()?.handler;
+}
+
+const stepName = 'taskd step function';
+const awaitAsStep = { [stepName]: async (fn: () => unknown) => await fn() }[stepName];
+
+/** Calls the function of a step so that `awaitingHandler` finds its attempt, and `isAwaitedByStep` the step. */
+export function callStepFunction(attempt: object, fn: () => unknown): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    callHandler(attempt, {
+      call: () => awaitAsStep(fn),
+      returned: (_, value) => resolve(value),
+      threw: (_, error) => reject(error),
+    });
+  });
+}
+
+export function isAwaitedByStep(): boolean {
+  return stack().includes(stepName);
+}
+
+/**
+ * Finds out whether a step's function awaits the promise that `settle` would settle, also through other promises. V8
+ * follows the engine's settling functions when it makes an async stack trace. `settle` is never called.
+ */
+export function leadsToStepFunction(settle: (value: unknown) => unknown): Promise<boolean> {
+  return new Promise((answer) => {
+    const probe = async (): Promise<void> => {
+      await undefined;
+      answer(isAwaitedByStep());
+      await new Promise(() => {});
+    };
+    void probe().then(settle);
+  });
+}
+
+/** True if one of Node's streams has asked the current generator for a value. Only a warning depends on this. */
+export function isReadByStream(): boolean {
+  return /\.next .*\n.*node:internal\/(web)?streams\//.test(stack());
+}
+
+/** Ignores the program's settings. Unlike an assignment, `Reflect` doesn't throw with `node --frozen-intrinsics`. */
+function stack(): string {
+  const { stackTraceLimit } = Error;
+  const prepare = Object.getOwnPropertyDescriptor(Error, 'prepareStackTrace');
+  Reflect.set(Error, 'stackTraceLimit', 200);
+  Reflect.deleteProperty(Error, 'prepareStackTrace');
+  try {
+    return String(new Error().stack);
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+    if (prepare !== undefined) Reflect.defineProperty(Error, 'prepareStackTrace', prepare);
+  }
+}
+
+/** A drain or a close, which waits for the running handlers. */
+export interface Shutdown {
+  readonly ended: Promise<void>;
+  /** The time until it aborts the handlers. May be Infinity. */
+  readonly limitMs: number;
+  /** Resolves when only handlers that await the shutdown are left. Undefined if it doesn't wait for `handler`. */
+  waitForOthers(handler: object | undefined): Promise<void> | undefined;
+}
+
+const lookMs = 250;
+const assumedWarning =
+  'the promise of drain() or close() resolves while a processor or handler still runs, because that may be waiting for it through a callback: if so, await it directly; if not, call it outside the processor or handler';
+
+/**
+ * How long a handler may run until its callback on a shutdown counts as a wait. That is late, because the callback may
+ * end the process, but leaves a waiting handler 5 s. Without a limit, Kubernetes' 30 s count. If the call came from a
+ * timer or listener, a short limit ends the wait instead.
+ */
+function patienceMs(limitMs: number, isOwnCall: boolean): number {
+  if (isOwnCall || limitMs === Number.POSITIVE_INFINITY)
+    return Math.min(25_000, Math.max(limitMs - 5_000, limitMs / 2));
+  return Math.max(15_000, limitMs - 5_000);
+}
+
+/** Resolves when the shutdown has ended, or earlier for a handler that awaits it. Each `then` is judged separately. */
+export class ShutdownPromise extends Promise<void> {
+  readonly #runtime: Runtime;
+  readonly #shutdown: Shutdown;
+  readonly #patienceEndMs: number;
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise;
+  }
+
+  constructor(runtime: Runtime, shutdown: Shutdown) {
+    super((resolve) => resolve(shutdown.ended));
+    this.#runtime = runtime;
+    this.#shutdown = shutdown;
+    this.#patienceEndMs = runtime.clock.monotonicMs() + patienceMs(shutdown.limitMs, awaitingHandler() !== undefined);
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: this is a promise
+  override then<A = void, B = never>(
+    // biome-ignore lint/suspicious/noConfusingVoidType: as in `Promise<void>`
+    fulfilled?: ((value: void) => A | PromiseLike<A>) | null,
+    rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    return this.#wait(super.then()).then(fulfilled, rejected);
+  }
+
+  /** Looks again and again, because a handler may begin to await the result of `then` later. */
+  async #wait(ended: Promise<void>): Promise<void> {
+    const { clock, logger } = this.#runtime;
+    let hasEnded = false;
+    let wake = (): void => {};
+    const end = (): void => {
+      hasEnded = true;
+      wake();
+    };
+    ended.then(end, end);
+    for (let delayMs = 0; !hasEnded; delayMs = lookMs) {
+      await wokenWithin(clock, delayMs, (woken) => void (wake = woken));
+      if (hasEnded) break;
+      const seen = this.#shutdown.waitForOthers(awaitingHandler());
+      if (seen !== undefined) return Promise.race([ended, seen]);
+      const assumed = clock.monotonicMs() >= this.#patienceEndMs && this.#shutdown.waitForOthers(callingHandler());
+      if (!assumed) continue;
+      await Promise.race([ended, assumed]);
+      if (!hasEnded && callingHandler() !== undefined) return logger.warn({}, assumedWarning);
+    }
+    return ended;
+  }
+}
