@@ -1,7 +1,7 @@
 /**
  * Installs programs for `.ci/run` into the cache.
  *   node build/scripts/cache/for-gate.js node      the newest even version of Node.js; prints its folder for the PATH
- *   node build/scripts/cache/for-gate.js linters   ruff and mypy; prints their folder for the PATH
+ *   node build/scripts/cache/for-gate.js linters   Python's linters; prints their folder for the PATH
  *   node build/scripts/cache/for-gate.js shared    the programs that several long tests would otherwise install at once
  */
 import { dirname } from 'node:path';

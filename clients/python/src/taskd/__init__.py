@@ -25,10 +25,11 @@ from ._errors import (
 )
 from ._many_runs import Retention
 from ._middleware import Middleware
-from ._model import Job, Run, RunKey
+from ._model import Job, RunKey
 from ._pool.processes import ProcessPool
 from ._processor import Processor
 from ._retry import Retry
+from ._run import Run
 from ._submissions import EndedRunId, Submission, SubmitManyFailed
 from ._watch import RunEvent
 from ._worker import Worker

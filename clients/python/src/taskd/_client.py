@@ -35,7 +35,6 @@ from ._model import (
     Job,
     JobChange,
     JobOptions,
-    Run,
     RunKey,
     RunOptions,
     fields_of,
@@ -44,6 +43,7 @@ from ._model import (
     run_of,
     seconds,
 )
+from ._run import Run
 from ._submissions import ManySubmissions, Submission, body_of, submitted_id
 from ._watch import RunEvent, watch
 

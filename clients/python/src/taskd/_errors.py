@@ -7,10 +7,8 @@ import contextlib
 import time
 from datetime import timedelta
 from email.utils import mktime_tz, parsedate_tz
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from ._model import Duration, Run
+from ._run import Run
 
 _NAME_LENGTH_MAX = 128
 _CAUSES_MAX = 5
@@ -103,7 +101,7 @@ class NonRetryable(Exception):
 class RetryAfter(Exception):
     """Raise this in a processor to fail the attempt, and to choose the delay before the next one."""
 
-    def __init__(self, delay: Duration, message: str = "") -> None:
+    def __init__(self, delay: timedelta | float, message: str = "") -> None:
         super().__init__(delay, message)
         self.delay, self.message = delay, message
 
@@ -122,7 +120,7 @@ class Throttled(Exception):
     calls the step's function again later. An error that is raised `from` a `Throttled` counts too.
     """
 
-    def __init__(self, delay: Duration | str | None, name: str | None = None) -> None:
+    def __init__(self, delay: timedelta | float | str | None, name: str | None = None) -> None:
         if isinstance(delay, str):
             delay = _seconds_of_retry_after(delay)
         if not isinstance(delay, timedelta | int | float | None):

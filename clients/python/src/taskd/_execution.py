@@ -10,7 +10,6 @@ import traceback
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from ._batch import BatchLease
 from ._context import AsyncContext, Context
 from ._error_fields import error_fields
 from ._errors import (
@@ -26,7 +25,7 @@ from ._errors import (
     throttled_in,
 )
 from ._journal import Journal
-from ._lease import Lease, logger
+from ._lease import BatchLease, Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
 from ._output import emitter_of

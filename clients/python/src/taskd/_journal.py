@@ -187,7 +187,7 @@ class Journal:
             raise InvalidRequest(f"emit names the step {name!r}, which has not begun: name the step that is executing")
         if self._lease.is_abandoned or (step is None and not self._may_emit_after_suspension()):
             self._lease.check()
-        return self.output.prepared(value, step, is_beside_step=bool(self._tries))
+        return self.output.prepared(value, step.name if step else None, is_beside_step=bool(self._tries))
 
     def _try_of_caller(self) -> Try | None:
         """Returns None if the caller is outside steps, or may be. `Output.is_new` then prevents a loss."""

@@ -4,24 +4,30 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from ._errors import Interrupted, TaskdError
 from ._model import Json
-
-if TYPE_CHECKING:
-    from ._batch import BatchLease
-    from ._session import Session
 
 logger = logging.getLogger("taskd")
 
 _LINES_MAX = 10_000
 _LINE_LENGTH_MAX = 8_192
 _BATCH_LENGTH = 100_000
+_REQUESTS_AT_ONCE_MAX = 32
+
+
+class LeaseHolder(Protocol):
+    """What a lease needs from the worker's session."""
+
+    def throttled(self, lease: Lease, budget: str | None) -> None: ...
+
+    async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any: ...
 
 
 class Lease:
@@ -32,7 +38,7 @@ class Lease:
     """The stop is a first cancel, so the server waits for the steps that are executing."""
     batch: BatchLease | None = None
 
-    def __init__(self, session: Session, run: Json) -> None:
+    def __init__(self, session: LeaseHolder, run: Json) -> None:
         self._session, self.run = session, run
         self.token: int = run["leaseToken"]
         self.loop = asyncio.get_running_loop()
@@ -142,6 +148,44 @@ class Lease:
             batch.append(f"({self._dropped} lines were dropped, because they came faster than they could be sent)")
             self._dropped = 0
         return "\n".join(batch)
+
+
+class BatchLease(Lease):
+    """Stands for the leases of a batch in their one slot. The call must stop only when all its runs must."""
+
+    def __init__(self, members: Sequence[Lease]) -> None:
+        self._members, self._left = members, len(members)
+        self.run, self.stopping = members[0].run, threading.Event()
+        self.why, self.on_stop, self.is_abandoned = "", lambda: None, False
+        self.on_member_stop: Callable[[Lease], object] = lambda _: None
+        self.requests = asyncio.Semaphore(_REQUESTS_AT_ONCE_MAX)
+        """Each run sends its own lines, output and large result, and each open request needs a connection."""
+        self.has_stored_output = False
+        for each in members:
+            each.batch, each.on_stop = self, functools.partial(self._member_stopped, each)
+
+    @property
+    def members(self) -> Sequence[Lease]:
+        return self._members
+
+    @property
+    def loop(self) -> asyncio.AbstractEventLoop:  # type: ignore[override]
+        return self._members[0].loop
+
+    def stop(self, why: str) -> None:
+        for each in self._members:
+            each.stop(why)
+
+    def abandon(self, why: str) -> None:
+        self.is_abandoned = True
+        for each in self._members:
+            each.abandon(why)
+
+    def _member_stopped(self, member: Lease) -> None:
+        self.on_member_stop(member)
+        self._left -= 1
+        if self._left == 0:
+            super().stop(member.why)
 
 
 class RunLogger(logging.Logger):

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from typing import Any, Literal, TypeAlias, TypedDict
 
 from ._errors import InvalidRequest
+from ._run import Run
 from ._values import json_text
 
 Duration: TypeAlias = timedelta | float
@@ -90,45 +91,6 @@ class RunKey:
 
     app: str
     idempotency_key: str
-
-
-@dataclass(frozen=True)
-class Run:
-    """A run, as it was when the server answered. `raw` has all fields of the answer."""
-
-    id: str
-    app: str
-    processor: str
-    job: str | None
-    state: Literal[
-        "SCHEDULED",
-        "READY",
-        "RUNNING",
-        "RETRY_WAIT",
-        "CANCELLING",
-        "SUCCEEDED",
-        "CANCELLED",
-        "TIMED_OUT",
-        "DEAD",
-        "REFUSED",
-    ]
-    attempt: int
-    arguments: Any
-    result: Any
-    error: str | None
-    waits_for: str | None
-    created: datetime | None
-    ended: datetime | None
-    raw: Json = field(repr=False)
-    labels: Mapping[str, str] = field(default_factory=dict)
-    is_erased: bool = False
-    """The arguments, result, error and labels are gone."""
-    cursor: str | None = field(default=None, repr=False)
-    """For a run from `search`: pass it as `after` to continue behind this run."""
-
-    @property
-    def has_ended(self) -> bool:
-        return self.state in ("SUCCEEDED", "CANCELLED", "TIMED_OUT", "DEAD", "REFUSED")
 
 
 @dataclass(frozen=True)

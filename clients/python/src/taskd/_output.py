@@ -13,15 +13,12 @@ import itertools
 import json
 import threading
 from collections import deque
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ._errors import Interrupted, InvalidRequest, TaskdError
 from ._lease import Lease
 from ._model import Json
 from ._values import json_text
-
-if TYPE_CHECKING:
-    from ._journal import Try
 
 _VALUE_BYTES_MAX = 64 * 1024
 _BUFFER_BYTES_MAX = 256 * 1024
@@ -33,7 +30,7 @@ _GATHER_SECONDS = 0.04
 
 class Emitted(NamedTuple):
     value: object
-    step: Try | None
+    step: str | None
     size: int
     is_beside_step: bool
     """A step was executing. The value may be one of its own, which no later execution emits again."""
@@ -67,7 +64,7 @@ class Output:
     def has_unstored(self) -> bool:
         return bool(self._unstored)
 
-    def prepared(self, value: object, step: Try | None, *, is_beside_step: bool) -> Emitted:
+    def prepared(self, value: object, step: str | None, *, is_beside_step: bool) -> Emitted:
         """Copies the value, because the processor may change it before it is sent."""
         try:
             text = json_text(value)
@@ -76,7 +73,7 @@ class Output:
         except InvalidRequest as refusal:
             self._mark(refusal)
             raise
-        size += _OVERHEAD_BYTES + (6 * len(step.name) if step else 0)
+        size += _OVERHEAD_BYTES + (6 * len(step) if step else 0)
         return Emitted(json.loads(text), step, size, is_beside_step)
 
     def offer(self, one: Emitted) -> bool:
@@ -130,7 +127,7 @@ class Output:
     def _append(self, one: Emitted) -> None:
         fields: Json = {"value": one.value}
         if step := one.step:
-            fields["step"] = step.name
+            fields["step"] = step
         elif self.is_new:
             fields |= {"isNew": True, "isBesideStep": one.is_beside_step}
         self._unstored.append((fields, one.size))

@@ -14,7 +14,8 @@ from typing import Any, Literal
 from urllib.parse import quote
 
 from ._http import Request, path_of
-from ._model import Json, Run, run_of, time_of
+from ._model import Json, run_of, time_of
+from ._run import Run
 
 _POLL_MS = 500
 

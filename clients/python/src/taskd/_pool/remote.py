@@ -6,10 +6,9 @@ import asyncio
 import json
 from typing import Any, cast
 
-from .._batch import BatchLease
 from .._errors import TaskdError
 from .._execution import Ending, all_failed, ends_in_time
-from .._lease import Lease, logger
+from .._lease import BatchLease, Lease, logger
 from .channel import pack, unpack
 from .launch import Process
 

@@ -24,7 +24,8 @@ from django.utils.module_loading import import_string
 
 from .._client import Client
 from .._errors import InvalidRequest, NotFound
-from .._model import Run, with_defaults
+from .._model import with_defaults
+from .._run import Run
 from ._tasks import (
     RUN_OPTIONS,
     Task,

@@ -11,9 +11,9 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
 
-from .._batch import BatchLease
 from .._errors import Cancelled, InvalidRequest
 from .._execution import perform
+from .._lease import BatchLease
 from .._middleware import Middleware
 from .._model import with_defaults
 from .._processor import Destination, Processor

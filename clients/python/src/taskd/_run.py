@@ -1,0 +1,47 @@
+"""A run as clients see it. `RunFailed` holds one, so it lies below the errors."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Literal
+
+
+@dataclass(frozen=True)
+class Run:
+    """A run, as it was when the server answered. `raw` has all fields of the answer."""
+
+    id: str
+    app: str
+    processor: str
+    job: str | None
+    state: Literal[
+        "SCHEDULED",
+        "READY",
+        "RUNNING",
+        "RETRY_WAIT",
+        "CANCELLING",
+        "SUCCEEDED",
+        "CANCELLED",
+        "TIMED_OUT",
+        "DEAD",
+        "REFUSED",
+    ]
+    attempt: int
+    arguments: Any
+    result: Any
+    error: str | None
+    waits_for: str | None
+    created: datetime | None
+    ended: datetime | None
+    raw: dict[str, Any] = field(repr=False)
+    labels: Mapping[str, str] = field(default_factory=dict)
+    is_erased: bool = False
+    """The arguments, result, error and labels are gone."""
+    cursor: str | None = field(default=None, repr=False)
+    """For a run from `search`: pass it as `after` to continue behind this run."""
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in ("SUCCEEDED", "CANCELLED", "TIMED_OUT", "DEAD", "REFUSED")
