@@ -5,7 +5,7 @@ const budget = `${core}/budgets/budget.js`;
 const checkpoints = `${core}/checkpoints/checkpoints.js`;
 const runLines = `${core}/runs/run-lines.js`;
 const machine = `${core}/runs/run-machine.js`;
-const outputs = `${core}/runs/run-outputs.js`;
+const outputs = 'model/output-ledger.js';
 const readyQueue = `${core}/dispatch/ready-queue.js`;
 const rivals = `${core}/runs/rivals.js`;
 const savedRuns = `${core}/runs/saved-runs.js`;
@@ -174,11 +174,11 @@ export const outputMutants: MutantList = {
       name: 'output is stored before its step',
       edits: [['worker/steps/session-steps.js', 'lease.attempt.output &&', 'undefined &&']],
     },
-    { name: 'a resumption repeats none', edits: [[outputs, 'record.leaseOutside < outside', 'false']] },
+    { name: 'a resumption repeats none', edits: [[outputs, 'record.leaseOutside < this.#outside', 'false']] },
     { name: 'a new lease discards what is open', edits: [[machine, 'this.#state.outputs.leased(row);', '']] },
     {
       name: 'a failed try of a step is discarded',
-      edits: [[outputs, 'this.#discard(row, output, ended.passage);', ';']],
+      edits: [[outputs, 'this.#discard(ended.passage);', ';']],
     },
     { name: 'a checkpoint has the positions', edits: [[checkpoints, 'outputs: state.outputs,', '']] },
     {

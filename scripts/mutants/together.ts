@@ -31,7 +31,7 @@ export const togetherMutants: readonly MutantList[] = [
     "readers skip a former owner's output that doesn't count",
     ['roles/scheduler/output/output-service.js', 'isCounted: false', 'isCounted: true'],
     // From replay rules 23 on, the epoch of a part protects readers too.
-    [`${core}/runs/run-outputs.js`, ' && last.epoch === epoch', ''],
+    ['model/output-ledger.js', ' && last.epoch === epoch', ''],
     ['roles/scheduler/output/output-page.js', 'offset > this.#lease.offset', 'false'],
   ),
   among(['cancel-previous', 'replay'], 'a replay brings back no replaced run', [

@@ -46,7 +46,8 @@ export class CheckedJson extends LossWarnings implements PayloadCodec {
   }
 }
 
-function isJson(codec: PayloadCodec | undefined): codec is CheckedJson | undefined {
+/** @internal */
+export function isJson(codec: PayloadCodec | undefined): codec is CheckedJson | undefined {
   return codec === undefined || codec instanceof CheckedJson;
 }
 

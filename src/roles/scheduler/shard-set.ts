@@ -91,7 +91,10 @@ export class ShardSet {
     deps: SchedulerDeps,
     topics: Topics,
     options: SchedulerOptions,
-    host: Omit<SchedulerProcess, 'assignment' | 'jobs' | 'relay' | 'allowance' | 'shortage' | 'mayLag'>,
+    host: Omit<
+      SchedulerProcess,
+      'assignment' | 'jobs' | 'relay' | 'warnInRunLog' | 'allowance' | 'shortage' | 'mayLag'
+    >,
   ) {
     const { topicId: jobsTopicId, partitions } = topics.jobs;
     const leasesTotal = (shard: number): number => this.drivers[shard]?.core.leasesTotal ?? 0;
@@ -134,6 +137,7 @@ export class ShardSet {
         const verdict = this.deadlocks.graph.verdictOn({ shard, run }, runtime.clock.monotonicMs());
         return typeof verdict === 'string' ? undefined : verdict.reason;
       },
+      warnInRunLog: (driver, warning) => this.logs.warn(driver, warning),
       allowance: (shard, appId) => limits.allowance(shard, appId),
       shortage: (driver) => {
         const diskLeases = disk.of(driver);

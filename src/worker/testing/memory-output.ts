@@ -1,75 +1,42 @@
-/** Takes the scheduler's place for the output of a run in a unit test. Its rules are those of run-outputs.ts there. */
-import { type OutputValue, outputBytes, outputRunBytesMax } from '../../model/run-output.js';
+/** Takes the scheduler's place for the output of a run in a unit test. */
+import { OutputLedger } from '../../model/output-ledger.js';
+import { isJson, type PayloadCodec } from '../../model/payload.js';
+import { type OutputValue, outputRunBytesMax } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { OutputHost, OutputLink } from '../output/output-link.js';
-import type { Step } from '../steps/journal-link.js';
+import type { Refusal } from '../steps/journal-link.js';
+
+interface MemoryOutputOptions {
+  readonly codec?: PayloadCodec | undefined;
+  readonly onLog?: ((text: string) => void) | undefined;
+}
 
 /** @internal */
-export class MemoryOutput implements OutputHost<unknown> {
+export class MemoryOutput extends OutputLedger implements OutputHost<{ readonly token: number }> {
   readonly isSupported = true;
   readonly #take: (value: OutputValue) => void;
-  /** The open passages, by their steps. That of code outside steps has the empty name. */
-  readonly #open = new Map<string, number>();
-  #count = 0;
-  #roomBytes = outputRunBytesMax;
-  /** The number of values from code outside steps: all, the kept ones, and those at the last suspension. */
-  #outside = 0;
-  #kept = 0;
-  #atSuspension = 0;
+  readonly #hasCodec: boolean;
 
   /** `take` also gets the discards. */
-  constructor(take: (value: OutputValue) => void) {
+  constructor({ codec, onLog }: MemoryOutputOptions, take: (value: OutputValue) => void) {
+    super({ discarded: (passage) => take({ isDiscard: true, passage }), warn: (text) => onLog?.(text) });
     this.#take = take;
+    this.#hasCodec = !isJson(codec);
   }
 
-  linkOf(): OutputLink {
-    let outside = 0;
+  linkOf({ token }: { readonly token: number }): OutputLink {
+    let refusal: Refusal | undefined;
     const add = (value: OutputValue): void => {
-      const step = value.step ?? '';
-      if (value.isNew) outside = Math.max(outside, this.#atSuspension);
-      if (step === '' && ++outside <= this.#outside) return;
-      if (step === '') this.#outside = outside;
-      this.#count++;
-      const passage = this.#open.get(step) ?? this.#count;
-      this.#open.set(step, passage);
-      this.#roomBytes -= outputBytes(value);
-      this.#take({ ...value, passage });
+      if (refusal !== undefined) return;
+      const lease = { token, from: this.takenOf(token), values: [value], hasCodec: this.#hasCodec };
+      const plan = this.plan(new taskd.LeaseOutput(lease), { mayCheck: true });
+      refusal = plan.refusal;
+      this.stored(plan.record);
+      for (const added of plan.added) this.#take(added);
     };
-    return { add, flush: async () => ({ roomBytes: this.#roomBytes }) };
-  }
-
-  /** Call this before each execution. */
-  leased(): void {
-    this.#outside = this.#kept;
-    for (const step of this.#open.keys()) this.#discard(step);
-  }
-
-  stepStored({ kind, name }: Step): void {
-    this.#keepOutside();
-    if (kind === taskd.StepKind.STEP_KIND_RESULT) this.#open.delete(name!);
-    else this.#discard(name!);
-  }
-
-  suspended(): void {
-    this.#keepOutside();
-    this.#atSuspension = this.#outside;
-  }
-
-  succeeded(): void {
-    this.#keepOutside();
-    for (const step of this.#open.keys()) this.#discard(step);
-  }
-
-  #keepOutside(): void {
-    this.#kept = this.#outside;
-    this.#open.delete('');
-  }
-
-  #discard(step: string): void {
-    const passage = this.#open.get(step);
-    if (passage === undefined) return;
-    this.#open.delete(step);
-    this.#count++;
-    this.#take({ isDiscard: true, passage });
+    return {
+      add,
+      flush: async () => ({ roomBytes: outputRunBytesMax - this.last.bytes, ...(refusal && { refusal }) }),
+    };
   }
 }

@@ -131,7 +131,7 @@ export class TestRun {
     this.#options = options;
     this.#family = family;
     this.#createdMs = nowMs;
-    this.#output = new MemoryOutput(({ value, step, passage, isDiscard }) => {
+    this.#output = new MemoryOutput(options, ({ value, step, passage, isDiscard }) => {
       if (isDiscard) options.onDiscard?.(passage!);
       else options.onOutput?.(resultValue(value!, options.codec), { ...(step && { step }), passage: passage! });
     });
@@ -145,7 +145,7 @@ export class TestRun {
       this.#output.leased();
       const ending = await this.#execute(isCancelled);
       const { outcome, knownEntries } = ending.report;
-      if (outcome === Outcome.OUTCOME_SUCCEEDED) this.#output.succeeded();
+      if (outcome === Outcome.OUTCOME_SUCCEEDED) this.#output.succeeded(this.#token);
       const isCancelDue = (): boolean => !isCancelled && this.#options.cancel?.aborted === true;
       if (outcome === Outcome.OUTCOME_SUSPENDED) {
         this.#seenEntries = knownEntries!;

@@ -35,6 +35,7 @@ function driverOn(
     replayRules: async () => 2,
     assignment: { isInReserve: false, isMine: () => true },
     relay: { turn() {} },
+    warnInRunLog() {},
     mayLag: () => false,
     jobs: { nameOf: () => '', find: () => undefined, passSuccesses() {}, withResults: async () => null },
     shortage: () => undefined,

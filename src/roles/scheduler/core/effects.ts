@@ -64,6 +64,7 @@ export type Effect =
    * - `dead`: a run became a dead letter.
    */
   | NoticeEffect
+  | WarningEffect
   /** A fire of a job created no run. */
   | { readonly kind: 'skipped'; readonly appId: number; readonly job: string; readonly reason: taskd.SkipReason }
   /** A job stopped firing, because this process can't parse the job's cron expression or time zone. */
@@ -88,6 +89,14 @@ interface NoticeEffect {
   /** These names are empty if the run has none. */
   readonly job: string;
   readonly worker: string;
+}
+
+/** Add a line to the run's log. */
+export interface WarningEffect {
+  readonly kind: 'warning';
+  readonly run: number;
+  readonly attempt: number;
+  readonly text: string;
 }
 
 /** Send this attempt to the worker. Its lease is committed. */

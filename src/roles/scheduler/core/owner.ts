@@ -277,6 +277,12 @@ export class Owner implements Observer {
     this.recalls.throttled(throttle);
   }
 
+  warned(row: number, text: string): void {
+    const { runs } = this.#state;
+    if (!this.isActive || runs.isErased(row)) return;
+    this.#effects.add({ kind: 'warning', run: runs.id.get(row), attempt: runs.attempts.get(row) + 1, text });
+  }
+
   watchProposal(offset: number): void {
     this.#watchedProposals.add(offset);
   }

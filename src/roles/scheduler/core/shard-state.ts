@@ -78,6 +78,8 @@ export interface Observer {
   controlled(control: Control): void;
   /** A throttle has begun. */
   throttled(throttle: Throttle): void;
+  /** The run's code has broken a rule, which its log should say. */
+  warned(row: number, text: string): void;
 }
 
 const noObserver: Observer = {
@@ -88,6 +90,7 @@ const noObserver: Observer = {
   stepped() {},
   decided() {},
   controlled() {},
+  warned() {},
   throttled() {},
 };
 

@@ -1,10 +1,11 @@
 import { digestsIn } from '../../../base/digest.js';
 import { historyPayloadBytesMax } from '../../../model/history-limits.js';
+import type { OutputLease } from '../../../model/output-ledger.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes } from '../core/hot-records.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
-import { type OutputLease, outputCount } from '../core/runs/run-outputs.js';
+import { outputCount } from '../core/runs/run-outputs.js';
 import type { RunDetails } from '../queries/run-view.js';
 
 const fields = new FieldWriter();

@@ -27,6 +27,7 @@ import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { AppDirectory } from '../apps/app-directory.js';
+import type { WarningEffect } from '../core/effects.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, checkMayWork } from '../rights.js';
@@ -55,6 +56,7 @@ interface EncodedPart {
 export class RunLogs {
   readonly #deps: SchedulerDeps;
   readonly #clock: Clock;
+  readonly #logger: Runtime['logger'];
   readonly #apps: AppDirectory;
   readonly #queries: QueryService;
   #topic: Promise<TopicInfo> | undefined;
@@ -71,6 +73,7 @@ export class RunLogs {
     this.#deps = deps;
     this.#clock = runtime.clock;
     this.#storingBytesMax = poolBytes(runtime, 'runLogs');
+    this.#logger = runtime.logger;
     this.#apps = apps;
     this.#queries = queries;
   }
@@ -113,6 +116,12 @@ export class RunLogs {
       .finally(() => {
         this.#storingBytes -= bytes;
       });
+  }
+
+  /** Adds a line of the scheduler's own. If that fails, the server's log gets it. */
+  warn(driver: ShardDriver, { run, attempt, text }: WarningEffect): void {
+    const value = taskd.RunLogPart.encode({ run, attempt, lines: [{ text, timeMs: this.#clock.wallMs() }] }).finish();
+    this.append(driver, [{ run, value }]).catch(() => this.#logger.warn({ run: formatRunId(driver.shard, run) }, text));
   }
 
   read(driver: ShardDriver, request: taskd.ReadRunLogsRequest, call: ServerCall<taskd.IReadRunLogsResponse>): void {

@@ -1,11 +1,11 @@
 /** Finds a run's output in its partition of taskd.run-logs. */
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import type { OutputLease } from '../../../model/output-ledger.js';
 import { logSearchBytesMax } from '../../../model/run-log-limits.js';
 import { type OutputValue, outputBytes, outputPageBytes } from '../../../model/run-output.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type Paging, pageSize } from '../../../runtime/paging.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
-import type { OutputLease } from '../core/runs/run-outputs.js';
 
 /** Collects successive values from parts. Leaves out those that it has, and those that the shard has not counted. */
 export class OutputPage {

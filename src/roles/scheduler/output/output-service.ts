@@ -13,6 +13,7 @@
  */
 import { busy, ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
+import type { OutputLease } from '../../../model/output-ledger.js';
 import { replayRulesBudgets } from '../../../model/replay-rules.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
@@ -20,7 +21,7 @@ import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { type OutputLease, type OutputPlan, outputCount } from '../core/runs/run-outputs.js';
+import { type OutputPlan, outputCount } from '../core/runs/run-outputs.js';
 import { keyOf, type RunLogs } from '../history/run-logs.js';
 import { forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
 import { checkMayWork } from '../rights.js';

@@ -41,7 +41,7 @@ import {
 } from '../../../storage/state-machine/task-log.js';
 import { type BatchCheck, knownTypes, stopAtNewerData } from '../../../storage/state-machine/unknown-records.js';
 import type { ShardAssignment } from '../assignment/shard-assignment.js';
-import type { DispatchEffect, Effect } from '../core/effects.js';
+import type { DispatchEffect, Effect, WarningEffect } from '../core/effects.js';
 import { noBytes, tryDecode } from '../core/hot-records.js';
 import type { JobDirectory } from '../core/jobs/dependencies.js';
 import { planJob } from '../core/jobs/job-planner.js';
@@ -93,6 +93,7 @@ export interface SchedulerProcess {
   readonly jobs: JobDirectory & InputReader & { passSuccesses(driver: ShardDriver): void };
   /** Carries changes between shards: see call-relay.ts and split/shared-throttles.ts. */
   readonly relay: { turn(driver: ShardDriver): void };
+  readonly warnInRunLog: (driver: ShardDriver, warning: WarningEffect) => void;
   /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
   /** See `ShardCoreOptions.deadlockOf`. */
@@ -699,6 +700,9 @@ export class ShardDriver {
         break;
       case 'unplannable':
         this.#warnings.unplannable(effect.appId, effect.name, effect.problem);
+        break;
+      case 'warning':
+        this.#scheduler.warnInRunLog(this, effect);
         break;
       case 'ended':
         this.waiters.ended(effect.run);

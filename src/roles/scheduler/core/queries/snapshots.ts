@@ -1,6 +1,6 @@
 import type { OwnReason, ReasonCode } from '../../../../base/reason-sentences.js';
+import type { OutputLease } from '../../../../model/output-ledger.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { OutputLease } from '../runs/run-outputs.js';
 
 /** A read-only copy of a run's state, used to answer queries. */
 export interface RunSnapshot {

@@ -571,9 +571,9 @@ export class RunMachine {
 
   #succeed(row: number, offset: number, appendMs: number): void {
     const { runs, queues } = this.#state;
+    this.#state.outputs.succeeded(row);
     runs.attempts.set(row, runs.attempts.get(row) + 1);
     queues.of(row).app.succeededTotal++;
-    this.#state.outputs.succeeded(row);
     this.end(row, RunState.SUCCEEDED, offset, appendMs);
   }
 

@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
+import { OutputLedger } from '../../../../../src/model/output-ledger.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
@@ -11,6 +12,7 @@ import { TwinShard } from '../steps/twin-shard.js';
 /** A shard with its partition of taskd.run-logs. It goes through a checkpoint before each plan. */
 class EmittingShard extends TwinShard {
   readonly parts: Uint8Array[] = [];
+  planned: taskd.RunOutput | undefined;
 
   /** Appends the part of a store. Returns a function that does the rest, and returns the answer. */
   begin({ run, token }: DispatchEffect, from: number, ...texts: string[]): () => taskd.IStoredOutput {
@@ -22,6 +24,7 @@ class EmittingShard extends TwinShard {
     const restored = new ShardCore(this.nowMs, { planner: everyPlanner });
     restored.checkpoints.load(Buffer.concat(this.core.checkpoints.save()), this.nowMs);
     const plan = restored.outputs.plan(lease);
+    this.planned = plan.record;
     if (plan.part !== undefined) plan.record!.offset = this.parts.push(taskd.RunLogPart.encode(plan.part).finish()) - 1;
     return () => {
       const value = plan.record && taskd.RunOutput.encode(plan.record).finish();
@@ -90,4 +93,53 @@ t.test('a discard between the stages of a store makes the worker send those valu
   t.match(finish(), { taken: 2 });
   shard.begin(lease, 2, 'b:other', 'c:other')();
   t.same(shard.output(lease.run), ['x:fails', 'a:other', '!1', 'b:other', 'c:other']);
+});
+
+t.test('repeats are compared across stores, discards and checkpoints, for a worker of release 0.3.0', async (t) => {
+  for (const [kept, repeated, differs] of [
+    ['1', '1', false],
+    ['1', '2', true],
+    ['cipher', 'CIPHER', false],
+    ['cipher', 'longer cipher', true],
+  ] as const) {
+    const shard = new EmittingShard();
+    let lease = shard.start();
+    shard.begin(lease, 0, '0', kept)();
+    shard.step(lease, 'one');
+    shard.begin(lease, 2, 'discarded')();
+    shard.end(lease, Outcome.OUTCOME_ABANDONED, { workerStops: true });
+    lease = shard.dispatch();
+    shard.begin(lease, 0, '0')();
+    shard.begin(lease, 1, repeated, 'new')();
+    t.equal(shard.planned!.check === taskd.OutputCheck.OUTPUT_CHECK_FAILED, differs, repeated);
+  }
+});
+
+t.test('older replay rules store no digest, and their output is never compared', async (t) => {
+  const ledger = new OutputLedger({ discarded() {}, warn: (text) => t.fail(text) });
+  for (const token of [1, 2, 3]) {
+    ledger.leased();
+    const lease = new taskd.LeaseOutput({ token, values: [{ value: Buffer.from(`${token}`) }] });
+    ledger.stored(ledger.plan(lease, { mayCheck: token === 3 }).record);
+    ledger.suspended();
+    t.notMatch(JSON.stringify(new taskd.SavedOutput(ledger.saved())), /digest|check/i);
+  }
+});
+
+t.test('a value that came beside a step need not be repeated, but the later ones must', async (t) => {
+  let warnings = 0;
+  const ledger = new OutputLedger({ discarded() {}, warn: () => warnings++ });
+  const execute = (token: number, text: string, origin: object): number => {
+    ledger.leased();
+    const lease = new taskd.LeaseOutput({ token, values: [{ value: Buffer.from(text), ...origin }] });
+    ledger.stored(ledger.plan(lease, { mayCheck: true }).record);
+    ledger.stepStored({ name: 'keeps' });
+    return warnings;
+  };
+  execute(1, '0', { isBesideStep: true });
+  ledger.suspended();
+  t.same(
+    ['1', '1', '2'].map((text, i) => execute(i + 2, text, { isNew: true })),
+    [0, 0, 1],
+  );
 });
