@@ -23,3 +23,8 @@ export function olderReason(sentence: string): Reason | undefined {
   const found = sentence === '' ? undefined : patterns.find(([, pattern]) => pattern.test(sentence));
   return found && { code: found[0] };
 }
+
+/** The right that a FORBIDDEN asks for. Releases up to 0.3.0 send it only in the message, and not as the `hint`. */
+export function olderWantedRight(message: string): string | undefined {
+  return /, and this needs (.+)/.exec(message)?.[1];
+}

@@ -3,6 +3,7 @@ import type { z } from 'zod';
 import { parsePayload } from '../model/payload.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { withSpelling } from '../text/json-numbers.js';
+import { isMissing } from '../text/type-errors.js';
 import { ReportedFailure } from '../worker/attempts/report.js';
 import { errorTextMax } from '../worker/attempts/run-error.js';
 
@@ -32,7 +33,7 @@ export function unfitWorker(text: string): Error {
 
 /** Returns the checked value, or a text that names the first fault. */
 export function checkFields<S extends z.ZodObject>(schema: S, value: unknown): z.output<S> | string {
-  const found = schema.safeParse(value);
+  const found = schema.safeParse(value, { error: (issue) => (isMissing(issue) ? 'is missing' : undefined) });
   if (found.success) return found.data;
   const { issues } = found.error;
   // Report an unknown field first, because a misspelt field also causes a "missing field" error.
@@ -41,7 +42,7 @@ export function checkFields<S extends z.ZodObject>(schema: S, value: unknown): z
     return `there is no field ${issue.keys[0]}: use ${Object.keys(schema.shape).join(', ')}`;
   }
   if (issue.path.length === 0) return 'it is not a JSON object';
-  return `${issue.path.join('.')} ${/received undefined$/.test(issue.message) ? 'is missing' : issue.message}`;
+  return `${issue.path.join('.')} ${issue.message}`;
 }
 
 /**

@@ -6,7 +6,7 @@ import { withoutLineEnd } from '../base/secrets.js';
 import type { Environment } from '../runtime/process.js';
 import { InputError } from './input-error.js';
 import { readTextFile } from './text-file.js';
-import { typeError } from './type-errors.js';
+import { isMissing, typeError } from './type-errors.js';
 import { parseYaml } from './yaml-document.js';
 import { explain, misreading } from './yaml-faults.js';
 import { entriesInBrackets } from './yaml-list.js';
@@ -27,7 +27,9 @@ export function parseSettingsFile<T>(text: string, path: string, schema: z.ZodTy
     throw new InputError(`${path}:${line} is not valid YAML: ${why}`);
   }
   keepAsTyped(document);
-  const found = schema.safeParse(document.toJS({ maxAliasCount: 100 }) ?? {}, { error: typeError });
+  const found = schema.safeParse(document.toJS({ maxAliasCount: 100 }) ?? {}, {
+    error: (issue) => (isMissing(issue) ? missing : typeError(issue)),
+  });
   if (found.success) return found.data;
   const [issue] = found.error.issues;
   const place = [...issue!.path] as (string | number)[];
@@ -73,7 +75,7 @@ const missing = 'it is missing';
 
 function whyOf(issue: z.core.$ZodIssue, page: string): string {
   if (issue.code === 'unrecognized_keys') return `there is no setting ${issue.keys.join(', ')}: see ${page}`;
-  return /received undefined$/.test(issue.message) ? missing : issue.message;
+  return issue.message;
 }
 
 /**

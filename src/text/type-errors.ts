@@ -33,3 +33,7 @@ function unionError(branches: readonly (readonly z.core.$ZodIssue[])[]): string 
   );
   return wanted.length === 0 || wanted.includes(undefined) ? undefined : `must be ${[...new Set(wanted)].join(' or ')}`;
 }
+
+export function isMissing({ code, input }: z.core.$ZodRawIssue): boolean {
+  return code === 'invalid_type' && input === undefined;
+}

@@ -10,6 +10,7 @@ from simulated import URL, FakeServer, execute, now, run, simulate
 
 import taskd
 from taskd._http import AsyncHttp, Request
+from taskd._older_releases import LackingField
 
 
 async def pause(ctx: Any, seconds: float = 0) -> float:
@@ -35,8 +36,13 @@ def test_the_default_login(options: Any, slots: int, prefetch: int) -> None:
     assert FakeServer().serve(pause, **options).bodies("workers") == [profile | abilities]
 
 
+def test_a_refused_login_is_final_whatever_it_quotes() -> None:
+    with pytest.raises(taskd.InvalidRequest):
+        FakeServer(workers=[taskd.InvalidRequest('the tag "older release" is invalid')]).serve(pause)
+
+
 def test_a_login_outlasts_outages_but_not_a_revoked_token() -> None:
-    outages = [taskd.Unavailable(), taskd.OutcomeUnknown(), taskd.InvalidRequest("an older release")]
+    outages = [taskd.Unavailable(), taskd.OutcomeUnknown(), LackingField()]
     server = FakeServer(workers=[*outages, {}, taskd.NotFound(), taskd.NotAllowed()], exchange=[taskd.Unavailable()])
     with pytest.raises(taskd.NotAllowed):
         server.serve(pause)

@@ -2,9 +2,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { needing } from '../../link/needed-right.js';
 import { schedulersGroup } from '../../model/group-partition.js';
 import { jobsTopicName } from '../../model/system-topics.js';
-import { needing } from '../../net/rpc/access.js';
 import type { ControlClient } from './control-client.js';
 
 /** Interval at which `moveApp` polls for the new owner. */

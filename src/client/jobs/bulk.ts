@@ -1,11 +1,11 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { checkFunction, checkInteger, type DateLike } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
+import { needing } from '../../link/needed-right.js';
 import { erasedRunsMax } from '../../model/erasure.js';
 import type { Labels } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
 import { deadStates, type Run, type RunState, runStates } from '../../model/run.js';
-import { needing } from '../../net/rpc/access.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type Paging, pageSize } from '../../runtime/paging.js';

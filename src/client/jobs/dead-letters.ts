@@ -1,11 +1,11 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import { inEnglish } from '../../base/reason-sentences.js';
+import { needing } from '../../link/needed-right.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
-import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
 import { type FailureFilter, type Failures, failuresOf } from './failures.js';

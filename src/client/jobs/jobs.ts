@@ -3,6 +3,7 @@ import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.
 import { checkInteger, countLimit, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
+import { needing } from '../../link/needed-right.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
@@ -12,7 +13,6 @@ import { replayRulesDialects, replayRulesPolicies } from '../../model/replay-rul
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
-import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
 import { pageSize } from '../../runtime/paging.js';

@@ -1,10 +1,10 @@
 import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
+import { needing } from '../../link/needed-right.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import { replayRulesTiming } from '../../model/replay-rules.js';
 import { deadStates, finalStates, type Run } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
-import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { ShardLog } from './shard-log.js';
 

@@ -12,13 +12,13 @@
 import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
+import { needing } from '../../link/needed-right.js';
 import type { App } from '../../link/schedulers.js';
 import { erasedRunsMax } from '../../model/erasure.js';
 import { replayRulesErasure } from '../../model/replay-rules.js';
 import { finalStates, type Run, type RunState } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
-import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';

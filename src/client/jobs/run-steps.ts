@@ -2,6 +2,7 @@ import { ErrorCode, invalid, isTaskdError, notReady, TaskdError } from '../../ba
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { detailsRemedy, entryFromHistory, readPiece } from '../../link/history-search.js';
+import { needing } from '../../link/needed-right.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { type Submission, submissionNames } from '../../model/job-definition.js';
 import { encodePayload, type Payload, resultValue } from '../../model/payload.js';
@@ -17,7 +18,6 @@ import {
   stepNameLengthMax,
 } from '../../model/steps.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
-import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, readSteps } from '../../net/wire/methods.js';
 import { needsArtifact } from '../artifacts/large-payloads.js';

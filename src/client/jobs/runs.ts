@@ -3,6 +3,7 @@ import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.
 import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
+import { needing } from '../../link/needed-right.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { callersAwaitedRuns, waitsForSlot } from '../../model/awaited-runs.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
@@ -26,7 +27,6 @@ import {
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import type { AnyTasks, OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
-import { needing } from '../../net/rpc/access.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';

@@ -15,7 +15,7 @@
  *
  * A `*` at the end of a name matches any characters: `submit:*`, `work:mail-*`.
  */
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { allows, allowsAll, isClusterName, type Verb, verbs } from '../../base/rights.js';
 import type { AuthRole, Method } from '../wire/methods.js';
@@ -137,7 +137,7 @@ export class Principal {
     return this.forbidden(method.name, verb === undefined ? 'admin' : `${verb}:${nameIn(read) ?? sampleNames[verb]}`);
   }
 
-  /** Creates the error for a call that needs the right `wanted`. */
+  /** Creates the error for a call that needs the right `wanted`, which is also its `hint`. */
   forbidden(what: string, wanted: string): TaskdError {
     const rights = this.rights.join(' ');
     return refusalFor(`the token "${this.name}" does not allow ${what}: it has the rights ${rights}`, wanted);
@@ -151,29 +151,12 @@ function refusalFor(problem: string, wanted: string): TaskdError {
   const remedy =
     "use an administrator's token, or run taskctl on the machine of a server with the cluster's keys. There, " +
     "run it as the same user as taskd, set TASKD_DATA to taskd's data folder, and unset TASKD_SERVER";
-  return new TaskdError(ErrorCode.FORBIDDEN, wanted === 'admin' ? `${text}: ${remedy}` : text);
+  return new TaskdError(ErrorCode.FORBIDDEN, wanted === 'admin' ? `${text}: ${remedy}` : text, { hint: wanted });
 }
 
-/**
- * Awaits an early step of an operation, such as the lookup before a change. A server that refuses the step names the
- * rights for that step alone, and the operation would still fail with them. So the refusal is changed to name `right`,
- * which must allow the whole operation. The name of the app or topic is taken from the refusal, because a caller that
- * has only a run's id doesn't know it.
- */
-export async function needing<T>(
-  right: 'admin' | 'view' | 'manage' | 'submit' | 'consume',
-  step: Promise<T>,
-): Promise<T> {
-  try {
-    return await step;
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
-    const [problem = '', wanted] = error.message.split(beforeWanted);
-    if (wanted === undefined) throw error;
-    if (wholeRights.has(right)) throw refusalFor(problem, right);
-    const name = /(?:^submit|consume):(.+?)(?: or view)?$/.exec(wanted)?.[1];
-    throw name === undefined ? error : refusalFor(problem, `${right}:${name}`);
-  }
+/** The same refusal, for a call that needs the right `wanted`. */
+export function withWanted({ message }: TaskdError, wanted: string): TaskdError {
+  return refusalFor(message.split(beforeWanted, 1)[0]!, wanted);
 }
 
 /** Checks the tokens of new connections. */

@@ -9,7 +9,7 @@ import { FileError } from '../../runtime/files.js';
 import { formatAddress, NetError } from '../../runtime/net.js';
 import { NodeMemory } from '../../runtime/node/node-memory.js';
 import { type NodeRuntime, nodeRuntime } from '../../runtime/node/node-runtime.js';
-import { StderrLogger } from '../../runtime/node/stderr-logger.js';
+import { type LogEntry, StderrLogger } from '../../runtime/node/stderr-logger.js';
 import { SkippingClock } from '../../runtime/skipping-clock.js';
 import { within } from '../../runtime/waiting.js';
 import { logClockJumps } from '../../server/clock-jumps.js';
@@ -20,11 +20,6 @@ import { TimeSkipper } from '../../server/time-skipper.js';
 
 const loadApi = lateCode('the HTTP API', () => import('../../admin/http/cluster-api.js'));
 const host = '127.0.0.1';
-/**
- * Warnings that shards move to another scheduler. There is none, and the only one keeps serving. They would follow each
- * restart by `node --watch`.
- */
-const aboutTakeover = /^taskd warning: (a scheduler was removed from its group|this scheduler may lose its shards)/;
 
 /** The thread around a `Server` inside an application: its log, its admin port, and its end. */
 export class ThreadServer {
@@ -48,7 +43,7 @@ export class ThreadServer {
     this.#exit = exit;
     const config = configOf(settings);
     const { totalBytes } = new NodeMemory(config.memoryBytesMax).limits();
-    const runtime = nodeRuntime(new StderrLogger((line) => this.#log(line)), totalBytes);
+    const runtime = nodeRuntime(new StderrLogger((line, entry) => this.#log(line, entry)), totalBytes);
     this.#runtime = settings.isForTests ? { ...runtime, clock: new SkippingClock(runtime.clock) } : runtime;
     logClockJumps(runtime);
     this.#server = new Server(this.#runtime, config, {
@@ -113,9 +108,10 @@ export class ThreadServer {
     return { status: this.#isEnding ? 'draining' : isReady ? 'ready' : 'starting', roles: roles ?? {} };
   }
 
-  #log(line: string): void {
-    if (aboutTakeover.test(line)) return;
-    this.#lastError = /^taskd error: (.*)/.exec(line)?.[1] ?? this.#lastError;
+  #log(line: string, { level, fields, text }: LogEntry): void {
+    // There is no other scheduler, so the only one keeps serving. These warnings would follow each restart by `node --watch`.
+    if ('movesShards' in fields) return;
+    if (level === 'error') this.#lastError = text;
     this.#send({ kind: 'log', line });
   }
 

@@ -121,7 +121,8 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
     .configureOutput({
       writeOut: (text) => sink.out(text),
       writeErr: (text) => sink.err(text),
-      outputError: (text) => sink.err(`taskctl: ${usageError(text, argv)}\n`),
+      // The error is printed where it is caught, because its code is known only there.
+      outputError() {},
     })
     .option(
       '--server <host:port,...>',
@@ -212,7 +213,11 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
     refuseEmpty(program);
     await program.parseAsync(argv as string[], { from: 'user' });
   } catch (error) {
-    if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
+    if (error instanceof CommanderError) {
+      if (error.exitCode === 0) return ExitCode.OK;
+      if (error.code !== 'commander.help') sink.err(`taskctl: ${usageError(error, argv)}\n`);
+      return ExitCode.USAGE;
+    }
     if (!(error instanceof InputError)) throw error;
     sink.err(`taskctl: ${withoutTokens(printable(error.message, ' '))}\n`);
     return ExitCode.USAGE;
@@ -221,19 +226,20 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
 }
 
 /** Returns Commander's error message as one line. Adds a remedy for some common mistakes. */
-function usageError(text: string, argv: readonly string[]): string {
-  const line = withoutTokens(printable(text.replace(/^error: /, '').trim(), ' '));
-  if (line.startsWith('unknown command')) return `${line}; see taskctl --help`;
-  if (/^unknown option '-[^-]/.test(line)) {
+function usageError({ code, message }: CommanderError, argv: readonly string[]): string {
+  const line = withoutTokens(printable(message.replace(/^error: /, '').trim(), ' '));
+  if (code === 'commander.unknownCommand') return `${line}; see taskctl --help`;
+  // Only the message says which option it is.
+  if (code === 'commander.unknownOption' && /^[^']*'-[^-]/.test(line)) {
     return `${line}; if it is a name or a value, write it at the end, after "--"`;
   }
-  if (/^(?:too many arguments|required option)/.test(line)) {
+  if (code === 'commander.excessArguments' || code === 'commander.missingMandatoryOptionValue') {
     const flag = argv
       .map((word) => /^[\u2010-\u2015\u2212\uff0d]{1,2}-?([a-z][a-z-]+)(?:=|$)/.exec(word))
       .find(Boolean);
     if (flag) return `${flag[0].replace('=', '')} begins with a typographic dash: write --${flag[1]}`;
   }
-  if (line.startsWith('too many arguments')) return `${line} Put quotes around values with spaces or * in them.`;
+  if (code === 'commander.excessArguments') return `${line} Put quotes around values with spaces or * in them.`;
   return line;
 }
 

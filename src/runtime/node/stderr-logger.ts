@@ -10,6 +10,14 @@ const lineLengthMax = 2_000;
 /** Maximum number of bytes buffered while standard error isn't being read. Further lines are dropped. */
 const waitingBytesMax = 1024 * 1024;
 
+/** What a line was made from. */
+export interface LogEntry {
+  readonly level: 'warning' | 'error';
+  readonly fields: object;
+  /** The message with its fields. */
+  readonly text: string;
+}
+
 interface Told {
   atMs: number;
   /** Number of repeats suppressed since `atMs`. */
@@ -22,13 +30,13 @@ interface Told {
  * the number of repeats.
  */
 export class StderrLogger implements Logger {
-  readonly #write: (line: string) => void;
+  readonly #write: (line: string, entry: LogEntry) => void;
   readonly #nowMs: () => number;
   readonly #bindings: object;
   readonly #told: Map<string, Told>;
 
   constructor(
-    write: (line: string) => void = toStandardError,
+    write: (line: string, entry: LogEntry) => void = toStandardError,
     nowMs: () => number = performanceNow,
     bindings: object = {},
     told: Map<string, Told> = new Map<string, Told>(),
@@ -55,8 +63,9 @@ export class StderrLogger implements Logger {
     return new StderrLogger(this.#write, this.#nowMs, { ...this.#bindings, ...bindings }, this.#told);
   }
 
-  #tell(level: string, fields: object, message: string): void {
-    const line = `taskd ${level}: ${message}${textOf({ ...this.#bindings, ...fields })}`.slice(0, lineLengthMax);
+  #tell(level: LogEntry['level'], fields: object, message: string): void {
+    const text = message + textOf({ ...this.#bindings, ...fields });
+    const line = `taskd ${level}: ${text}`.slice(0, lineLengthMax);
     const nowMs = this.#nowMs();
     const before = this.#told.get(line);
     if (before !== undefined && nowMs - before.atMs < repeatMs) {
@@ -67,6 +76,7 @@ export class StderrLogger implements Logger {
     this.#told.set(line, { atMs: nowMs, more: 0 });
     this.#write(
       `${line}${before === undefined || before.more === 0 ? '' : ` (repeated ${before.more} times since it was last shown)`}\n`,
+      { level, fields, text },
     );
   }
 }

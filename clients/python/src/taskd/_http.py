@@ -6,7 +6,6 @@ import asyncio
 import json
 import math
 import random
-import re
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -27,6 +26,7 @@ from ._errors import (
     Unavailable,
 )
 from ._model import Json, encode
+from ._older_releases import lacking_field, lacks_path
 from ._tracing import active_traceparent
 from ._transport import AsyncTransport, Transport
 
@@ -42,7 +42,6 @@ _ERRORS: dict[int, type[TaskdError]] = {
     503: Unavailable,
     504: OutcomeUnknown,
 }
-_RECENT_FIELD = re.compile(r"there is no field (?:\w+ or )*(ordered|overlap|uses|batches|resumable)\b")
 
 
 @dataclass(frozen=True)
@@ -64,12 +63,6 @@ class Request:
     """It is tried once, and the answer is None if that fails."""
     is_quota_final: bool = False
     """It is not repeated after `QUOTA`. Each repeat of a submit would store another refused run."""
-
-
-def explained(refusal: str) -> str:
-    """Names the remedy if the server has refused a field because of its own age."""
-    lacking = _RECENT_FIELD.search(refusal)
-    return f"the server runs an older release, which lacks {lacking[1]!r}: update it" if lacking else refusal
 
 
 @lru_cache(256)
@@ -137,9 +130,9 @@ class _Tries:
         except (ValueError, KeyError, TypeError):
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
-        if self._request.is_recent and response.status == 404 and message.startswith("there is no /api/v1/"):
+        if self._request.is_recent and lacks_path(response.status, message):
             raise TaskdError(f"{self._endpoint.address} runs an older release, which lacks this call: update it")
-        error = _ERRORS.get(response.status, TaskdError)(explained(message))
+        error = lacking_field(message) or _ERRORS.get(response.status, TaskdError)(message)
         error.code = code
         raise error
 

@@ -17,6 +17,7 @@ from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, Taskd
 from ._http import AsyncHttp, Request, path_of
 from ._lease import Lease, logger
 from ._model import Json, encode
+from ._older_releases import LackingField
 from ._slots import AHEAD_MAX, Slots
 from ._throttle import Scope, scope_of, scopes_of
 
@@ -184,10 +185,8 @@ class Session:
             body = {**body, "resumes": {"id": self._login.id, "running": [*self._leases, *self._ends]}}
         try:
             answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
-        except InvalidRequest as error:
-            if "older release" in str(error):
-                raise Unavailable("the server is of an older release than this worker: update the server") from None
-            raise
+        except LackingField:
+            raise Unavailable("the server is of an older release than this worker: update the server") from None
         logger.info("waiting for runs of %s as %s", self._app, answer["id"].rpartition("~")[0])
         kept = set(answer.get("running", ()))
         for token in self._leases.keys() - kept:

@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, cast
 
 from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
-from ._http import Request, explained, path_of
+from ._http import Request, path_of
 from ._model import Json, RunOptions, encode, run_fields_of
+from ._older_releases import lacking_field
 
 _RUNS_MAX = 2_000
 _BYTES_MAX = 1_000_000
@@ -105,8 +106,9 @@ class ManySubmissions:
     def answered(self, answer: Json) -> None:
         for index, outcome in zip(self._batches.pop(0), answer["outcomes"], strict=True):
             if refusal := outcome.get("error"):
-                self._outcomes[index] = error = _ERRORS.get(refusal["code"], Unavailable)(explained(refusal["message"]))
-                error.code = refusal["code"]
+                code, message = refusal["code"], refusal["message"]
+                self._outcomes[index] = error = lacking_field(message) or _ERRORS.get(code, Unavailable)(message)
+                error.code = code
             else:
                 self._outcomes[index] = submitted_id(outcome)
 

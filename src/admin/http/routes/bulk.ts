@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { checkErasable, jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
-import { needing } from '../../../net/rpc/access.js';
+import { needing } from '../../../link/needed-right.js';
 import { pageMs } from '../../../runtime/paging.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Position } from '../../../client/consumer/positions.js';
-import { needing } from '../../../net/rpc/access.js';
+import { needing } from '../../../link/needed-right.js';
 import { pageSize } from '../../../runtime/paging.js';
 import { recordJson } from '../../../text/record-format.js';
 import { instant } from '../instant-shape.js';

@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
+import { needing } from '../../../link/needed-right.js';
 import { deadStates, finalStates, type Run, type RunState, runStates } from '../../../model/run.js';
-import { needing } from '../../../net/rpc/access.js';
 import { pageSize } from '../../../runtime/paging.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { runJson } from '../../operations/runs.js';

@@ -4,7 +4,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
 import type { Paused } from '../../../client/jobs/app-pauses.js';
 import type { AppSplit, AppThrottle, AttachedWorker } from '../../../client/jobs/apps.js';
-import { needing } from '../../../net/rpc/access.js';
+import { needing } from '../../../link/needed-right.js';
 import { shownSettings } from '../../../text/job-settings.js';
 import { counted, duration, parseCount } from '../../../text/quantities.js';
 import { ExitCode } from '../../exit-codes.js';

@@ -1,7 +1,7 @@
 /** `jobs fires` and `jobs backfill`: list a job's scheduled times in a period, or create runs for them. */
 import type { Command } from 'commander';
+import { needing } from '../../../link/needed-right.js';
 import { periodMsMax } from '../../../model/setting-catalogue.js';
-import { needing } from '../../../net/rpc/access.js';
 import { type JobTime, jobInstant, jobTimeHelp, parseJobTime } from '../../../text/instants.js';
 import { fireText } from '../../../text/job-views.js';
 import { counted, parseCount } from '../../../text/quantities.js';

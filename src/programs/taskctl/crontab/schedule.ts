@@ -26,8 +26,6 @@ const fields: readonly Field[] = [
 
 const macros: readonly string[] = ['@yearly', '@annually', '@monthly', '@weekly', '@daily', '@midnight', '@hourly'];
 
-const backward = 'the backward range';
-
 export interface Translation {
   readonly cron: string;
   readonly differences: readonly Finding[];
@@ -44,15 +42,15 @@ export function translateSchedule(schedule: string, seed: string): Translation {
     throw new Refusal('taskd has no @reboot', 'keep this line in cron, or make it a service of systemd');
   }
   if (schedule.startsWith('@')) throw new WrongLine(`cron has no ${schedule}`, `write one of ${macros.join(' ')}`);
-  const differences: Finding[] = [];
-  const texts = schedule.split(' ').map((text, at) => translateField(fields[at]!, text, seed, differences));
+  const ofFields = fields.map((): Finding[] => []);
+  const texts = schedule.split(' ').map((text, at) => translateField(fields[at]!, text, seed, ofFields[at]!));
   // If neither the day of the month (`texts[2]`) nor the weekday (`texts[4]`) starts with `*`, cron fires when either
   // one matches. So if one of the two matches nothing, the other alone decides. taskd's syntax has no empty field, so
   // write `*` instead. This also lets the other field decide alone.
   if (texts[2] === '' && /^\w/.test(texts[4]!)) texts[2] = '*';
   if (texts[4] === '' && /^\w/.test(texts[2]!)) texts[4] = '*';
-  if (!texts.includes('')) return { cron: texts.join(' '), differences };
-  const { reason, remedy } = differences.find((each) => each.reason.startsWith(backward))!;
+  if (!texts.includes('')) return { cron: texts.join(' '), differences: ofFields.flat() };
+  const { reason, remedy } = ofFields[texts.indexOf('')]![0]!;
   throw new Refusal(`${reason}, so the line never fires`, remedy);
 }
 
@@ -81,12 +79,12 @@ function translateField(field: Field, text: string, seed: string, differences: F
     if (from > to && to === 0 && field.name === 'day-of-week') {
       // cronie reads a Sunday at the end of a range as 7.
       differences.push({
-        reason: `${backward} ${item} matches nothing in Debian's cron (cronie differs: it reads the final Sunday as 7)`,
+        reason: `the backward range ${item} matches nothing in Debian's cron (cronie differs: it reads the final Sunday as 7)`,
         remedy: `to fire on these days, write ${from}-7${stepText === undefined ? '' : `/${step}`}`,
       });
     } else if (from > to) {
       const remedy = `if it should wrap around, write ${from}-${field.max},${field.min}-${to}`;
-      differences.push({ reason: `${backward} ${item} matches nothing, as in Debian's cron`, remedy });
+      differences.push({ reason: `the backward range ${item} matches nothing, as in Debian's cron`, remedy });
     } else if (first === undefined && at === 0) {
       // Keep a leading `*`. It affects how the day fields are combined, and what happens when the clocks change.
       kept.push(step > field.stepMax ? `*/${field.stepMax}` : item);

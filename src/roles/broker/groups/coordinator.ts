@@ -575,7 +575,7 @@ function logRemoval(logger: Logger, { group, memberId }: Member, reason: taskd.M
   const cause = `it has crashed, was cut off, or did not run for ${schedulerSessionMs} ms`;
   const remedy = 'if this repeats, check its CPU, memory and network';
   logger.warn(
-    { memberId, why },
+    { memberId, why, movesShards: true },
     `a scheduler was removed from its group and loses its shards, because ${cause}: ${remedy}`,
   );
 }

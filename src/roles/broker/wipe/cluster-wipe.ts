@@ -76,6 +76,8 @@ export class ClusterWipe implements WipeWork {
   }
 }
 
+const nameOf = ({ id }: MirrorPeer): string => `broker ${id}`;
+
 /** One wipe. */
 class Round {
   readonly away: MirrorPeer[] = [];
@@ -97,9 +99,10 @@ class Round {
   /** Returns what is left. Throws NOT_READY if something has failed. */
   outcome(): string[] {
     if (this.#failures.size === 0) return [...this.#left];
-    const isBroker = (reason: string): number => Number(reason.startsWith('broker'));
-    const reasons = Array.from(this.#failures, ([what, why]) => `${what}: ${why}`);
-    const shown = reasons.sort((a, b) => isBroker(b) - isBroker(a)).slice(0, reasonsShownMax);
+    // A broker that is down explains other failures, so it comes first.
+    const peers = new Set(this.#peers.map(nameOf));
+    const reasons = [...this.#failures].sort(([a], [b]) => Number(peers.has(b)) - Number(peers.has(a)));
+    const shown = reasons.slice(0, reasonsShownMax).map(([what, why]) => `${what}: ${why}`);
     if (reasons.length > shown.length) shown.push(`${reasons.length - shown.length} more`);
     const remedy = 'All else is wiped. taskd finishes the wipe by itself when it can; to be sure, wipe again then';
     throw new TaskdError(ErrorCode.NOT_READY, `the wipe is not complete (${shown.join('; ')}). ${remedy}`);
@@ -188,7 +191,7 @@ class Round {
   /** Runs `work` for each other broker that has not failed in this wipe. It returns what it leaves. */
   async #onPeers(work: (peer: MirrorPeer) => Promise<readonly string[]>): Promise<void> {
     const outcomes = this.#peers.map(async (peer) => {
-      const left = await this.#try(`broker ${peer.id}`, () =>
+      const left = await this.#try(nameOf(peer), () =>
         peer.isUp() ? work(peer) : Promise.reject(new Error('it is down')),
       );
       if (left === undefined && !peer.isUp() && !this.away.includes(peer)) this.away.push(peer);

@@ -60,7 +60,7 @@ export class BrokerGroupMember implements GroupMember {
         const cause = `the broker did not answer, or this process did not run, for ${schedulerSessionMs} ms`;
         const remedy = 'if this repeats, check the CPU, memory and network of both';
         runtime.logger.warn(
-          { shards: holdings.length },
+          { shards: holdings.length, movesShards: true },
           `this scheduler may lose its shards, because ${cause}: ${remedy}`,
         );
       },

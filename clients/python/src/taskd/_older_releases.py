@@ -1,0 +1,24 @@
+"""Recognizes that a server has refused a request because of its own age.
+
+Released servers give an unknown field or path the same code as any other wrong request, so only their sentences tell.
+No other module may decide by the text of a server's error.
+"""
+
+import re
+
+from ._errors import InvalidRequest
+
+_RECENT_FIELD = re.compile(r"there is no field (?:\w+ or )*(ordered|overlap|uses|batches|resumable)\b")
+
+
+class LackingField(InvalidRequest):
+    """The server is older than a field of the request."""
+
+
+def lacking_field(refusal: str) -> LackingField | None:
+    found = _RECENT_FIELD.search(refusal)
+    return LackingField(f"the server runs an older release, which lacks {found[1]!r}: update it") if found else None
+
+
+def lacks_path(status: int, refusal: str) -> bool:
+    return status == 404 and refusal.startswith("there is no /api/v1/")
