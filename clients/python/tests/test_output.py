@@ -12,7 +12,7 @@ from conftest import ROOT, Taskd, until
 
 import taskd
 from taskd._http import AsyncHttp, Request
-from taskd.testing import run_processor
+from taskd.testing import Signal, run_processor
 
 
 def output_of(client: taskd.Client, run_id: str, after: str | None = None) -> list[taskd.RunEvent]:
@@ -315,3 +315,32 @@ def test_a_refused_value_is_final_only_for_its_run_of_a_batch(
             talk.result(ids[1], timeout=60)
         assert [talk.result(each, timeout=60) for each in ids[::2]] == [2, 2]
     assert client.get(ids[1]).attempt == 1
+
+
+@pytest.mark.parametrize(("later", "warnings"), [("ba", 0), ("abc", 0), ("ax", 1), ("a", 1)])
+@pytest.mark.parametrize("last", ["", "z"])
+def test_other_repeats_warn_on_a_server_and_in_a_unit_test(
+    client: taskd.Client, worker: taskd.Worker, caplog: pytest.LogCaptureFixture, later: str, last: str, warnings: int
+) -> None:
+    answers = ["ab", later] * 2
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        for letter in answers.pop(0):
+            ctx.emit(letter)
+        try:
+            ctx.wait_for("go")
+        except taskd.Interrupted:
+            waits.set()
+            raise
+        for letter in last:
+            ctx.emit(letter)
+
+    waits = threading.Event()
+    with worker:
+        run = flow.submit()
+        assert waits.wait(60)
+        client.signal(run, "go")
+        assert sum("has not repeated" in str(event) for event in client.watch(run)) == warnings
+    run_processor(flow, signals=[Signal("go", after=5)])
+    assert caplog.text.count("has not repeated") == warnings

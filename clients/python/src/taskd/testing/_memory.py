@@ -17,6 +17,7 @@ from .._journal import entry_name
 from .._lease import Lease
 from .._model import Duration, Json, milliseconds
 from .._values import to_json
+from ._output import MemoryOutput
 
 _KINDS = {"steps": "step", "sleeps": "sleep", "waits": "waitFor", "calls": "call"}
 
@@ -43,13 +44,10 @@ class MemoryRun:
         """When each open wait ends, and how that changes its step."""
         self._now_ms, self._start_ms = 0.0, time.time() * 1000
         self.is_cancelled = False
-        self.output: list[Json] = []
-        """The values that a watcher would keep."""
-        self._repeats = 0
-        """How many more values outside steps this execution emits again."""
+        self.output = MemoryOutput()
 
     def taken(self) -> Json:
-        self._repeats = sum("step" not in each for each in self.output)
+        self.output.leased()
         return {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
 
     def answer(self, operation: str, body: Json) -> Json:
@@ -57,7 +55,7 @@ class MemoryRun:
             return {"mayBegin": self.is_cancelled or not self._cancel.is_set()}
         if operation == "output":
             for each in body["values"]:
-                self._emit(each)
+                self.output.add(each)
             return {"roomBytes": sys.maxsize}
         if operation == "throttles":
             return {}
@@ -68,7 +66,7 @@ class MemoryRun:
         step = {**body, "name": name, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")}
         self._steps[name] = step
         if "error" in body:
-            self.output = [each for each in self.output if each.get("step") != name]
+            self.output.discard(name)
         if "retryAfterMs" in body:
             step.update(tries=tries, isDue=False)
             self._waits[name] = self._now_ms + body["retryAfterMs"], {"isDue": True}
@@ -105,14 +103,6 @@ class MemoryRun:
         self._now_ms = max(self._now_ms, due_ms)
         step = self._steps.pop(name)
         self._steps[name] = step | (change or self._call(step["run"])) | {"isSeen": False}
-
-    def _emit(self, emitted: Json) -> None:
-        if emitted.get("isNew"):
-            self._repeats = 0
-        if "step" in emitted or not self._repeats:
-            self.output.append(emitted)
-        else:
-            self._repeats -= 1
 
     def _end_of_wait(self, body: Json) -> tuple[float, Json]:
         end_ms = self._now_ms + body.get("timeoutMs", math.inf)

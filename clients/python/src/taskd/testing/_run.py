@@ -105,9 +105,10 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
             elif memory.is_cancelled:
                 raise Cancelled("the run was cancelled")
             else:
+                memory.output.end_repeats()
                 return processor._signature.result_of(to_json(body["result"]))
     finally:
-        options.get("output", []).extend(each["value"] for each in memory.output)
+        options.get("output", []).extend(each["value"] for each in memory.output.kept)
     raise AssertionError(f"the run has not ended after {_EXECUTIONS_MAX} waits: let its loop end in this test")
 
 
@@ -123,7 +124,7 @@ async def _run_batch(
     runs = [_memory_run(processor, number, item, options) for number, item in enumerate(items, 1)]
     leases = [MemoryLease(each) for each in runs]
     endings = await perform(BatchLease(leases), processor, options.get("middleware", ()), start, math.inf)
-    options.get("output", []).extend([each["value"] for each in run.output] for run in runs)
+    options.get("output", []).extend([each["value"] for each in run.output.kept] for run in runs)
     return [
         lease.error or processor._signature.result_of(to_json(body["result"]))
         for lease, (_, body) in zip(leases, endings, strict=True)
