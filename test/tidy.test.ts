@@ -100,7 +100,7 @@ t.test('the simulated code takes random numbers from the seam', async (t) => {
 });
 
 t.test('test/ has the same folders as src/', async (t) => {
-  const own = /^test\/(?:support|conformance|golden|sim|e2e|types|docs|scripts)\//;
+  const own = /^test\/(?:support|conformance|golden|sim|stories|e2e|types|docs|scripts)\//;
   const hasTwin = (path: string): boolean => existsSync(join(root, posix.dirname(path).replace('test', 'src')));
   const strays = tests.map(({ path }) => path).filter((path) => !own.test(path) && !hasTwin(path));
   t.same(strays, []);

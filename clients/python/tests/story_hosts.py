@@ -1,0 +1,104 @@
+"""The Python hosts of the flow stories. test/stories/python.long.test.ts starts this program.
+
+`sync|async|pool PORT PROXY_PORT PROCESSOR…` is a worker. `kit FILE` prints the endings of the plays in the file.
+"""
+
+import contextlib
+import json
+import logging.handlers
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+from story_flow import HOUR, Json, Notes, async_flow, plain_flow
+
+import taskd
+from taskd.testing import Signal, run_processor
+
+OPTIONS: dict[str, Json] = {
+    "flow": {},
+    "strictCancel": {"strict_cancel": True},
+    "stepRetry": {"step_retry": taskd.Retry(3, [HOUR / 3])},
+}
+
+
+def register(worker: taskd.Worker, name: str, is_async: bool) -> Any:
+    function: Any = async_flow if is_async else plain_flow
+    return worker.processor(function, name=name, **OPTIONS[name.removesuffix(".async")])
+
+
+def serve(kind: str, _port: str, proxy_port: str, *names: str) -> None:
+    pool: Json = {"pool": "process", "slots": 3} if kind == "pool" else {}
+    worker = taskd.Worker("stories", url=f"http://127.0.0.1:{proxy_port}", lost_after=8, **pool)
+    for name in names:
+        register(worker, name, kind == "async" or name.endswith(".async"))
+    with worker:
+        print("ready", flush=True)
+        threading.Event().wait()
+
+
+class KitPlay:
+    def __init__(self, play: Json) -> None:
+        name, self._script = play["processor"], play["script"]
+        self._processor = register(taskd.Worker("stories"), name, name.endswith(".async"))
+        self._notes = Notes(self._script["notes"])
+        self._cancel, self._ended = threading.Event(), threading.Event()
+
+    def ending(self) -> Json:
+        events = self._happen(lambda event: "signal" in event and "hour" in event)
+        signals = [Signal(each["signal"], each.get("value", each["signal"]), each["hour"] * HOUR) for each in events]
+        output: list[Any] = []
+        log = logging.handlers.BufferingHandler(sys.maxsize)
+        logging.getLogger("taskd.run").handlers = [log]
+        threading.Thread(target=self._during_steps).start()
+        try:
+            result = run_processor(
+                self._processor,
+                self._script,
+                signals=signals,
+                children={"flow": _child},
+                cancel=self._cancel,
+                middleware=[self._after_execution],
+                output=output,
+            )
+            outcome = {"state": "SUCCEEDED", "result": result}
+        except taskd.Cancelled:
+            outcome = {"state": "CANCELLED"}
+        except Exception as error:
+            outcome = {"state": "REJECTED" if isinstance(error, AssertionError) else "DEAD", "error": repr(error)}
+        finally:
+            self._ended.set()
+        return {**outcome, "output": output, "log": [each.getMessage() for each in log.buffer]}
+
+    def _during_steps(self) -> None:
+        while not self._ended.wait(0.02):
+            self._happen(lambda event: self._notes.count("did", event.get("during")))
+
+    @contextlib.contextmanager
+    def _after_execution(self, _: object) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            self._happen(lambda event: self._notes.count("reached", event.get("waitingAt")))
+
+    def _happen(self, is_due: Callable[[Json], object]) -> list[Json]:
+        due = {index: event for index, event in enumerate(self._script["events"]) if is_due(event)}
+        for index, event in due.items():
+            if "cancel" in event:
+                self._cancel.set()
+            self._notes.add("happened", index)
+        return list(due.values())
+
+
+def _child(script: Json) -> Any:
+    return run_processor(async_flow, script, children={"flow": _child})
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "kit":
+        logging.basicConfig(level=logging.INFO, handlers=[logging.NullHandler()])
+        print(json.dumps([KitPlay(each).ending() for each in json.loads(Path(sys.argv[2]).read_text())]))
+    else:
+        serve(*sys.argv[1:])

@@ -1,0 +1,182 @@
+/** Interprets the code of a story with the public API. clients/python/tests/story_flow.py does the same in Python. */
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  AttemptStopped,
+  NonRetryable,
+  type ProcessorContext,
+  RetryAfter,
+  StepFailed,
+  Throttled,
+} from '../../../src/worker/worker.js';
+import { poll } from '../../support/poll.js';
+import { Notes } from '../notes.js';
+import { type Branch, type Code, type Failing, hourMs, type Operation, type Script, type Step } from '../story.js';
+
+/** The processors besides `flow`, and their options. */
+export const processorOptions = {
+  strictCancel: { strictCancel: true },
+  stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
+} as const;
+
+export default function flow(script: Script, context: ProcessorContext): Promise<unknown> {
+  return new Flow(script, context).execute();
+}
+
+class Flow {
+  readonly #script: Script;
+  readonly #context: ProcessorContext;
+  readonly #notes: Notes;
+  readonly #kept = new Map<string, unknown>();
+  readonly #waits = new Map<string, number>();
+
+  constructor(script: Script, context: ProcessorContext) {
+    this.#script = script;
+    this.#context = context;
+    this.#notes = new Notes(script.notes);
+  }
+
+  execute(): Promise<unknown> {
+    let { code } = this.#script;
+    for (const [index, event] of this.#script.events.entries())
+      if ('deploy' in event && this.#notes.count('happened', index) > 0) code = event.deploy;
+    return this.#run(code);
+  }
+
+  async #run(code: Code = []): Promise<unknown> {
+    let value: unknown = null;
+    for (const operation of code) {
+      const name = this.#reach(operation);
+      try {
+        value = plain(await this.#begin(operation));
+      } catch (error) {
+        if (name !== undefined) this.#notes.add('got', name, `throws ${errorText(error)}`);
+        throw error;
+      }
+      if (name !== undefined) this.#notes.add('got', name, value);
+      if ('patched' in operation) await this.#run(value ? operation.new : operation.old);
+    }
+    return value;
+  }
+
+  /** An operation's name is its first field. Further waits for a signal are numbered, as in `paid #2`. */
+  #reach(operation: Operation): string | undefined {
+    const [first] = Object.values(operation);
+    if (typeof first !== 'string' || 'keep' in operation) return undefined;
+    const number = 'waitFor' in operation ? (this.#waits.get(first) ?? 0) + 1 : 1;
+    if ('waitFor' in operation) this.#waits.set(first, number);
+    const name = number === 1 ? first : `${first} #${number}`;
+    this.#notes.add('reached', name);
+    return name;
+  }
+
+  #branch(branch: Branch): unknown {
+    if ('length' in branch) return this.#run(branch);
+    this.#reach(branch);
+    return this.#begin(branch);
+  }
+
+  #begin(op: Operation): unknown {
+    const context = this.#context;
+    const spared = 'cancellable' in op ? { cancellable: false } : {};
+    if ('step' in op) {
+      const retry = op.tries === undefined ? {} : { retry: { attemptsMax: op.tries, delaysMs: [hourMs / 3] } };
+      return context.step(op.step, ({ idempotencyKey }) => this.#inStep(op, idempotencyKey), { ...retry, ...spared });
+    }
+    if ('sleep' in op) {
+      const { sleep: name, hours } = op;
+      return context.sleep(name, hours * hourMs);
+    }
+    if ('waitFor' in op)
+      return context.waitFor(op.waitFor, op.hours === undefined ? {} : { timeoutMs: op.hours * hourMs });
+    if ('call' in op) {
+      const script = { notes: this.#script.notes, code: op.child, events: [] };
+      const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
+      return context.call(op.call, { processor: 'flow', arguments: script, retry, ...spared });
+    }
+    if ('patched' in op) return context.patched(op.patched);
+    if ('emit' in op) return this.#emit(this.#notes.count('reached', op.emit) > 1 ? (op.later ?? op.emit) : op.emit);
+    if ('emitBytes' in op) return context.emit('x'.repeat(op.emitBytes));
+    if ('log' in op) return context.log(op.log);
+    if ('effect' in op) return this.#notes.add('did', op.effect);
+    if ('work' in op) return this.#work(op, this.#notes.count('reached', op.work));
+    if ('throw' in op) return failIfDue({ fails: 'always', ...op }, this.#notes.count('reached', op.throw));
+    if ('try' in op) return this.#try(op);
+    if ('all' in op) return this.#all(op);
+    if ('race' in op) return Promise.race(op.of.map((branch) => this.#branch(branch)));
+    if ('keep' in op) return void this.#kept.set(op.keep, this.#branch(op.promise));
+    if ('join' in op) return this.#kept.get(op.join);
+    return Promise.race([this.#run(op.timeLimit), this.#leftoverTimer()]);
+  }
+
+  async #inStep(op: Step, key: string): Promise<unknown> {
+    this.#notes.add('did', op.step, key);
+    const calls = this.#notes.count('did', op.step);
+    await this.#run(op.does);
+    for (const [index, event] of this.#script.events.entries()) {
+      if (calls > 1 || !('during' in event) || event.during !== op.step) continue;
+      await poll(() => this.#notes.count('happened', index) > 0);
+      if ('cancel' in event) await poll(() => this.#context.signal.aborted);
+    }
+    failIfDue(op, calls);
+    return 'returns' in op ? op.returns : op.step;
+  }
+
+  async #emit(words: string): Promise<void> {
+    for (const word of words.split(' ')) await this.#context.emit(word);
+  }
+
+  async #work(op: Failing, calls: number): Promise<void> {
+    // Real time: the run is usually suspended meanwhile. The story has the same effects if it isn't.
+    await delay(300);
+    failIfDue(op, calls);
+  }
+
+  async #leftoverTimer(): Promise<void> {
+    await new Promise<void>((resolve) => this.#context.defer(resolve));
+    await this.#work({ fails: 'always', error: 'TimeoutError' }, 1);
+  }
+
+  async #try(op: Extract<Operation, { try: Code }>): Promise<unknown> {
+    try {
+      return await this.#run(op.try);
+    } catch (error) {
+      const value = await this.#run(op.catch);
+      if (op.rethrow) throw error;
+      return value;
+    }
+  }
+
+  async #all({ all, queued, settled }: Extract<Operation, { all: unknown }>): Promise<unknown> {
+    let last: Promise<unknown> = Promise.resolve();
+    const promises = all.map((branch) => {
+      const begin = (): unknown => this.#branch(branch);
+      return queued ? (last = last.then(begin, begin)) : begin();
+    });
+    if (settled)
+      for (const each of await Promise.allSettled(promises)) if (each.status === 'rejected') throw each.reason;
+    return (await Promise.all(promises)).map(plain);
+  }
+}
+
+function failIfDue({ fails = 0, error }: Failing, calls: number): void {
+  if (fails !== 'always' && calls > fails) return;
+  if (error === 'NonRetryable') throw new NonRetryable('no');
+  if (error === 'RetryAfter') throw new RetryAfter(3 * hourMs);
+  if (error === 'Throttled') throw new Throttled(hourMs);
+  throw error === undefined
+    ? Object.assign(new Error('no'), { name: 'Declined', code: 51 })
+    : new DOMException('no', error);
+}
+
+/** Unwraps the value of a signal. */
+function plain(value: unknown): unknown {
+  return (typeof value === 'object' && value !== null && 'value' in value ? value.value : value) ?? null;
+}
+
+function errorText(error: unknown): string {
+  if (error instanceof AttemptStopped) return 'the cancel';
+  if (error instanceof StepFailed) return `StepFailed of ${errorText(error.cause)}`;
+  const { name, message, code, codeName } = error as Error & { code?: number; codeName?: string };
+  if (name === 'Declined' && (message !== 'no' || code !== 51)) return 'a damaged copy of Declined';
+  return codeName ?? name;
+}

@@ -1,0 +1,52 @@
+/** Plays stories with `runProcessor`. */
+import { runProcessor } from '../../../src/worker/testing.js';
+import type { ProcessorContext } from '../../../src/worker/worker.js';
+import { poll } from '../../support/poll.js';
+import type { Ending, Host, Play } from '../check.js';
+import { Notes } from '../notes.js';
+import { type Event, hourMs, type Script } from '../story.js';
+import flow, { processorOptions } from './flow.js';
+
+export const nodeKit: Host = (plays) => Promise.all(plays.map(play));
+
+async function play({ story, script }: Play): Promise<Ending> {
+  const notes = new Notes(script.notes);
+  const cancel = new AbortController();
+  const happen = (isDue: (event: Event) => boolean): void => {
+    for (const [index, event] of script.events.entries()) {
+      if (!isDue(event) || notes.count('happened', index) > 0) continue;
+      if ('cancel' in event) cancel.abort();
+      notes.add('happened', index);
+    }
+  };
+  const run = (args: Script, context: ProcessorContext): Promise<unknown> => {
+    context.defer(() => happen((event) => 'waitingAt' in event && notes.count('reached', event.waitingAt) > 0));
+    return flow(args, context);
+  };
+  const signals = script.events.flatMap((event, index) => {
+    if (!('signal' in event && 'hour' in event)) return [];
+    notes.add('happened', index);
+    return { name: event.signal, value: event.value ?? event.signal, afterMs: event.hour * hourMs };
+  });
+  let hasEnded = false;
+  const watching = poll(() => {
+    happen((event) => 'during' in event && notes.count('did', event.during) > 0);
+    return hasEnded;
+  });
+  let shown: { value: unknown; passage: number }[] = [];
+  const log: string[] = [];
+  const processor = story.option === undefined ? run : { run, ...processorOptions[story.option] };
+  const ended = await runProcessor(processor, script, {
+    signals,
+    children: { flow },
+    cancel: cancel.signal,
+    onLog: (text) => log.push(text),
+    onOutput: (value, { passage }) => shown.push({ value, passage }),
+    onDiscard: (passage) => (shown = shown.filter((each) => each.passage !== passage)),
+  }).catch((error: unknown) => ({ outcome: 'rejected' as const, error }));
+  hasEnded = true;
+  await watching;
+  const state = ended.outcome === 'failed' ? 'DEAD' : ended.outcome.toUpperCase();
+  const outcome = ended.outcome === 'succeeded' ? { result: ended.value } : { error: String(ended.error) };
+  return { state, ...outcome, output: shown.map(({ value }) => value), log };
+}

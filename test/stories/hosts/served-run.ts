@@ -1,0 +1,115 @@
+/** One story on a server: submits its run, performs its events, and reads its ending, all through the client. */
+import { type TaskdClient, TaskdError } from '../../../src/client/client.js';
+import type { Ending, Play } from '../check.js';
+import { Notes } from '../notes.js';
+import { type Event, uses } from '../story.js';
+
+export class ServedRun {
+  readonly play: Play;
+  readonly #client: TaskdClient;
+  readonly #killWorker: () => Promise<void>;
+  readonly #notes: Notes;
+  readonly #coming: Map<number, Event>;
+  readonly #refused: string[] = [];
+  /** Signals go to the first id, also after a replay. */
+  #firstId = '';
+  #id = '';
+
+  constructor(play: Play, client: TaskdClient, killWorker: () => Promise<void>) {
+    this.play = play;
+    this.#client = client;
+    this.#killWorker = killWorker;
+    this.#notes = new Notes(play.script.notes);
+    this.#coming = new Map(play.script.events.entries());
+  }
+
+  async submit(): Promise<void> {
+    const { story, processor, script } = this.play;
+    const retry = { attemptsMax: story.attempts ?? 1, delaysMs: [1] };
+    this.#id = this.#firstId = (await this.#client.runs.submit('stories', { processor, arguments: script, retry })).id;
+  }
+
+  /** Performs the events for which a step is waiting. */
+  async duringSteps(): Promise<void> {
+    await this.#happen((event) => 'during' in event && this.#notes.count('did', event.during) > 0);
+  }
+
+  /** Call this while no run executes. Returns true if an event was due. */
+  atRest(hour: number): Promise<boolean> {
+    return this.#happen((event) =>
+      'waitingAt' in event ? this.#notes.count('reached', event.waitingAt) > 0 : 'hour' in event && event.hour === hour,
+    );
+  }
+
+  losesAnswerTo(requests: string): Promise<boolean> {
+    return this.#happen(async (event) => {
+      if (!('loseAnswer' in event && requests.includes(event.loseAnswer))) return false;
+      return (await this.#client.runs.steps(this.#id)).some(({ name }) => name === event.loseAnswer);
+    });
+  }
+
+  async hasEnded(): Promise<boolean> {
+    return ['SUCCEEDED', 'DEAD', 'CANCELLED'].includes((await this.#client.runs.get(this.#id)).state);
+  }
+
+  async ending(): Promise<Ending> {
+    const { runs } = this.#client;
+    const { expect } = this.play.story;
+    let shown: { value: unknown; passage: number }[] = [];
+    const log: string[] = [];
+    const isWatched = uses(expect, 'output', 'log', 'warnings', 'warnsOf') && (await this.hasEnded());
+    for await (const event of isWatched ? runs.watch(this.#id) : []) {
+      if (event.type === 'output') shown.push(event);
+      if (event.type === 'discard') shown = shown.filter(({ passage }) => passage !== event.passage);
+      if (event.type === 'log') log.push(event.text);
+    }
+    const children: Record<string, string> = {};
+    for (const name of Object.keys(expect.children ?? {}))
+      children[name] = (await runs.get(await this.#childOf(name))).state;
+    const { state, value: result, error, attempt } = await runs.get(this.#id);
+    return {
+      state,
+      result,
+      error,
+      attempt,
+      children,
+      log,
+      output: shown.map(({ value }) => value),
+      refused: this.#refused,
+    };
+  }
+
+  /** Performs the first event that is due. */
+  async #happen(isDue: (event: Event) => boolean | Promise<boolean>): Promise<boolean> {
+    for (const [index, event] of this.#coming) {
+      if (!(await isDue(event)) || !this.#coming.delete(index)) continue;
+      await this.#perform(event).catch((error: unknown) => {
+        this.#refused.push(error instanceof TaskdError ? error.codeName : String(error));
+      });
+      this.#notes.add('happened', index);
+      return true;
+    }
+    return false;
+  }
+
+  async #perform(event: Event): Promise<void> {
+    const { runs, dead } = this.#client;
+    if ('signal' in event) {
+      const { signal, value = signal, idempotencyKey } = event;
+      await runs.signal(this.#firstId, signal, value, idempotencyKey === undefined ? {} : { idempotencyKey });
+    } else if ('replay' in event) {
+      const { fromStep } = event;
+      this.#id = (await dead.replay(this.#id, fromStep === undefined ? {} : { fromStep })).id;
+    } else if ('child' in event) {
+      const id = await this.#childOf(event.child);
+      if (event.is === 'replayed') await dead.replay(id);
+      else if (event.is === 'purged') await dead.purge(id);
+      else await runs.cancel(id);
+    } else if ('cancel' in event) await runs.cancel(this.#id);
+    else if ('killWorker' in event) await this.#killWorker();
+  }
+
+  async #childOf(call: string): Promise<string> {
+    return (await this.#client.runs.steps(this.#id)).find(({ name }) => name === call)!.child!.runId!;
+  }
+}

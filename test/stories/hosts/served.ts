@@ -1,0 +1,95 @@
+/**
+ * Plays stories on one test server with one worker. The stories share the server's clock, which moves an hour at a time,
+ * and only when no run executes and no event is due.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { freePort } from '../../../scripts/programs.js';
+import { TaskdClient } from '../../../src/client/client.js';
+import { startTestServer, type TestServer } from '../../../src/worker/testing.js';
+import { poll } from '../../support/poll.js';
+import type { Host } from '../check.js';
+import { fieldsIn, hourMs, uses } from '../story.js';
+import { lossyProxy } from './lossy-proxy.js';
+import { ServedRun } from './served-run.js';
+
+/** Each story ends within this time. */
+const hoursMax = 10;
+/** After this time, a run with `work` counts as stuck. Its story fails, and the others go on. */
+const stuckMs = 30_000;
+
+/** `command` starts the worker. It also gets the server's port, the proxy's port, and the names of the processors. */
+export function served(protocol: 'native' | 'http', command: readonly string[]): Host {
+  return async (plays) => {
+    const adminPort = protocol === 'http' ? await freePort() : undefined;
+    const server = await startTestServer(adminPort === undefined ? {} : { adminPort });
+    const client = new TaskdClient({ servers: server.servers });
+    const port = adminPort ?? Number(server.servers[0]!.split(':')[1]);
+    let alone: ServedRun | undefined;
+    const proxy = await lossyProxy(port, async (requests) => alone?.losesAnswerTo(requests) ?? false);
+    const processors = new Set(['flow', ...plays.map(({ processor }) => processor)]);
+    let kill: (() => Promise<unknown>) | undefined;
+    const replaceWorker = async (): Promise<void> => {
+      await kill?.();
+      kill = await startWorker([...command, String(port), String(proxy.port), ...processors]);
+    };
+    try {
+      await replaceWorker();
+      const runs = plays.map((play) => new ServedRun(play, client, replaceWorker));
+      // These faults would also hit the other stories.
+      const disturbing = runs.filter(
+        ({ play }) =>
+          uses(play.story, 'loseAnswer', 'killWorker') || fieldsIn(play.story, 'error').includes('Throttled'),
+      );
+      await playTogether(
+        server,
+        runs.filter((run) => !disturbing.includes(run)),
+      );
+      for (alone of disturbing) await playTogether(server, [alone]);
+      return await Promise.all(runs.map((run) => run.ending()));
+    } finally {
+      await kill?.();
+      proxy.close();
+      await client.close();
+      await server.close();
+    }
+  };
+}
+
+/** Resolves with a function that kills the worker, once that has printed its first line. */
+async function startWorker([program, ...argv]: readonly string[]): Promise<() => Promise<unknown>> {
+  const worker = spawn(program!, argv, { stdio: ['ignore', 'pipe', 'pipe'] });
+  let errors = '';
+  worker.stderr.on('data', (text) => (errors = `${errors}${text}`.slice(-4_000)));
+  const exited = once(worker, 'exit').then(() => {
+    if (!worker.killed) throw new Error(`the worker has ended by itself:\n${errors}`);
+  });
+  await Promise.race([once(worker.stdout, 'data'), exited]);
+  return () => {
+    worker.kill('SIGKILL');
+    return exited.catch((error: unknown) => console.error(error));
+  };
+}
+
+async function playTogether(server: TestServer, runs: readonly ServedRun[]): Promise<void> {
+  await Promise.all(runs.map((run) => run.submit()));
+  let isOver = false;
+  const watching = poll(async () => {
+    await Promise.all(runs.map((run) => run.duringSteps()));
+    return isOver;
+  }, 50);
+  try {
+    // On a busy machine, the first executions can take longer than one `advance` waits.
+    await server.advance(0).catch(() => server.advance(0));
+    // The server doesn't know of work outside steps, so `advance` doesn't wait for it.
+    const stuck = AbortSignal.timeout(stuckMs);
+    for (const run of runs) if (uses(run.play.story, 'work')) await poll(() => stuck.aborted || run.hasEnded(), 100);
+    for (let hour = 0; hour < hoursMax; hour++) {
+      while ((await Promise.all(runs.map((run) => run.atRest(hour)))).includes(true)) await server.advance(0);
+      await server.advance(hourMs);
+    }
+  } finally {
+    isOver = true;
+    await watching;
+  }
+}

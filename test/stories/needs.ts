@@ -1,0 +1,61 @@
+/** What a story needs of its host. docs/guide/flow-hosts.md has the same table, with the reasons. */
+import { fieldsIn, type Story, uses } from './story.js';
+
+export type HostName =
+  | 'Node.js inline'
+  | 'Node.js process'
+  | 'Node.js kit'
+  | 'Python sync'
+  | 'Python async'
+  | 'Python pool'
+  | 'Python kit';
+
+interface Need {
+  readonly lackedBy: readonly HostName[];
+  isIn(story: Story): boolean;
+}
+
+const kits = ['Node.js kit', 'Python kit'] as const;
+
+export const needs: Readonly<Record<string, Need>> = {
+  'parallel branches and races': {
+    lackedBy: ['Python sync'],
+    isIn: (story) => uses(story, 'all', 'race', 'keep', 'timeLimit'),
+  },
+  'slow work outside steps, beside a wait': {
+    lackedBy: kits,
+    isIn: (story) => uses(story, 'work'),
+  },
+  'another attempt, or a throttle': {
+    lackedBy: kits,
+    isIn: (story) => uses(story, 'attempts') || fieldsIn(story, 'error').includes('Throttled'),
+  },
+  'a replay': {
+    lackedBy: kits,
+    isIn: ({ events }) => uses(events, 'replay'),
+  },
+  'a second cancel': {
+    lackedBy: kits,
+    isIn: ({ events }) => fieldsIn(events, 'cancel').length > 1,
+  },
+  'a signal that is repeated or refused': {
+    lackedBy: kits,
+    isIn: (story) => uses(story, 'idempotencyKey', 'refused'),
+  },
+  'a child that is stopped halfway': {
+    lackedBy: kits,
+    isIn: ({ expect }) => uses(expect, 'children'),
+  },
+  'a child that takes time': {
+    lackedBy: ['Python kit'],
+    isIn: (story) => uses(fieldsIn(story, 'child'), 'sleep', 'waitFor'),
+  },
+  'a lost worker or connection': {
+    lackedBy: kits,
+    isIn: ({ events }) => uses(events, 'killWorker', 'loseAnswer'),
+  },
+};
+
+export function canExpress(host: HostName, story: Story): boolean {
+  return !Object.values(needs).some((need) => need.lackedBy.includes(host) && need.isIn(story));
+}

@@ -1,0 +1,31 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { packageFolder } from '../../scripts/cache/python.js';
+import { run } from '../../scripts/package/tools.js';
+import { installPackage } from '../support/python.js';
+import t from '../support/tap.js';
+import { checkStories, type Play } from './check.js';
+import { served } from './hosts/served.js';
+import { canExpress } from './needs.js';
+
+const python = await installPackage();
+const program = join(packageFolder, 'tests', 'story_hosts.py');
+
+/** The pool and the kit take both kinds of functions. They get a plain one wherever that can express the story. */
+function withFunction(play: Play): Play {
+  return canExpress('Python sync', play.story) ? play : { ...play, processor: `${play.processor}.async` };
+}
+
+for (const kind of ['sync', 'async', 'pool'] as const) {
+  const host = served('http', [python, '-B', program, kind]);
+  t.test(`Python ${kind}`, (t) =>
+    checkStories(t, `Python ${kind}`, (plays, folder) => host(plays.map(withFunction), folder)),
+  );
+}
+
+t.test('Python kit', (t) =>
+  checkStories(t, 'Python kit', async (plays, folder) => {
+    writeFileSync(join(folder, 'plays.json'), JSON.stringify(plays.map(withFunction)));
+    return JSON.parse(await run(folder, python, '-B', program, 'kit', 'plays.json'));
+  }),
+);

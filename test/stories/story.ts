@@ -1,0 +1,128 @@
+/** The language of flow stories. A story is plain data, so that each language can read it as JSON. */
+
+export const hourMs = 3_600_000;
+
+/** Operations that are awaited one after the other. Its value is that of the last one. */
+export type Code = readonly Operation[];
+/** A single operation gives the promise of taskd itself to `all` or `race`. A list is an async function. */
+export type Branch = Operation | Code;
+
+export interface Failing {
+  /** How many of the first calls throw. */
+  readonly fails?: number | 'always';
+  /** Default: `Declined`, a class of the user's. `RetryAfter` asks for 3 hours, and `Throttled` for one. */
+  readonly error?: 'NonRetryable' | 'RetryAfter' | 'Throttled' | 'TimeoutError' | 'AbortError';
+}
+
+export interface Step extends Failing {
+  readonly step: string;
+  /** What its function does before it returns or throws. */
+  readonly does?: Code;
+  /** Default: its name. */
+  readonly returns?: unknown;
+  /** Its `retry`, with 20 minutes between the tries. */
+  readonly tries?: number;
+  readonly cancellable?: false;
+}
+
+export type Operation =
+  | Step
+  | { readonly sleep: string; readonly hours: number }
+  | { readonly waitFor: string; readonly hours?: number }
+  | { readonly call: string; readonly child: Code; readonly attempts?: number; readonly cancellable?: false }
+  | { readonly patched: string; readonly new?: Code; readonly old?: Code }
+  /** Emits each word. With `later`, it emits those words instead from the second time on. */
+  | { readonly emit: string; readonly later?: string }
+  | { readonly emitBytes: number }
+  | { readonly log: string }
+  /** A side effect outside steps. */
+  | { readonly effect: string }
+  /** Slow I/O outside steps. The story's clock stands still until the run has ended. */
+  | ({ readonly work: string } & Failing)
+  | ({ readonly throw: string } & Failing)
+  | { readonly try: Code; readonly catch: Code; readonly rethrow?: true }
+  /** `queued` begins each branch when the last has ended. `settled` waits for all before it throws. */
+  | { readonly all: readonly Branch[]; readonly queued?: true; readonly settled?: true }
+  | { readonly race: string; readonly of: readonly Branch[] }
+  /** Begins an operation, and keeps its promise for `join`. */
+  | { readonly keep: string; readonly promise: Operation }
+  | { readonly join: string }
+  /** Races the code against a timer of the language, which is due only after the execution has ended. */
+  | { readonly timeLimit: Code };
+
+type Moment =
+  /** Whole hours after the submission. */
+  | { readonly hour: number }
+  /** The function of this step is executing for the first time. */
+  | { readonly during: string }
+  /** The code has reached this operation, and the run has left its worker. */
+  | { readonly waitingAt: string };
+
+type Action =
+  | { readonly signal: string; readonly value?: unknown; readonly idempotencyKey?: string }
+  | { readonly cancel: true }
+  | { readonly deploy: Code }
+  | { readonly replay: true; readonly fromStep?: string }
+  /** Replays, purges or cancels the child of this call. */
+  | { readonly child: string; readonly is: 'replayed' | 'purged' | 'cancelled' }
+  | { readonly killWorker: true };
+
+/** `loseAnswer`: the server stores this operation, but the connection breaks before the worker learns of that. */
+export type Event = (Moment & Action) | { readonly loseAnswer: string };
+
+/** Only the fields that a story gives are compared. After a replay, those about the run describe the new run. */
+export interface Effects {
+  readonly state: 'SUCCEEDED' | 'DEAD' | 'CANCELLED';
+  /** Each call of a step's function and each `effect`, also in children. An inner list may happen in any order. */
+  readonly did?: readonly (string | readonly string[])[];
+  /**
+   * What the operations with these names gave the code, in every execution. A list says that this changed. A sleep and
+   * a wait that has timed out give null. Errors are written as `throws Declined`.
+   */
+  readonly got?: Readonly<Record<string, unknown>>;
+  readonly result?: unknown;
+  readonly attempt?: number;
+  /** How many different idempotency keys each of these steps had. */
+  readonly keys?: Readonly<Record<string, number>>;
+  /** The words that a watcher has left after the discards. */
+  readonly output?: string;
+  /** The lines of the run's log that `log` has written. */
+  readonly log?: readonly string[];
+  /** The number of taskd's own lines in the run's log. A failed attempt has one too. */
+  readonly warnings?: number;
+  /** The operations that these lines name. */
+  readonly warnsOf?: readonly string[];
+  /** The final states of the children, by the names of their calls. */
+  readonly children?: Readonly<Record<string, string>>;
+  /** The codes of the errors with which the server has refused events. Default: none. */
+  readonly refused?: readonly string[];
+}
+
+export interface Story {
+  readonly name: string;
+  /** An option of the processor. `stepRetry` gives 3 tries, with 20 minutes between them. */
+  readonly option?: 'strictCancel' | 'stepRetry';
+  /** The run's `attemptsMax`. Default: 1. */
+  readonly attempts?: number;
+  readonly code: Code;
+  readonly events?: readonly Event[];
+  readonly expect: Effects;
+}
+
+/** The arguments of a run. */
+export interface Script {
+  /** The file of the story's `Notes`. */
+  readonly notes: string;
+  readonly code: Code;
+  readonly events: readonly Event[];
+}
+
+/** The values of all fields with this name, at any depth. */
+export function fieldsIn(data: unknown, name: string): unknown[] {
+  if (typeof data !== 'object' || data === null) return [];
+  return Object.entries(data).flatMap(([key, value]) => [...(key === name ? [value] : []), ...fieldsIn(value, name)]);
+}
+
+export function uses(data: unknown, ...names: string[]): boolean {
+  return names.some((name) => fieldsIn(data, name).length > 0);
+}

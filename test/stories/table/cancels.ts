@@ -1,0 +1,176 @@
+/** Cancel and compensation: docs/guide/signals.md. */
+import type { Code, Step, Story } from '../story.js';
+
+const release: Step = { step: 'release', cancellable: false };
+
+/** Books, and then does `code`. After any error, it does `undo` and rethrows. */
+function booking(code: Code, undo: Code = [release]): Code {
+  return [{ step: 'book' }, { try: code, catch: undo, rethrow: true }];
+}
+
+export const cancels: readonly Story[] = [
+  {
+    name: 'a cancel is thrown by the open wait, and the code undoes its work',
+    code: booking([{ waitFor: 'paid' }]),
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'release'], got: { paid: 'throws the cancel' } },
+  },
+  {
+    name: 'a run that catches its cancel and returns is cancelled',
+    code: [{ try: [{ sleep: 'pause', hours: 2 }], catch: [release] }],
+    events: [{ waitingAt: 'pause', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['release'] },
+  },
+  {
+    name: 'a cancel ends the tries of a step',
+    code: booking([{ step: 'charge', tries: 3, fails: 1 }]),
+    events: [{ waitingAt: 'charge', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'charge', 'release'], got: { charge: 'throws the cancel' } },
+  },
+  {
+    name: 'after a cancel, new steps and calls work',
+    code: booking(
+      [{ waitFor: 'paid' }],
+      [{ step: 'note' }, { call: 'refund', child: [{ step: 'pay back' }] }, release],
+    ),
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'note', 'pay back', 'release'] },
+  },
+  {
+    name: 'after a cancel, new sleeps and waits throw',
+    code: booking([{ waitFor: 'paid' }], [{ try: [{ sleep: 'pause', hours: 1 }], catch: [{ waitFor: 'confirmed' }] }]),
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: { state: 'CANCELLED', got: { pause: 'throws the cancel', confirmed: 'throws the cancel' } },
+  },
+  {
+    name: 'a step that succeeds after the cancel gives its result, and the next one throws',
+    code: booking([{ step: 'charge' }, { step: 'ship' }]),
+    events: [{ during: 'charge', cancel: true }],
+    expect: {
+      state: 'CANCELLED',
+      did: ['book', 'charge', 'release'],
+      got: { charge: 'charge', ship: 'throws the cancel' },
+    },
+  },
+  {
+    name: 'a first step that succeeds after the cancel is undone',
+    code: booking([{ waitFor: 'paid' }]),
+    events: [{ during: 'book', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'release'] },
+  },
+  {
+    name: 'a step that fails after the cancel throws the cancel',
+    code: booking([{ step: 'charge', tries: 3, fails: 1 }]),
+    events: [{ during: 'charge', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'charge', 'release'], got: { charge: 'throws the cancel' } },
+  },
+  {
+    name: 'a cancel during the last step comes too late',
+    code: booking([{ step: 'ship' }]),
+    events: [{ during: 'ship', cancel: true }],
+    expect: { state: 'SUCCEEDED', did: ['book', 'ship'], result: 'ship' },
+  },
+  {
+    name: 'a cancel passes over the steps that are not cancellable',
+    code: booking([{ step: 'charge', fails: 1 }], [{ step: 'refund', cancellable: false }, release, { step: 'mail' }]),
+    events: [{ during: 'refund', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'charge', 'refund', 'release'], got: { mail: 'throws the cancel' } },
+  },
+  {
+    name: 'a step that is not cancellable gets its next try after a cancel',
+    code: [{ ...release, tries: 2, fails: 1 }, { step: 'mail' }],
+    events: [{ waitingAt: 'release', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['release', 'release'], keys: { release: 1 } },
+  },
+  {
+    name: 'a cancel is thrown in each branch that waits',
+    code: [
+      {
+        all: [
+          [{ try: [{ waitFor: 'paid' }], catch: [release] }],
+          [{ try: [{ sleep: 'pause', hours: 2 }], catch: [{ step: 'refund', cancellable: false }] }],
+        ],
+      },
+    ],
+    events: [{ waitingAt: 'pause', cancel: true }],
+    expect: { state: 'CANCELLED', did: [['release', 'refund']] },
+  },
+  {
+    name: 'undoing that fails is retried',
+    attempts: 3,
+    code: booking([{ waitFor: 'paid' }], [{ ...release, fails: 1 }]),
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'release', 'release'] },
+  },
+  {
+    name: 'a second cancel ends the undoing',
+    code: booking([{ waitFor: 'paid' }], [{ ...release, tries: 2, fails: 1 }]),
+    events: [
+      { waitingAt: 'paid', cancel: true },
+      { waitingAt: 'release', cancel: true },
+    ],
+    expect: { state: 'CANCELLED', did: ['book', 'release'] },
+  },
+  {
+    name: 'undoing that takes more than an hour becomes a dead letter, whose replay goes on',
+    code: booking([{ waitFor: 'paid' }], [{ ...release, tries: 2, fails: 1, error: 'RetryAfter' }]),
+    events: [
+      { waitingAt: 'paid', cancel: true },
+      { hour: 4, replay: true },
+    ],
+    expect: { state: 'CANCELLED', did: ['book', 'release', 'release'] },
+  },
+  {
+    name: 'a cancel reaches the child, which undoes its own work',
+    code: booking([
+      { call: 'flight', child: [{ try: [{ waitFor: 'seat' }], catch: [{ step: 'free seat', cancellable: false }] }] },
+    ]),
+    events: [{ waitingAt: 'seat', cancel: true }],
+    expect: {
+      state: 'CANCELLED',
+      did: ['book', ['free seat', 'release']],
+      got: { flight: 'throws the cancel' },
+      children: { flight: 'CANCELLED' },
+    },
+  },
+  {
+    name: 'strictCancel begins only the steps that are not cancellable, and the log names the first other one',
+    option: 'strictCancel',
+    code: booking([{ waitFor: 'paid' }], [{ try: [{ step: 'mail' }], catch: [release] }, { step: 'survey' }]),
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: {
+      state: 'CANCELLED',
+      did: ['book', 'release'],
+      got: { mail: 'throws the cancel', survey: 'throws the cancel' },
+      warnsOf: ['mail'],
+    },
+  },
+  {
+    name: 'strictCancel begins only the calls that are not cancellable',
+    option: 'strictCancel',
+    code: booking(
+      [{ waitFor: 'paid' }],
+      [
+        { call: 'refund', cancellable: false, child: [{ step: 'pay back' }] },
+        { call: 'survey', child: [{ step: 'mail' }] },
+      ],
+    ),
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'pay back'], got: { refund: 'pay back', survey: 'throws the cancel' } },
+  },
+  {
+    name: 'strictCancel changes nothing without a cancel',
+    option: 'strictCancel',
+    code: booking([{ step: 'charge', fails: 1 }], [{ step: 'mail' }]),
+    expect: { state: 'DEAD', did: ['book', 'charge', 'mail'] },
+  },
+  ...[{}, { settled: true } as const].map(
+    (how): Story => ({
+      name: `strictCancel stops queued steps that are awaited with ${'settled' in how ? 'allSettled' : 'all'}`,
+      option: 'strictCancel',
+      code: booking([{ all: [1, 2, 3, 4, 5].map((n) => ({ step: `mail ${n}` })), queued: true, ...how }]),
+      events: [{ during: 'mail 2', cancel: true }],
+      expect: { state: 'CANCELLED', did: ['book', 'mail 1', 'mail 2', 'release'] },
+    }),
+  ),
+];
