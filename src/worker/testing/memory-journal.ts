@@ -27,6 +27,12 @@ export interface ChildEnd {
 /** Resolves with a text that says what the child waits for, if it can never end. */
 export type RunChild = (child: taskd.RunSubmit.$Properties, runId: string, nowMs: number) => Promise<ChildEnd | string>;
 
+/** What a run shares with its children. */
+export interface Family {
+  readonly clock: Clock;
+  readonly newRunId: () => string;
+}
+
 interface Event {
   readonly atMs: number;
   /** A signal, or an entry that closes a wait. */
@@ -37,9 +43,8 @@ export class MemoryJournal {
   readonly entries: (JournalEntry & { readonly appendMs: number })[] = [];
   /** The virtual time. */
   nowMs: number;
-  readonly #clock: Clock;
+  readonly #family: Family;
   readonly #runChild: RunChild;
-  readonly #newRunId: () => string;
   /** The open waits by their id, oldest first. */
   readonly #waits = new Map<number, JournalEntry>();
   readonly #inbox: Step[] = [];
@@ -53,11 +58,10 @@ export class MemoryJournal {
   #read: { readonly from: number; resolve(page: JournalPage): void } | undefined;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, nowMs: number, runChild: RunChild, newRunId: () => string) {
-    this.#clock = clock;
+  constructor(family: Family, nowMs: number, runChild: RunChild) {
+    this.#family = family;
     this.nowMs = nowMs;
     this.#runChild = runChild;
-    this.#newRunId = newRunId;
   }
 
   signal(name: string, value: Uint8Array, afterMs: number): void {
@@ -90,10 +94,10 @@ export class MemoryJournal {
     this.#timer?.cancel();
   }
 
-  /** Lets time pass until the journal has more than `known` entries. Resolves with false if that never happens. */
-  async advance(known: number): Promise<boolean> {
+  /** Lets time pass until the journal has more than `known` entries. Resolves with false if `untilMs` comes first. */
+  async advance(known: number, untilMs: number = Number.MAX_VALUE): Promise<boolean> {
     await this.childrenEnded();
-    while (this.entries.length <= known && this.#events.length > 0) this.#deliverNext();
+    while (this.entries.length <= known && this.#nextMs <= untilMs) this.#deliverNext();
     this.#changed();
     return this.entries.length > known;
   }
@@ -122,8 +126,7 @@ export class MemoryJournal {
       }
       indexes.push(this.entries.length);
       ids.push(++this.#stored);
-      const childRun = step.kind === StepKind.STEP_KIND_CALL ? { childRun: this.#newRunId() } : {};
-      const entry = { id: this.#stored, step, ...childRun };
+      const entry = { id: this.#stored, step, ...(step.child && { childRun: this.#family.newRunId() }) };
       stored(step);
       this.#add(entry);
       if (step.kind !== StepKind.STEP_KIND_RESULT && step.kind !== StepKind.STEP_KIND_FAILURE) this.#open(entry);
@@ -190,7 +193,7 @@ export class MemoryJournal {
       this.#read = undefined;
       read.resolve({ entries: this.entries.slice(read.from), length: this.entries.length });
     } else if (this.#events.length > 0) {
-      this.#timer = this.#clock.timer(Math.max(realWaitMsMin, this.#nextMs - this.nowMs), () => {
+      this.#timer = this.#family.clock.timer(Math.max(realWaitMsMin, this.#nextMs - this.nowMs), () => {
         this.#deliverNext();
         this.#changed();
       });

@@ -5,7 +5,7 @@ import { checkedLabels, childLabels, labelsIn } from '../../model/labels.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { Attempt } from '../attempts/attempt.js';
 import { failureReport, type Report, ReportedFailure, resultReport } from '../attempts/report.js';
@@ -24,7 +24,7 @@ import {
   type StepDefaults,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
-import { type ChildEnd, MemoryJournal } from './memory-journal.js';
+import { type ChildEnd, type Family, MemoryJournal } from './memory-journal.js';
 import { MemoryOutput } from './memory-output.js';
 
 const { Outcome, StepKind } = taskd;
@@ -50,7 +50,7 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly app?: string;
   /** The attempt's signal is aborted after this time. Default: no limit. */
   readonly timeoutMs?: number;
-  /** Abort this signal to cancel the run. */
+  /** Abort this signal to cancel the run, and the children that are executing. */
   readonly cancel?: AbortSignal;
   /** Encodes the arguments and the result. Default: JSON. */
   readonly codec?: PayloadCodec;
@@ -99,12 +99,6 @@ export interface Ending {
   readonly error?: unknown;
 }
 
-/** What a run shares with its children. */
-interface Family {
-  readonly clock: Clock;
-  readonly newRunId: () => string;
-}
-
 /** @internal */
 export class TestRun {
   readonly journal: MemoryJournal;
@@ -135,7 +129,7 @@ export class TestRun {
       if (isDiscard) options.onDiscard?.(passage!);
       else options.onOutput?.(resultValue(value!, options.codec), { ...(step && { step }), passage: passage! });
     });
-    this.journal = new MemoryJournal(family.clock, nowMs, (...call) => this.#runChild(...call), family.newRunId);
+    this.journal = new MemoryJournal(family, nowMs, (...call) => this.#runChild(...call));
   }
 
   /** Resolves with undefined if the run waits for something that never happens. */
@@ -153,6 +147,7 @@ export class TestRun {
         await journal.childrenEnded();
         if (!isCancelDue() && !(await journal.advance(knownEntries!))) return undefined;
       } else if (outcome === Outcome.OUTCOME_SUCCEEDED || !isCancelDue() || journal.entries.length === 0) return ending;
+      if (isCancelDue()) await journal.advance(Number.POSITIVE_INFINITY, journal.nowMs);
       isCancelled ||= isCancelDue();
     }
   }
@@ -173,10 +168,8 @@ export class TestRun {
     try {
       return await new Promise<Ending>((resolve, reject) => {
         const { signal } = attempt;
-        const wait = (): void =>
-          void timers.push(
-            clock.timer(stopGraceMs, () => (attempt.flow.delaysUndoing ? wait() : reject(signal.reason))),
-          );
+        const giveUp = (): void => (attempt.flow.delaysUndoing ? wait() : reject(signal.reason));
+        const wait = (): void => void timers.push(clock.timer(stopGraceMs, giveUp));
         if (signal.aborted) wait();
         else signal.addEventListener('abort', wait, { once: true });
         const suspended = (knownEntries: number): void => {
@@ -237,6 +230,7 @@ export class TestRun {
 
   async #runChild(child: taskd.RunSubmit.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
     const { children = {}, codec, middleware = [] } = this.#options;
+    const cancel = this.#options.cancel?.aborted ? undefined : this.#options.cancel;
     const name = child.processor!;
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
@@ -259,6 +253,7 @@ export class TestRun {
       key: child.policy?.key || undefined,
       labels: labelsIn(childLabels(checkedLabels(this.#options.labels ?? {}), child.policy?.labels ?? [])),
       ...(codec && { codec }),
+      ...(cancel && { cancel }),
       ...stepDefaultsOf(this.#options),
     };
     const startMs = Math.max(nowMs + (child.delayMs ?? 0), child.runAtMs ?? 0);
@@ -267,10 +262,12 @@ export class TestRun {
     const ending = await run.finish();
     if (ending === undefined) return run.journal.endlessWaits;
     const { result, error = '', errorCopy = '' } = ending.report;
+    // The caller gets its own cancel, unless the child has succeeded all the same.
+    if (cancel?.aborted && result == null) return 'its cancel';
     const step =
       result == null
         ? { kind: StepKind.STEP_KIND_FAILURE, error, errorCopy }
         : { kind: StepKind.STEP_KIND_RESULT, value: result };
-    return { step, endedMs: run.journal.nowMs };
+    return { step, endedMs: cancel?.aborted ? nowMs : run.journal.nowMs };
   }
 }
