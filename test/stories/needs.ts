@@ -42,13 +42,22 @@ export const needs: Readonly<Record<string, Need>> = {
     lackedBy: kits,
     isIn: (story) => uses(story, 'idempotencyKey', 'refused'),
   },
-  'a child that is stopped halfway': {
+  'a child that is stopped while it waits': {
     lackedBy: kits,
     isIn: ({ expect }) => uses(expect, 'children'),
   },
   'a child that takes time': {
     lackedBy: ['Python kit'],
     isIn: (story) => uses(fieldsIn(story, 'child'), 'sleep', 'waitFor'),
+  },
+  "a cancel during a child's step": {
+    lackedBy: ['Python kit'],
+    isIn: (story) =>
+      fieldsIn(fieldsIn(story, 'child'), 'step').some((name) => fieldsIn(story, 'during').includes(name)),
+  },
+  "a check of the run's log for repeats": {
+    lackedBy: ['Python kit'],
+    isIn: ({ expect }) => uses(expect, 'log'),
   },
   'a lost worker or connection': {
     lackedBy: kits,

@@ -8,6 +8,8 @@ import { served } from './hosts/served.js';
 const worker = fileURLToPath(new URL('./hosts/node-worker.js', import.meta.url));
 const node = (...argv: string[]) => served('native', [process.execPath, ...argv]);
 
+t.jobs = 4;
+
 t.test('Node.js inline', (t) => checkStories(t, 'Node.js inline', node(worker, 'inline')));
 
 t.test('Node.js process', (t) => checkStories(t, 'Node.js process', node(worker, 'process')));

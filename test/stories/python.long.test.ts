@@ -16,6 +16,8 @@ function withFunction(play: Play): Play {
   return canExpress('Python sync', play.story) ? play : { ...play, processor: `${play.processor}.async` };
 }
 
+t.jobs = 4;
+
 for (const kind of ['sync', 'async', 'pool'] as const) {
   const host = served('http', [python, '-B', program, kind]);
   t.test(`Python ${kind}`, (t) =>

@@ -115,6 +115,8 @@ export interface Script {
   readonly notes: string;
   readonly code: Code;
   readonly events: readonly Event[];
+  /** A deploy doesn't change the code of a child. */
+  readonly isChild?: true;
 }
 
 /** The values of all fields with this name, at any depth. */

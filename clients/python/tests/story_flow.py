@@ -70,7 +70,7 @@ class Flow:
     async def execute(self) -> Any:
         code = self._script["code"]
         for index, event in enumerate(self._script["events"]):
-            if "deploy" in event and self._notes.count("happened", index):
+            if "deploy" in event and "isChild" not in self._script and self._notes.count("happened", index):
                 code = event["deploy"]
         return await self._run(code)
 
@@ -119,7 +119,7 @@ class Flow:
             case {"waitFor": name}:
                 return self._wait_for(name, op["hours"] * HOUR if "hours" in op else None)
             case {"call": name, "child": code}:
-                script = {**self._script, "code": code, "events": []}
+                script = {**self._script, "code": code, "isChild": True}
                 return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **spared)
             case {"patched": name}:
                 return ctx.patched(name)

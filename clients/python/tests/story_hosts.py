@@ -31,7 +31,7 @@ def register(worker: taskd.Worker, name: str, is_async: bool) -> Any:
 
 def serve(kind: str, _port: str, proxy_port: str, *names: str) -> None:
     pool: Json = {"pool": "process", "slots": 3} if kind == "pool" else {}
-    worker = taskd.Worker("stories", url=f"http://127.0.0.1:{proxy_port}", lost_after=8, **pool)
+    worker = taskd.Worker("stories", url=f"http://127.0.0.1:{proxy_port}", lost_after=10, **pool)
     for name in names:
         register(worker, name, kind == "async" or name.endswith(".async"))
     with worker:

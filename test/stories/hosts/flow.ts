@@ -38,7 +38,7 @@ class Flow {
   execute(): Promise<unknown> {
     let { code } = this.#script;
     for (const [index, event] of this.#script.events.entries())
-      if ('deploy' in event && this.#notes.count('happened', index) > 0) code = event.deploy;
+      if ('deploy' in event && !this.#script.isChild && this.#notes.count('happened', index) > 0) code = event.deploy;
     return this.#run(code);
   }
 
@@ -89,7 +89,7 @@ class Flow {
     if ('waitFor' in op)
       return context.waitFor(op.waitFor, op.hours === undefined ? {} : { timeoutMs: op.hours * hourMs });
     if ('call' in op) {
-      const script = { notes: this.#script.notes, code: op.child, events: [] };
+      const script = { ...this.#script, code: op.child, isChild: true };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
       return context.call(op.call, { processor: 'flow', arguments: script, retry, ...spared });
     }

@@ -18,6 +18,13 @@ const hoursMax = 10;
 /** After this time, a run with `work` counts as stuck. Its story fails, and the others go on. */
 const stuckMs = 30_000;
 
+let lastTurn: Promise<unknown> = Promise.resolve();
+
+/** Hosts take turns for the part that needs the CPU. They overlap while they wait for the lease of a killed worker. */
+function inTurn(work: () => Promise<void>): Promise<void> {
+  return (lastTurn = lastTurn.then(work, work));
+}
+
 /** `command` starts the worker. It also gets the server's port, the proxy's port, and the names of the processors. */
 export function served(protocol: 'native' | 'http', command: readonly string[]): Host {
   return async (plays) => {
@@ -34,17 +41,14 @@ export function served(protocol: 'native' | 'http', command: readonly string[]):
       kill = await startWorker([...command, String(port), String(proxy.port), ...processors]);
     };
     try {
-      await replaceWorker();
       const runs = plays.map((play) => new ServedRun(play, client, replaceWorker));
       // These faults would also hit the other stories.
       const disturbing = runs.filter(
         ({ play }) =>
           uses(play.story, 'loseAnswer', 'killWorker') || fieldsIn(play.story, 'error').includes('Throttled'),
       );
-      await playTogether(
-        server,
-        runs.filter((run) => !disturbing.includes(run)),
-      );
+      const others = runs.filter((run) => !disturbing.includes(run));
+      await inTurn(() => replaceWorker().then(() => playTogether(server, others)));
       for (alone of disturbing) await playTogether(server, [alone]);
       return await Promise.all(runs.map((run) => run.ending()));
     } finally {

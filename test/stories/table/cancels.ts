@@ -134,6 +134,22 @@ export const cancels: readonly Story[] = [
     },
   },
   {
+    name: 'a child that is cancelled during a step begins no further one',
+    code: booking([{ call: 'flight', child: [{ step: 'hold seat' }, { step: 'ticket' }] }]),
+    events: [{ during: 'hold seat', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'hold seat', 'release'], got: { flight: 'throws the cancel' } },
+  },
+  {
+    name: 'a child that succeeds after the cancel gives its result',
+    code: booking([{ call: 'flight', child: [{ sleep: 'queue', hours: 1 }, { step: 'ticket' }] }, { step: 'mail' }]),
+    events: [{ during: 'ticket', cancel: true }],
+    expect: {
+      state: 'CANCELLED',
+      did: ['book', 'ticket', 'release'],
+      got: { flight: 'ticket', mail: 'throws the cancel' },
+    },
+  },
+  {
     name: 'strictCancel begins only the steps that are not cancellable, and the log names the first other one',
     option: 'strictCancel',
     code: booking([{ waitFor: 'paid' }], [{ try: [{ step: 'mail' }], catch: [release] }, { step: 'survey' }]),
