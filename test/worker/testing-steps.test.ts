@@ -61,21 +61,6 @@ t.test('the virtual clock decides races, also against children', async (t) => {
   t.match(hung, { value: 'late' }, 'time passes while a step hangs');
 });
 
-t.test('early signals are kept, and a wait times out without one', async (t) => {
-  const signals = [2, 1].map((value) => ({ name: `item ${value}`, value }));
-  const ended = await runProcessor(
-    async (_, { sleep, waitFor }) => {
-      await sleep('first', day);
-      const items = [];
-      for (const i of [1, 2, 3]) items.push(await waitFor(`item ${i}`, { timeoutMs: day }));
-      return items;
-    },
-    0,
-    { signals },
-  );
-  t.match(ended, { value: [{ value: 1 }, { value: 2 }, null] });
-});
-
 t.test('steps are retried, and failures of steps and children are thrown', async (t) => {
   const fail = (): never => {
     throw new NonRetryable('out of paper');

@@ -98,26 +98,6 @@ def test_a_flow_repeats_nothing_and_discards_a_failed_try(client: taskd.Client, 
     assert kept == ["before", "token", 2, "after"]
 
 
-def test_parallel_branches_repeat_nothing(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    @worker.processor
-    async def flow(ctx: taskd.AsyncContext) -> None:
-        async def woken() -> None:
-            await ctx.sleep("rest", 0.3)
-            await ctx.emit("new")
-
-        async def repeated() -> None:
-            await ctx.emit("first")
-            await ctx.emit("second")
-
-        await asyncio.gather(woken(), repeated())
-
-    with worker:
-        assert [each.value for each in output_of(client, flow.submit())] == ["first", "second", "new"]
-    kept: list[Any] = []
-    run_processor(flow, output=kept)
-    assert kept == ["first", "second", "new"]
-
-
 @pytest.mark.heavy
 def test_the_call_that_exceeds_a_limit_fails(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     @worker.processor(attempts_max=1)

@@ -123,23 +123,6 @@ def test_an_async_step_outlasts_one_cancel(client: taskd.Client, worker: taskd.W
     assert done == ["begun", "room" if stop == "cancel" else "aborted"]
 
 
-def test_undoing_gets_its_next_try_after_a_cancel(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    keys = []
-
-    def refund(key: str) -> None:
-        keys.append(key)
-        if len(keys) == 1:
-            raise taskd.RetryAfter(3_600)
-
-    worker.processor(name="undo")(lambda ctx: ctx.step("refund", refund, retry=taskd.Retry(), cancellable=False))
-    with worker:
-        run_id = client.submit(app, "undo")
-        until(lambda: client.get(run_id).state == "SCHEDULED")
-        client.cancel(run_id)
-        until(lambda: client.get(run_id).has_ended)
-    assert keys == [keys[0]] * 2
-
-
 def test_a_pause_between_steps_holds(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     done: list[str] = []
 

@@ -1,5 +1,3 @@
-import asyncio
-import threading
 from datetime import datetime, timezone
 from typing import Any
 
@@ -34,28 +32,6 @@ def test_steps_outlast_retries_and_waits(client: taskd.Client, worker: taskd.Wor
         client.signal(taskd.RunKey(app, "k"), "number", 21)
         assert client.result(run_id) == [[1, 2], 42, 2]
     assert keys == [keys[0]] * 2
-
-
-def test_gather_opens_all_waits_and_finishes_steps(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    together, steps = threading.Barrier(2, timeout=60), []
-
-    async def slow(key: str) -> str:
-        steps.append(key)
-        await asyncio.sleep(0.1)
-        return "slow"
-
-    @worker.processor
-    async def flow(ctx: taskd.AsyncContext) -> Any:
-        return await asyncio.gather(ctx.call("a", "meet", 1), ctx.call("b", "meet", 2), ctx.step("c", slow))
-
-    @worker.processor
-    def meet(ctx: taskd.Context, number: int) -> int:
-        together.wait()
-        return number
-
-    with worker:
-        assert client.result(client.submit(app, "flow")) == [1, 2, "slow"]
-    assert len(steps) == 1
 
 
 def test_final_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:

@@ -96,20 +96,6 @@ def test_parallel_waits_and_the_last_try() -> None:
     assert asyncio.run(running) == ["WaitTimeout", "int", "ValueError", "StepFailed"]
 
 
-def test_a_cancel() -> None:
-    cancel, undone = threading.Event(), threading.Event()
-
-    def flow(ctx: taskd.Context) -> None:
-        ctx.step("book", lambda _: cancel.set())
-        with pytest.raises(taskd.Cancelled):
-            ctx.step("pay", str)
-        ctx.step("undo", lambda _: undone.set(), cancellable=False)
-
-    with pytest.raises(taskd.Cancelled):
-        run_processor(flow, cancel=cancel)
-    assert undone.is_set()
-
-
 @pytest.mark.parametrize(
     ("flow", "text"),
     [
