@@ -123,7 +123,7 @@ class Flow:
                 return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **spared)
             case {"patched": name}:
                 return ctx.patched(name)
-            case {"emit": words}:
+            case {"emit": str(words)}:
                 return self._emit(op.get("later", words) if notes.count("reached", words) > 1 else words)
             case {"emitBytes": size}:
                 return ctx.emit("x" * size)

@@ -161,7 +161,7 @@ class Flow {
 function failIfDue({ fails = 0, error }: Failing, calls: number): void {
   if (fails !== 'always' && calls > fails) return;
   if (error === 'NonRetryable') throw new NonRetryable('no');
-  if (error === 'RetryAfter') throw new RetryAfter(3 * hourMs);
+  if (error === 'RetryAfter') throw new RetryAfter(3 * hourMs, 'no');
   if (error === 'Throttled') throw new Throttled(hourMs);
   throw error === undefined
     ? Object.assign(new Error('no'), { name: 'Declined', code: 51 })

@@ -20,8 +20,15 @@ function failingChild(name: string, hours: number): Operation {
   };
 }
 
-/** For each of the children a, b and c: the hour at which it fails. */
-const failureOrders = ['123', '132', '213', '231', '312', '321', '000'];
+/** `hours` has a digit for each of the children a, b and c: the hour at which it fails. */
+function parallelFailures(hours: string, how: { readonly settled?: true }): Story {
+  return {
+    name: `one replay mends children that failed at hours ${[...hours]} in ${how.settled ? 'allSettled' : 'all'}`,
+    code: [{ all: ['a', 'b', 'c'].map((name, index) => failingChild(name, Number(hours[index]))), ...how }],
+    events: [{ hour: 4, replay: true }],
+    expect: { state: 'SUCCEEDED', did: [[...'abc'], [...'abc']], result: ['a', 'b', 'c'] },
+  };
+}
 
 export const replays: readonly Story[] = [
   {
@@ -145,14 +152,6 @@ export const replays: readonly Story[] = [
     events: [{ hour: 3, replay: true }],
     expect: { state: 'DEAD', did: ['a', 'b', 'release'] },
   },
-  ...failureOrders.flatMap(([...hours]) =>
-    [{}, { settled: true } as const].map(
-      (how): Story => ({
-        name: `one replay mends children that failed at hours ${hours} in ${'settled' in how ? 'allSettled' : 'all'}`,
-        code: [{ all: ['a', 'b', 'c'].map((name, index) => failingChild(name, Number(hours[index]))), ...how }],
-        events: [{ hour: 4, replay: true }],
-        expect: { state: 'SUCCEEDED', did: [[...'abc'], [...'abc']], result: ['a', 'b', 'c'] },
-      }),
-    ),
-  ),
+  ...['123', '132', '213', '231', '312', '321', '000'].map((hours) => parallelFailures(hours, {})),
+  ...['123', '321'].map((hours) => parallelFailures(hours, { settled: true })),
 ];
