@@ -15,7 +15,9 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'outcomes are handed out in the order of the journal',
-      edits: [[core, 'outcome.afterEntries == null ? index :', 'outcome.afterEntries == null ? -index :']],
+      edits: [
+        ['model/flow-rules.js', 'outcome.afterEntries == null ? index :', 'outcome.afterEntries == null ? -index :'],
+      ],
     },
     {
       name: 'a caught failure is stored before the next step',
@@ -27,7 +29,7 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'patched is false for a run that has passed its place',
-      edits: [[core, '!this.#trail.hasPassed(marks, this.isPrompt)', 'true']],
+      edits: [[core, '!hasPassed(this.#start, this.#position, this.#slots.values(), this.isPrompt)', 'true']],
     },
     {
       name: 'a further wait of a name takes the next signal of that name',

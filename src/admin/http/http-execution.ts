@@ -1,6 +1,6 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import { elapse } from '../../runtime/waiting.js';
+import { elapse, orAfter } from '../../runtime/waiting.js';
 import type { Attempt } from '../../worker/attempts/attempt.js';
 import { AttemptContext } from '../../worker/attempts/attempt-context.js';
 import type { Report } from '../../worker/attempts/report.js';
@@ -11,7 +11,12 @@ import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPermits } from './step-permits.js';
 
-/** A dismissal is sent this late, because a worker may abort the run's other steps when it gets one. */
+/** How long a request for changes is held. */
+const changesMsMax = 5_000;
+/**
+ * A dismissal is sent this late, because a worker may abort the run's other steps when it gets one. This is a guess, for
+ * workers that don't say which steps they execute, such as the Python package 0.2.0. Any other is never dismissed.
+ */
 const dismissalDelayMs = 5_000;
 /** A dismissed execution is suspended at the latest this long before its attempt would time out. */
 const beforeTimeoutMs = 500;
@@ -57,6 +62,7 @@ export class HttpExecution {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
     if (this.#attempt.flow.start.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     this.log.release();
+    this.steps.asked(name);
     if (this.#attempt.stopCause === undefined) await this.#attempt.flow.link.permit?.();
     return this.permits.announce(name, this.#attempt.stopCause !== undefined);
   }
@@ -82,9 +88,14 @@ export class HttpExecution {
     return this.steps.find(name)!.step.state === 'waiting' || this.#mayGoOn() ? this.steps.tell(name) : this.#dismiss();
   }
 
-  async patched(name: string, reached: readonly string[]): Promise<boolean> {
-    const isPatched = await this.steps.patched(name, reached);
+  async patched(name: string, reached: readonly string[], trail?: readonly string[]): Promise<boolean> {
+    const isPatched = await this.steps.patched(name, reached, trail);
     return this.#mayGoOn() ? isPatched : this.#dismiss();
+  }
+
+  async changes(known: number): Promise<{ steps: ToldStep[]; entries: number }> {
+    await orAfter(this.#clock, changesMsMax, this.steps.changed(known), () => {});
+    return this.steps.changesSince(known);
   }
 
   /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */

@@ -1,15 +1,15 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
+import { hasPassed, placeOf, redoSteps } from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalEntry, JournalLink, JournalStart, Refusal, Step } from '../../worker/steps/journal-link.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
+import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
 
 const { StepKind } = taskd;
 
-/** The step that marks the place of a cancel in a journal without open waits. */
-const cancelName = 'taskd.cancel';
 const cancelled = { kind: StepKind.STEP_KIND_FAILURE, isCancel: true, error: 'the run was cancelled' };
 
 export type NamedStep = Step & { readonly name: string };
@@ -18,11 +18,19 @@ export type NamedStep = Step & { readonly name: string };
 export interface ToldStep extends ListedStep {
   /** An earlier execution has got the step in this state. */
   readonly isSeen: boolean;
+  /** The index of its last entry, and its place among the outcomes. Absent if it has no entry. */
+  readonly order?: { readonly index: number; readonly place: number };
   readonly wait?: { readonly signal: string; readonly number: number };
   /** The entry that has the error of a failed step or call. */
   readonly failure?: Step;
   /** Set for a step with a failed try. `isDue`: the next try may begin. */
   readonly retry?: { readonly tries: number; readonly isDue: boolean; readonly idempotencyKey: string };
+}
+
+/** What a worker says about its code when that has failed. See worker-trail.ts. */
+export interface FailureFacts {
+  readonly trail?: readonly string[] | null | undefined;
+  readonly failedStep?: string | undefined;
 }
 
 /**
@@ -48,10 +56,22 @@ export class HttpSteps {
   readonly #places = new Map<string, { readonly first: number; readonly last: number }>();
   /** The steps that have changed since the worker last heard of them. */
   readonly #untold = new Set<string>();
-  /** The steps that the code has not come to, as far as the worker has said. */
-  readonly #ahead = new Set<string>();
+  /** The steps that the code has come to, as far as the worker has said. */
+  readonly #reached = new Set<string>();
+  /** For a worker that sends no trail: the one that the journal and its requests suggest, and the names in that. */
+  #inferred: string[] = [];
+  #asked = new Set<string>();
+  /** The indexes of the entries that have ended waits since a worker last stored one. */
+  #closings: number[] = [];
+  /**
+   * The places of such entries, if the next worker did not keep their order. Its code may have chosen any of them as the
+   * winner of a race, and makes the same choice again only if it gets them together. So they share a place.
+   */
+  readonly #sharedPlaces = new Map<number, number>();
+  #watching: Promise<void> | undefined;
   #length = 0;
   #isInherited = false;
+  #isPastJournal = false;
   #lastBegun = '';
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -73,13 +93,16 @@ export class HttpSteps {
         const { state, kind } = this.#get(name).step;
         // An interrupted execution may have left a sleep or a wait for a signal open, and only the cancel can close it.
         if (state !== 'waiting' || !(isFirst || kind === 'sleep' || kind === 'waitFor')) continue;
+        if (this.#byName.get(name)![0]!.step!.isSpared) continue;
         // A step whose next try is due has no wait to close.
         await this.#store({ ...cancelled, name, closes: this.#byName.get(name)!.at(-1)!.id || null });
       }
       if (!hasCancel()) await this.#store({ ...cancelled, name: cancelName });
     }
-    for (const name of names()) if (name !== cancelName) this.#ahead.add(name);
-    return names().map((name) => this.tell(name));
+    const told = names().map((name) => this.tell(name));
+    this.#inferred = trailOfJournal(this.#journalSteps(), (name) => this.#isSeen(name));
+    this.#asked = new Set(names());
+    return told;
   }
 
   /** Like `load`, for an execution that began at another server. If it has stored a step, it is past the earlier ones. */
@@ -87,12 +110,19 @@ export class HttpSteps {
     return this.#inTurn(async () => {
       await this.load();
       this.#isInherited = true;
-      if (hasStored) this.#ahead.clear();
+      this.#isPastJournal = hasStored;
     });
+  }
+
+  /** The code has come to this step. */
+  asked(name: string): void {
+    if (!this.#asked.has(name)) this.#inferred.push(name);
+    this.#asked.add(name);
   }
 
   /** Stores a step, or opens a wait, unless an earlier execution has done so. `number`: as in `waitName`. */
   add(kind: ListedStep['step']['kind'], step: NamedStep, number: number): Promise<void> {
+    this.asked(step.name);
     return this.#inTurn(async () => {
       const { name } = step;
       if (this.#used.has(name) && kind !== 'waitFor') {
@@ -115,30 +145,55 @@ export class HttpSteps {
         }
       }
       if (!isRetry) this.#used.add(name);
-      this.#ahead.delete(name);
+      this.#reached.add(name);
     });
   }
 
   /**
    * Resolves with the stored answer for a patch. If there is none, stores false if an earlier execution has come further
-   * than this one. `reached`: the stored steps that the code has come to without a request.
+   * than this one. `reached`: the stored steps that the code has come to without a request. A `trail` replaces it.
    */
-  patched(patch: string, reached: readonly string[]): Promise<boolean> {
+  patched(patch: string, reached: readonly string[], trail?: readonly string[]): Promise<boolean> {
     return this.#inTurn(async () => {
       const name = patchName(patch);
-      for (const each of [...reached, name]) this.#ahead.delete(each);
+      for (const each of [...reached, name]) if (this.#byName.has(each)) this.#reached.add(each);
       if (!this.#byName.has(name)) {
-        await this.#store({ kind: StepKind.STEP_KIND_RESULT, name, value: Buffer.from(`${this.#ahead.size === 0}`) });
+        const value = Buffer.from(String(!this.#hasPassed(trail)));
+        await this.#store({ kind: StepKind.STEP_KIND_RESULT, name, value, ...(trail && { inOrder: true }) });
       }
       return Buffer.from(this.tell(name).outcome?.value ?? []).toString() === 'true';
     });
   }
 
+  /** Resolves when the journal has more than `known` entries. May resolve earlier. */
+  async changed(known: number): Promise<void> {
+    if (known < this.#length) return;
+    this.#watching ??= this.#link.read(this.#length).then(({ length, refusal }) => {
+      this.#watching = undefined;
+      if (refusal !== undefined) throw refused(refusal);
+      return this.#inTurn(() => this.#readTo(length));
+    });
+    await this.#watching;
+  }
+
+  /** The steps with an entry after the first `known`. The answer may be lost, so they count as told only after `knows`. */
+  changesSince(known: number): { steps: ToldStep[]; entries: number } {
+    const names = [...this.#byName.keys()].filter((name) => this.#places.get(name)!.last >= known);
+    return { steps: names.map((name) => this.find(name)!), entries: this.#length };
+  }
+
+  /** The worker says that it knows this many entries. */
+  knows(entries: number): void {
+    for (const name of this.#untold) if (this.#places.get(name)!.last < entries) this.#untold.delete(name);
+  }
+
   find(name: string): ToldStep | undefined {
     if (!this.#byName.has(name)) return undefined;
-    const listed = { ...this.#get(name), isSeen: this.#isSeen(name) };
     const entries = this.#byName.get(name)!;
     const [first, last] = [entries[0]!.step!, entries.at(-1)!.step!];
+    const index = this.#places.get(name)!.last;
+    const order = { index, place: this.#sharedPlaces.get(index) ?? placeOf(last, index) };
+    const listed = { ...this.#get(name), isSeen: this.#isSeen(name), order };
     if (listed.step.kind !== 'waitFor') {
       const retry = first.kind === StepKind.STEP_KIND_RETRY && {
         tries: listed.step.tries!,
@@ -154,7 +209,7 @@ export class HttpSteps {
   /** Returns a step that is about to be sent to the worker. */
   tell(name: string): ToldStep {
     const told = this.find(name)!;
-    this.#untold.delete(name);
+    if (this.#untold.delete(name) && told.step.state !== 'waiting') this.#inferred.push(name);
     if (told.step.state === 'waiting') this.#awaited.add(name);
     else this.#awaited.delete(name);
     return told;
@@ -176,10 +231,27 @@ export class HttpSteps {
     return [...this.#untold].reduce((known, name) => Math.min(known, this.#places.get(name)!.last), this.#length);
   }
 
-  /** For the report of a failure: the last step, if it has failed, so that a replay does it again. */
-  get redoStep(): number | undefined {
-    const entries = this.#byName.get(this.#lastBegun);
-    return entries && this.#get(this.#lastBegun).step.state === 'failed' ? entries[0]!.id : undefined;
+  /** For the report of a failure. Without a trail, the last step is taken to have ended the code, if it has failed. */
+  redoSteps({ trail, failedStep }: FailureFacts): number[] {
+    const { marks } = followed(this.#start, this.#journalSteps(), trail ?? this.#inferred);
+    const thrown = marks.get(failedStep ?? (trail ? '' : this.#lastBegun));
+    return redoSteps([...marks.values()], thrown?.hasFailed ? thrown : undefined);
+  }
+
+  #hasPassed(trail: readonly string[] | undefined): boolean {
+    if (trail === undefined && this.#isPastJournal) return false;
+    const steps = this.#journalSteps();
+    const { marks, position } = followed(this.#start, steps, trail ?? trailOfReached(steps, this.#reached));
+    // Code counts as prompt until it has woken its run. An inferred trail doesn't say which requests came last.
+    const at = trail ? position : { ...position, asksBefore: Number.POSITIVE_INFINITY };
+    return hasPassed(this.#start, at, marks.values(), !this.#start.busyMs);
+  }
+
+  #journalSteps(): JournalStep[] {
+    return [...this.#byName].map(([name, entries]) => {
+      const outcome = this.#get(name).step.state === 'waiting' ? undefined : entries.at(-1)!.step!;
+      return { name, firstId: entries[0]!.id, ...this.#places.get(name)!, outcome };
+    });
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -249,6 +321,11 @@ export class HttpSteps {
     if (!this.#byName.has(name)) this.#lastBegun = name;
     this.#places.set(name, { first: this.#places.get(name)?.first ?? last, last });
     this.#untold.add(name);
+    if (id === 0) this.#closings.push(last);
+    else if (!step.isCancel) {
+      if (!step.inOrder) for (const index of this.#closings) this.#sharedPlaces.set(index, last);
+      this.#closings = [];
+    }
     const entries = this.#byName.get(name) ?? [];
     entries.push(taskd.StepEntry.create({ id, step: taskd.Step.create(step), childRun, appendMs }));
     this.#byName.delete(name);

@@ -14,10 +14,12 @@ import type { BytesProcessor, RunContext } from '../../worker/processors/process
 import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpExecution } from './http-execution.js';
-import type { ToldStep } from './http-steps.js';
+import type { FailureFacts, ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 
 const storeMsMax = 20_000;
+/** A worker can wake the runs of this many of its latest suspensions. */
+const wakersMax = 10_000;
 const clock = new NodeClock();
 /** Limits a poll while a run is being dismissed, because only the next poll shows that the worker has given it up. */
 const dismissalPollMs = 500;
@@ -59,6 +61,11 @@ interface HeldRun extends HttpRun {
   reject(error: unknown): void;
 }
 
+function wakerOf({ context }: HttpRun): (busyMs: number) => void {
+  const attempt = AttemptContext.attemptOf(context);
+  return attempt.stepHost!.wakerOf!(attempt);
+}
+
 export interface StepUse {
   /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
   readonly steps?: boolean;
@@ -82,6 +89,7 @@ export interface HttpFailure {
   readonly error: string;
   readonly errorCopy?: string;
   readonly traceparent?: string | undefined;
+  readonly facts?: FailureFacts;
   readonly isFinal: boolean;
   readonly retryAfterMs: number | undefined;
   /** The report of a throttle, which replaces the other fields. */
@@ -122,6 +130,7 @@ export class HttpWorker {
   readonly #reported = new Map<number, Attempt>();
   /** The runs that have started and have not been reported or lost, by lease token. */
   readonly #runs = new Map<number, HeldRun>();
+  readonly #wakers = new Map<number, (busyMs: number) => void>();
   readonly #usesSteps: boolean;
   readonly #announcesSteps: boolean;
   #poll: { readonly isExchange: boolean; end(): void } | undefined;
@@ -315,11 +324,20 @@ export class HttpWorker {
   }
 
   /** Reports that a run only waits, may not begin its next step, or was throttled in one. Settles like `succeeded`. */
-  async suspend(token: number, throttle?: Report): Promise<void> {
+  async suspend(token: number, throttle?: Report, knownEntries = 0): Promise<void> {
     await this.withSteps(token, (execution) => execution.checkSuspension(throttle));
     const run = this.#removeForReport(token);
+    this.#wakers.set(token, wakerOf(run));
+    if (this.#wakers.size > wakersMax) this.#wakers.delete(this.#wakers.keys().next().value!);
+    run.execution!.steps.knows(knownEntries);
     run.execution!.suspend(throttle);
     await this.#stored(run);
+  }
+
+  /** See `StepHost.wentOn`. The request may overtake that of the suspension. */
+  wake(token: number, busyMs: number): void {
+    (this.#wakers.get(token) ?? wakerOf(this.#requireRun(token)))(busyMs);
+    this.#wakers.delete(token);
   }
 
   /**
@@ -343,15 +361,16 @@ export class HttpWorker {
     return this.#stored(this.#fail(token, failure));
   }
 
-  #fail(token: number, { error, errorCopy, isFinal, retryAfterMs, traceparent, throttle }: HttpFailure): HeldRun {
+  #fail(token: number, failure: HttpFailure): HeldRun {
+    const { error, errorCopy, isFinal, retryAfterMs, traceparent, throttle, facts = {} } = failure;
     const run = this.#removeForReport(token);
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
     if (errorCopy) report.errorCopy = errorCopy;
     if (traceparent) report.traceparent = traceparent;
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
-    const redoStep = run.execution?.steps.redoStep;
-    if (redoStep !== undefined) report.redoSteps = [redoStep];
+    const redoSteps = run.execution?.steps.redoSteps(facts) ?? [];
+    if (redoSteps.length > 0) report.redoSteps = redoSteps;
     // The error may be the dismissal itself.
     if (run.execution?.isDismissed) run.execution.suspend(throttle);
     else run.reject(new ReportedFailure(throttle ?? report));

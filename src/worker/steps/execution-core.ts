@@ -15,12 +15,12 @@
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  */
+import { advanced, firstLine, hasPassed, placeOf, redoSteps, repeats } from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
 import type { JournalEntry, JournalStart, Step } from './journal-link.js';
-import { Trail } from './trail.js';
 
 const { StepKind } = taskd;
 
@@ -131,7 +131,9 @@ export class ExecutionCore<A> {
   observer: { applied(entry: JournalEntry, index: number): void } | undefined;
   readonly #start: JournalStart;
   readonly #mayBegin: () => boolean;
-  readonly #trail: Trail;
+  #position = firstLine;
+  /** The index of the last entry that an earlier execution has stored. */
+  #lastStored = -1;
   #length: number;
   readonly #slots = new Map<string, Slot<A>>();
   readonly #byWait = new Map<number, Slot<A>>();
@@ -165,7 +167,6 @@ export class ExecutionCore<A> {
   constructor(start: JournalStart, mayBegin: () => boolean) {
     this.#mayBegin = mayBegin;
     this.#start = start;
-    this.#trail = new Trail(start);
     this.#length = start.length;
   }
 
@@ -202,15 +203,15 @@ export class ExecutionCore<A> {
   get isRepeating(): boolean {
     if (this.executing.size > 0) return false;
     const isBeforeCancel = this.#start.isCancelled && this.known === this.#start.length && this.#cancelId === 0;
-    return !this.isLoaded || isBeforeCancel || this.#trail.isRepeating(this.#slots.values(), this.isPrompt);
+    if (!this.isLoaded || isBeforeCancel) return true;
+    return repeats(this.#start, this.#position, this.#slots.values(), this.isPrompt, this.#lastStored);
   }
 
   /** Answers `patched`. `name` is that of its entry. */
   patched(name: string): boolean {
     const slot = this.#slotOf(name, 'step');
     if (slot.state === 'new') {
-      const marks = [...this.#slots.values()].filter(({ isPatch }) => !isPatch);
-      const value = Buffer.from(String(!this.#trail.hasPassed(marks, this.isPrompt)));
+      const value = Buffer.from(String(!hasPassed(this.#start, this.#position, this.#slots.values(), this.isPrompt)));
       slot.state = 'done';
       slot.outcome = { kind: StepKind.STEP_KIND_RESULT, name, value };
       this.#caught.push(slot.outcome);
@@ -362,27 +363,9 @@ export class ExecutionCore<A> {
     return 0;
   }
 
-  /**
-   * The `redo_steps` of a report: the stored failures after which no step began. `thrown` is the slot whose failure has
-   * ended the processor. If a replay must keep that one, it keeps all.
-   */
+  /** The `redo_steps` of a report. `thrown` is the slot whose failure has ended the processor. */
   redoSteps(thrown: Slot<A> | undefined): number[] {
-    const isHandled = ({ asksBefore }: Slot<A>): boolean => asksBefore > 0 && asksBefore < this.#asks;
-    const mayRedo = (slot: Slot<A>): boolean =>
-      slot.hasFailed && !slot.isCancelled && !slot.isUnstored && !slot.isChildCancelled && !isHandled(slot);
-    if (thrown !== undefined && !mayRedo(thrown)) return [];
-    // Keep the failures that were begun before the processor handled another one, because that may have undone their
-    // part too. Also keep those before a stored step that this execution has not reached.
-    let keptAsks = 0;
-    let keptId = 0;
-    for (const slot of this.#slots.values()) {
-      if (slot.isPatch) continue;
-      if (slot.ask === undefined) keptId = Math.max(keptId, slot.firstId);
-      else if (slot.hasFailed && isHandled(slot)) keptAsks = Math.max(keptAsks, slot.asksBefore);
-    }
-    return [...this.#slots.values()]
-      .filter((slot) => slot === thrown || (mayRedo(slot) && slot.askNumber > keptAsks && slot.firstId > keptId))
-      .map(({ firstId }) => firstId);
+    return redoSteps([...this.#slots.values()], thrown);
   }
 
   /** The part of `next` that only hands out outcomes. */
@@ -393,7 +376,7 @@ export class ExecutionCore<A> {
     const outcome = slot.outcome!;
     slot.outcome = undefined;
     slot.asksBefore = this.#asks;
-    this.#trail.handed(slot, slot.dueMs, this.#asks);
+    this.#position = advanced(this.#start, this.#position, slot, slot.dueMs);
     this.#hasAwaitedSinceHand = false;
     if (slot.isUnstored) this.#caught.push(outcome);
     if (outcome.isCancel) this.isCancelHanded = true;
@@ -454,7 +437,7 @@ export class ExecutionCore<A> {
     const { id, step } = entry;
     if (id !== 0) {
       this.storedCount++;
-      this.#trail.stored(this.known);
+      if (!this.isLoaded) this.#lastStored = this.known;
     }
     const kind = waitKinds[step.insteadOf || step.kind!] ?? 'step';
     // A cancel may name a wait that has closed meanwhile, so a worker's entry is found by its name.
@@ -494,7 +477,7 @@ export class ExecutionCore<A> {
     slot.hasFailed = outcome.kind === StepKind.STEP_KIND_FAILURE;
     slot.isCancelled = outcome.isCancel === true;
     slot.isChildCancelled = slot.kind === 'call' && outcome.errorName === childCancelled;
-    slot.dueMs = outcome.afterEntries == null ? index : Math.min(index, outcome.afterEntries) - 0.5;
+    slot.dueMs = placeOf(outcome, index);
     slot.order = this.#orders++;
     this.#pending.delete(slot);
     this.#spared.delete(slot);

@@ -108,6 +108,8 @@ export interface StepHost<A> {
   linkOf(attempt: A): JournalLink;
   /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed. */
   wentOn?(attempt: A, busyMs: number, warning?: string): void;
+  /** Returns `wentOn` for a suspended attempt, as a function that doesn't keep the attempt in memory. */
+  wakerOf?(attempt: A): (busyMs: number) => void;
   /** Writes a warning about the processor's code to the worker's log. */
   warn?(attempt: A, message: string): void;
 }

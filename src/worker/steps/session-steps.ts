@@ -76,6 +76,8 @@ interface Lease {
   isPlaceNeeded: boolean;
 }
 
+type Suspended = Pick<Attempt, 'shard' | 'run' | 'token' | 'stopCause' | 'folder' | 'runId' | 'processorName'>;
+
 interface Sending {
   readonly lease: Lease;
   readonly steps: Step[];
@@ -142,8 +144,12 @@ export class SessionSteps implements StepHost<Attempt> {
     };
   }
 
+  wakerOf({ shard, run, token, stopCause, folder, runId, processorName }: Attempt): (busyMs: number) => void {
+    return (busyMs) => this.wentOn({ shard, run, token, stopCause, folder, runId, processorName }, busyMs);
+  }
+
   /** Wakes the attempt's run. Tries until an owner has answered, or the worker has stopped. */
-  wentOn(attempt: Attempt, busyMs: number): void {
+  wentOn(attempt: Suspended, busyMs: number): void {
     const { shard, run, token, stopCause, folder } = attempt;
     if (stopCause !== undefined || folder !== this.#core.folder || this.#session().hasClosed()) return;
     const again = (): void => void this.clock.timer(againMs, () => this.wentOn(attempt, busyMs));
@@ -158,7 +164,7 @@ export class SessionSteps implements StepHost<Attempt> {
     );
   }
 
-  #notWoken({ runId: run, processorName: processor }: Attempt): void {
+  #notWoken({ runId: run, processorName: processor }: Suspended): void {
     const cause = 'a run was suspended while it did work outside steps, and goes on only when one of its waits ends';
     this.#warn({ run, processor }, `${cause}: put that work into a step, or update all schedulers`);
   }
@@ -207,7 +213,7 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   /** The session, if its claim was answered and it belongs to the data folder of this lease. */
-  #connectionFor({ attempt }: Pick<Lease, 'attempt'>): OwnerSession['connection'] {
+  #connectionFor({ attempt }: { attempt: Suspended }): OwnerSession['connection'] {
     const session = this.#session();
     return session.logTarget !== undefined && attempt.folder === this.#core.folder ? session.connection : undefined;
   }

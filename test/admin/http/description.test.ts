@@ -171,7 +171,9 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   await call('openCall', { worker }, { leaseToken, name: 'c', run: { processor: 'absent' } });
   await call('openSleep', { worker }, { leaseToken, name: 'd', until: '2020-01-01T00:00:00Z' });
   await call('openSleep', { worker }, { leaseToken, name: 'e', delayMs: 20 });
+  await call('awaitStepChanges', { worker }, { leaseToken, knownEntries: 0 });
   await call('suspendRun', { worker }, { leaseToken });
+  await call('wakeRun', { worker }, { leaseToken, busyMs: 5 });
   const [again] = (await call('takeRuns', { worker }, {})).body.runs;
   t.equal(again.steps.length, 5);
   await call('checkPatch', { worker }, { leaseToken: again.leaseToken, name: 'f', reached: ['a'] });

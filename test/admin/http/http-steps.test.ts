@@ -4,13 +4,17 @@ import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { Step } from '../../../src/worker/steps/journal-link.js';
 import t from '../../support/tap.js';
 
-const { STEP_KIND_RESULT, STEP_KIND_RETRY, STEP_KIND_DUE, STEP_KIND_SLEEP } = taskd.StepKind;
+const { STEP_KIND_RESULT, STEP_KIND_RETRY, STEP_KIND_DUE, STEP_KIND_SLEEP, STEP_KIND_CALL, STEP_KIND_FAILURE } =
+  taskd.StepKind;
 const result = (name: string) => ({ kind: STEP_KIND_RESULT, name });
 
 /** The ids of the entries count from 1. */
 function stepsOf(journal: Step[], refusal?: object, isCancelled = false): HttpSteps {
   const link = {
-    read: async (from: number) => ({ entries: journal.map((step, i) => ({ id: i + 1, step })).slice(from) }),
+    read: async (from: number) => ({
+      entries: journal.map((step, i) => ({ id: i + 1, step })).slice(from),
+      length: journal.length,
+    }),
     store: async (steps: Step[]) => ({ ids: [journal.push(...steps)], length: journal.length, refusal }),
   };
   return new HttpSteps(
@@ -86,4 +90,52 @@ t.test('without memory for waits, an execution stores none, but still its result
 t.test('a step without a lease gets NOT_FOUND, on which a worker gives its run up', async (t) => {
   const steps = stepsOf([], { code: ErrorCode.CONFLICT, message: 'no' });
   await t.rejects(steps.add('step', result('a'), 1), { code: ErrorCode.NOT_FOUND });
+});
+
+const opened = (name: string): Step => ({ kind: STEP_KIND_CALL, name });
+const closed = (closes: number, kind = STEP_KIND_RESULT): Step => ({ kind, closes });
+
+t.test('a change counts as told only when the worker says that it knows it', async (t) => {
+  const journal = [opened('a')];
+  const steps = stepsOf(journal);
+  await steps.load();
+  journal.push(closed(1));
+  await steps.changed(1);
+  t.has(steps.changesSince(1), { entries: 2, steps: [{ step: { name: 'a' }, order: { index: 1, place: 1 } }] });
+  t.equal(steps.known, 1);
+  steps.knows(2);
+  t.equal(steps.known, 2);
+});
+
+t.test('a worker that sends no trail gets the answers of patched that its names allow', async (t) => {
+  const cases: [string, Step[], string[], boolean][] = [
+    ['after a step that was dropped', [result('old'), opened('a'), closed(2)], ['a'], true],
+    ['before a stored step', [opened('a'), closed(1), result('next')], ['a'], false],
+    [
+      'after a race whose loser ended later',
+      [opened('a'), opened('b'), closed(1), result('next'), closed(2)],
+      ['a', 'b'],
+      false,
+    ],
+  ];
+  for (const [what, journal, reached, expected] of cases) {
+    const steps = stepsOf(journal);
+    await steps.load();
+    t.equal(await steps.patched('tax', reached), expected, what);
+  }
+});
+
+t.test('without a trail, a replay redoes all failed children, unless the code has gone on after them', async (t) => {
+  const steps = stepsOf([
+    opened('a'),
+    closed(1, STEP_KIND_FAILURE),
+    opened('b'),
+    opened('c'),
+    closed(3, STEP_KIND_FAILURE),
+    closed(4),
+  ]);
+  await steps.load();
+  t.same(steps.redoSteps({}), [1, 3]);
+  await steps.add('step', result('undo'), 1);
+  t.same(steps.redoSteps({}), []);
 });

@@ -67,7 +67,7 @@ const bare = {
 };
 const links = { part: { parent: '3:1', index: 0, total: 2 }, parts: { total: 3, succeeded: 2, failed: 1 } };
 const journal = (start: object) =>
-  taken({ stored: [] }, {}, { journalStart: { shard: 3, originRun: 4, originMs: 1, ...start } });
+  taken({ stored: [] }, {}, { flow: { start: { shard: 3, originRun: 4, originMs: 1, ...start } } });
 testRows('a taken run has its links and the state of its journal, if it has any', { request: 'POST /workers/w/take' }, [
   { fakes: taken({}, { labels: {} }, {}), sent: { take: [[], 30_000, 'gone'] }, json: { runs: [bare] } },
   {
@@ -115,7 +115,7 @@ testRows(
     reported({ error: '', result: null, retryAfterMs: 0 }, { error: 'failed without a message', retryAfterMs: 0 }),
     reported({ error: '429', throttle: true }, { error: '429', throttle: { ...throttle, error: '429' } }),
     { ...post('throttles', {}), sent: { throttle: [7, throttle] } },
-    { ...post('suspensions', { throttle: true, error: '' }), sent: { suspend: [7, throttle] } },
+    { ...post('suspensions', { throttle: true, error: '', knownEntries: 3 }), sent: { suspend: [7, throttle, 3] } },
     { ...post('suspensions', { error: '429' }), status: 400 },
     ...[{ result: 0, error: '' }, { final: true }, { retryAfterMs: 0 }, { throttle: true, final: true }].map(
       (body) => ({ ...post('reports', body), status: 400 }),

@@ -37,7 +37,20 @@ export const workerSpan: z.ZodOptional<z.ZodString> = z
   .describe(
     'The span of this execution, or for a call the parent of its child. A run without a "traceparent" gets this one',
   );
-const traced = { ...named, traceparent: workerSpan };
+const inOrder = z.boolean().optional().describe('The worker gives its code the outcomes in the order of their "place"');
+const traced = { ...named, traceparent: workerSpan, inOrder };
+const entryCount = z
+  .int()
+  .min(0)
+  .max(2 ** 31);
+const knownEntries = entryCount.describe("The number of the journal's first entries that the worker knows");
+export const trail: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>> = z
+  .array(name)
+  .max(4 * stepsMax)
+  .nullish()
+  .describe(
+    'The names of steps, in the order of events in this execution: once when the code has asked for the step, and again when it has got the outcome',
+  );
 const duration = z.int().min(0).max(waitMsMax);
 
 export interface StoredStepJson {
@@ -57,6 +70,8 @@ export interface StoredStepJson {
   readonly ended?: string | undefined;
   readonly traceparent?: string | undefined;
   readonly isSeen: boolean;
+  readonly index?: number | undefined;
+  readonly place?: number | undefined;
 }
 
 export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
@@ -79,9 +94,11 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   ended: z.iso.datetime().optional().describe('When it ended, if that is known'),
   traceparent: z.string().optional().describe('For a wait: the span that sent its signal'),
   isSeen: z.boolean().describe('The code had got the step in this state before the run was suspended'),
+  index: z.int().optional().describe("The index of its last entry in the run's journal"),
+  place: z.number().optional().describe('Of several steps that have ended, the one with the lowest place wins a race'),
 });
 
-export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: ToldStep): StoredStepJson {
+export function storedStepJson({ step, outcome, wait, failure, retry, isSeen, order }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
   const value = outcome === undefined ? null : rawPayload(outcome.value);
   return {
@@ -95,6 +112,7 @@ export function storedStepJson({ step, outcome, wait, failure, retry, isSeen }: 
     ...retry,
     ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
     isSeen,
+    ...order,
   };
 }
 
@@ -112,16 +130,18 @@ function withExecution<T>(
 }
 
 async function add(
-  call: ApiCall<unknown, { leaseToken: number; name: string; traceparent?: string | undefined }>,
+  call: ApiCall<
+    unknown,
+    { leaseToken: number; name: string; traceparent?: string | undefined; inOrder?: boolean | undefined }
+  >,
   kind: StoredStepJson['kind'],
   step: Step,
   number = 1,
 ): Promise<StoredStepJson> {
   const name = step.name ?? call.body.name;
   const traceparent = call.body.traceparent ?? null;
-  return storedStepJson(
-    await withExecution(call, (execution) => execution.add(kind, { ...step, name, traceparent }, number)),
-  );
+  const named = { ...step, name, traceparent, ...(call.body.inOrder && { inOrder: true }) };
+  return storedStepJson(await withExecution(call, (execution) => execution.add(kind, named, number)));
 }
 
 function invalidBody(remedy: string): HttpProblem {
@@ -161,11 +181,14 @@ export const workerStepRoutes: readonly Route[] = [
         .min(0)
         .optional()
         .describe('Only with "error". The step is waiting, and its next try is due after this delay'),
+      afterEntries: entryCount
+        .optional()
+        .describe('For a final failure that the code has got already: the number of entries that the worker knew then'),
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
-      const { result, error, errorFields, retryAfterMs } = call.body;
+      const { result, error, errorFields, retryAfterMs, afterEntries } = call.body;
       if (error == null) {
         if ((errorFields ?? retryAfterMs) !== undefined)
           throw invalidBody('errorFields and retryAfterMs need an error');
@@ -178,7 +201,12 @@ export const workerStepRoutes: readonly Route[] = [
         const delayMs = Math.min(retryAfterMs, retryDelayMsMax);
         return add(call, 'step', { kind: StepKind.STEP_KIND_RETRY, error: text, delayMs });
       }
-      return add(call, 'step', { kind: StepKind.STEP_KIND_FAILURE, error: text, errorCopy: errorCopyOf(errorFields) });
+      return add(call, 'step', {
+        kind: StepKind.STEP_KIND_FAILURE,
+        error: text,
+        errorCopy: errorCopyOf(errorFields),
+        ...definedFields({ afterEntries }),
+      });
     },
   }),
   route({
@@ -210,6 +238,7 @@ export const workerStepRoutes: readonly Route[] = [
       leaseToken,
       name: name.describe('The name of the signal'),
       traceparent: workerSpan,
+      inOrder,
       number: z
         .int()
         .min(1)
@@ -233,7 +262,14 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/calls',
     id: 'openCall',
     summary: 'Submit a child of a run, once, or get the state of the call.',
-    body: namedObject('CallRequest', { ...traced, run: childSubmission }),
+    body: namedObject('CallRequest', {
+      ...traced,
+      run: childSubmission,
+      cancellable: z
+        .boolean()
+        .default(true)
+        .describe('If false, a cancel of the run leaves the child and this call alone'),
+    }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
@@ -242,7 +278,12 @@ export const workerStepRoutes: readonly Route[] = [
       const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
       const traceparent = call.body.traceparent ?? call.traceparent;
       const child = runSubmit(0, { ...workOf({ ...settings, runAtMs, traceparent }), processor });
-      return add(call, 'call', { kind: StepKind.STEP_KIND_CALL, child, ...definedFields({ app }) });
+      return add(call, 'call', {
+        kind: StepKind.STEP_KIND_CALL,
+        child,
+        ...definedFields({ app }),
+        ...(!call.body.cancellable && { isSpared: true }),
+      });
     },
   }),
   route({
@@ -257,8 +298,9 @@ export const workerStepRoutes: readonly Route[] = [
         .array(name)
         .max(stepsMax)
         .describe(
-          'The names among the "steps" of the run that this execution has come to. Those of its earlier requests can be left out',
+          'The names among the "steps" of the run that this execution has come to. Those of its earlier requests can be left out. A "trail" replaces them',
         ),
+      trail,
     }),
     status: 200,
     answer: namedObject('PatchAnswer', {
@@ -266,7 +308,7 @@ export const workerStepRoutes: readonly Route[] = [
     }),
     handle: (call) =>
       withExecution(call, async (execution) => ({
-        patched: await execution.patched(call.body.name, call.body.reached),
+        patched: await execution.patched(call.body.name, call.body.reached, call.body.trail ?? undefined),
       })),
   }),
   route({
@@ -277,6 +319,7 @@ export const workerStepRoutes: readonly Route[] = [
       'Give up a run that only waits, whose next step may not begin, or whose step was throttled. A worker gets it again when it can go on.',
     body: namedObject('SuspendRequest', {
       leaseToken,
+      knownEntries: knownEntries.optional(),
       ...throttleFields,
       retryAfterMs: duration.optional().describe('Only with "throttle". How long the service takes no calls'),
       error: z.string().optional().describe('Only with "throttle". What the service has answered'),
@@ -287,7 +330,43 @@ export const workerStepRoutes: readonly Route[] = [
       if (throttle === undefined && (body.retryAfterMs ?? body.error) !== undefined) {
         throw invalidBody('retryAfterMs and error need "throttle": true');
       }
-      await workers.use(path['worker']!, token, (worker) => worker.suspend(body.leaseToken, throttle));
+      await workers.use(path['worker']!, token, (worker) =>
+        worker.suspend(body.leaseToken, throttle, body.knownEntries),
+      );
     },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/changes',
+    id: 'awaitStepChanges',
+    summary:
+      'Get the steps of an executing run that have changed, such as waits that have ended. Waits up to 5 s for one.',
+    body: namedObject('StepChangesRequest', { leaseToken, knownEntries }),
+    status: 200,
+    answer: namedObject('StepChanges', {
+      steps: z.array(storedStep),
+      entries: z.int().describe('The "knownEntries" of the next request'),
+    }),
+    handle: async (call) => {
+      const { steps, entries } = await withExecution(call, (execution) => execution.changes(call.body.knownEntries));
+      return { steps: steps.map(storedStepJson), entries };
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/wakes',
+    id: 'wakeRun',
+    summary: 'Have a run executed again, because its code has gone on or failed after this worker had suspended it.',
+    body: namedObject('WakeRequest', {
+      leaseToken,
+      busyMs: z
+        .int()
+        .min(0)
+        .max(2 ** 31)
+        .describe('How long the code has worked outside steps. 0 if it has failed'),
+    }),
+    status: 204,
+    handle: ({ workers, token, path, body }) =>
+      workers.use(path['worker']!, token, async (worker) => worker.wake(body.leaseToken, body.busyMs)),
   }),
 ];

@@ -9,6 +9,7 @@ import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
+import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpRun } from '../http-worker.js';
 import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
@@ -21,7 +22,7 @@ import { waitMsMax } from '../shapes.js';
 import { type ThrottleBody, throttleFields, throttleIn } from '../throttle-shapes.js';
 import { jsonBytes } from '../work-body.js';
 import { workerOutputRoute } from './worker-output.js';
-import { storedStep, storedStepJson, workerSpan } from './worker-steps.js';
+import { storedStep, storedStepJson, trail, workerSpan } from './worker-steps.js';
 
 const processorsMax = 1_000;
 const slotsMax = 100;
@@ -70,8 +71,10 @@ const takenRun = namedObject('TakenRun', {
     .array(storedStep)
     .optional()
     .describe(
-      'Only for workers with "steps", as are the next three fields. The stored steps; those that have ended, in the order in which they did',
+      'Only for workers with "steps", as are the following fields. The stored steps; those that have ended, in the order in which they did',
     ),
+  entries: z.int().optional().describe('The number of entries in the journal that "steps" was made from'),
+  busyMs: z.int().optional().describe('The longest "busyMs" with which the run was woken'),
   idempotencyBase: z
     .string()
     .optional()
@@ -123,7 +126,11 @@ function takenJson({
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, budgets: AttemptContext.attemptOf(context).budgets?.slice(), after: afterJson(context) }),
     ...(stored && AttemptContext.attemptOf(context).flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
-    ...(stored && { steps: stored.map(storedStepJson), ...journalJson(context) }),
+    ...(stored && {
+      steps: stored.map(storedStepJson),
+      entries: (stored.at(-1)?.order?.index ?? -1) + 1,
+      ...journalJson(context),
+    }),
   };
 }
 
@@ -131,16 +138,18 @@ function journalJson(context: HttpRun['context']): {
   idempotencyBase: string;
   isCancelled: boolean;
   isResumed: boolean;
+  busyMs?: number;
 } {
   const start = AttemptContext.attemptOf(context).flow.start;
   return {
     idempotencyBase: idempotencyBase(start),
     isCancelled: start.isCancelled,
     isResumed: isResumed(start),
+    ...(start.busyMs ? { busyMs: start.busyMs } : {}),
   };
 }
 
-interface ReportBody extends ThrottleBody {
+interface ReportBody extends ThrottleBody, FailureFacts {
   readonly leaseToken: number;
   readonly result?: unknown;
   readonly errorFields?: ErrorFields | undefined;
@@ -154,6 +163,8 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   error: z.string().nullish().describe('Why the attempt failed'),
   errorFields,
   traceparent: workerSpan,
+  trail,
+  failedStep: z.string().optional().describe('Only with "error". The step or call whose failure has ended the code'),
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z
     .int()
@@ -174,6 +185,7 @@ function endOf(body: ReportBody): Uint8Array | HttpFailure {
     return {
       error: withoutUrlLogins(error ?? '') || 'failed without a message',
       errorCopy: errorCopyOf(errorFields),
+      ...((body.trail ?? body.failedStep) && { facts: { trail: body.trail, failedStep: body.failedStep } }),
       isFinal: final,
       traceparent,
       retryAfterMs,

@@ -31,7 +31,8 @@ const step = {
   before: runWithBudget,
   given: { ...lease, name: '{fresh}' },
 };
-const stepRows = { leaseToken, name: { value: 'charge' }, traceparent };
+const stepRows = { leaseToken, name: { value: 'charge' }, traceparent, inOrder: { value: true } };
+const inStories = { testedIn: 'stories/python' };
 
 const failed = { with: { error: 'failed' } };
 const errorFields: Row = { value: { message: 'no', status: 402 }, ...failed, at: 'errorCopy', as: /"status":402/ };
@@ -83,7 +84,13 @@ export const workerOperations: readonly Operation[] = [
     given: { ...lease, text: 'line' },
     rows: { leaseToken, text: { value: 'halfway' }, progress: { value: 0.5 } },
   },
-  { id: 'reportRun', at: 'Reports.reports', ...ownRun, given: lease, rows: { leaseToken, ...report } },
+  {
+    id: 'reportRun',
+    at: 'Reports.reports',
+    ...ownRun,
+    given: lease,
+    rows: { leaseToken, ...report, trail: inStories, failedStep: inStories },
+  },
   {
     id: 'exchangeRuns',
     at: 'Reports.reports',
@@ -92,6 +99,8 @@ export const workerOperations: readonly Operation[] = [
     given: { waitMs: 0, 'reports.0.leaseToken': '{leaseToken}' },
     rows: {
       ...within('reports.0', { leaseToken: { value: '{leaseToken}', at: 'token' }, ...report }),
+      'reports.0.trail': inStories,
+      'reports.0.failedStep': inStories,
       givenUp: {
         value: ['{leaseToken}'],
         with: { 'reports.0.leaseToken': undefined, givenUp: ['{leaseToken}'] },
@@ -147,6 +156,7 @@ export const workerOperations: readonly Operation[] = [
     given: { ...lease, throttle: true },
     rows: {
       leaseToken,
+      knownEntries: { testedIn: 'admin/http/http-steps' },
       throttle: { value: true, as: '' },
       budget: { value: 'tokens', at: 'throttle' },
       retryAfterMs: { value: 3_600_500 },
@@ -163,6 +173,7 @@ export const workerOperations: readonly Operation[] = [
       error: { value: 'declined' },
       errorFields,
       retryAfterMs: { value: 3_600_500, ...failed, at: 'delayMs', isAlone: true },
+      afterEntries: { value: 7, ...failed },
     },
   },
   {
@@ -192,6 +203,8 @@ export const workerOperations: readonly Operation[] = [
     rows: {
       ...stepRows,
       name: { value: 'charge', at: `${step.at}.name` },
+      inOrder: { value: true, at: `${step.at}.inOrder` },
+      cancellable: { value: false, at: `${step.at}.isSpared`, as: true },
       ...within('run', except(runSettings, 'idempotencyKey', 'idempotencyMs')),
       'run.app': { value: '{app}', at: `${step.at}.app` },
     },
@@ -200,6 +213,18 @@ export const workerOperations: readonly Operation[] = [
     id: 'checkPatch',
     ...step,
     given: { ...step.given, reached: [] },
-    rows: { leaseToken, name: { value: 'new-tax', as: /new-tax/ }, reached: { testedIn: 'admin/http/worker-steps' } },
+    rows: {
+      leaseToken,
+      name: { value: 'new-tax', as: /new-tax/ },
+      reached: { testedIn: 'admin/http/worker-steps' },
+      trail: inStories,
+    },
   },
+  {
+    id: 'awaitStepChanges',
+    ...step,
+    given: { ...lease, knownEntries: 0 },
+    rows: { leaseToken, knownEntries: { testedIn: 'admin/http/http-steps' } },
+  },
+  { id: 'wakeRun', ...step, given: { ...lease, busyMs: 1 }, rows: { leaseToken, busyMs: inStories } },
 ];

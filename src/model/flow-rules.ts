@@ -1,0 +1,115 @@
+/**
+ * The rules that make each execution of a flow take the same branches: the order of outcomes, whether a run has passed a
+ * place in its code, and what a replay redoes. The library applies them to what it observes, and the HTTP API to what its
+ * workers say.
+ */
+
+/** What an execution knows of one step, wait or call. */
+export interface Mark {
+  /** The id of its first entry. 0 if it has none. */
+  readonly firstId: number;
+  /** The index of its first entry. Infinite if it has none. */
+  readonly firstIndex: number;
+  /** Its number among the code's requests, from 1. 0 until the code asks for it. */
+  readonly askNumber: number;
+  /** The number of requests when the code got its outcome. 0 until then. */
+  readonly asksBefore: number;
+  /** True once this execution has asked for it with `patched`. */
+  readonly isPatch: boolean;
+  readonly hasFailed: boolean;
+  /** True if its failure is the cancel. */
+  readonly isCancelled: boolean;
+  readonly isChildCancelled: boolean;
+  readonly isUnstored: boolean;
+}
+
+/** What the earlier executions have left. See `JournalHead`. */
+export interface Past {
+  readonly length: number;
+  readonly seenEntries?: number;
+  readonly busyMs?: number;
+}
+
+/** Where the code is, as far as the outcomes that it has got tell. */
+export interface Position {
+  /** The highest place among the outcomes of what earlier executions began. */
+  readonly place: number;
+  /** True if the latest outcome belongs to something that this execution has begun. */
+  readonly isOnNewWork: boolean;
+  /** The number of requests at the latest outcome. */
+  readonly asksBefore: number;
+}
+
+export const firstLine: Position = { place: -1, isOnNewWork: false, asksBefore: 0 };
+
+/**
+ * The code gets outcomes in the order of their places, so the lowest wins a race. `index` is that of the outcome's entry.
+ * A failure that the code got before it was stored keeps the place that it had then.
+ */
+export function placeOf(outcome: { readonly afterEntries?: number | null }, index: number): number {
+  return outcome.afterEntries == null ? index : Math.min(index, outcome.afterEntries) - 0.5;
+}
+
+/** The position after the code has got the outcome of `mark`. */
+export function advanced(past: Past, from: Position, { firstIndex, asksBefore }: Mark, place: number): Position {
+  const isOnNewWork = firstIndex >= past.length;
+  return { place: isOnNewWork ? from.place : Math.max(from.place, place), isOnNewWork, asksBefore };
+}
+
+/**
+ * True if an earlier execution has passed the position: after the same outcomes, it was suspended, or began something
+ * that still lies ahead. `isPrompt`: the code has done no slow work since its latest outcome.
+ */
+export function hasPassed(past: Past, at: Position, marks: Iterable<Mark>, isPrompt: boolean): boolean {
+  if (!at.isOnNewWork && wasSuspendedLater(past, at, isPrompt)) return true;
+  for (const { firstIndex, askNumber, isPatch } of marks) {
+    const isAhead = !isPatch && (askNumber === 0 || (isPrompt && askNumber > at.asksBefore));
+    if (isAhead && firstIndex > at.place && firstIndex < past.length) return true;
+  }
+  return false;
+}
+
+/**
+ * True if the code repeats what it has done before. Unlike `hasPassed`, it ends with the first new step, and counts steps
+ * that were already under way. `lastStored` is the index of the last entry that an earlier execution has stored.
+ */
+export function repeats(
+  past: Past,
+  at: Position,
+  marks: Iterable<Mark>,
+  isPrompt: boolean,
+  lastStored: number,
+): boolean {
+  if (at.isOnNewWork) return false;
+  if (!isPrompt && past.busyMs) return hasPassed(past, at, marks, isPrompt);
+  return lastStored > at.place || wasSuspendedLater(past, at, isPrompt);
+}
+
+/** Code that works outside steps may have been suspended before the end of that work. */
+function wasSuspendedLater({ seenEntries = 0, busyMs = 0 }: Past, { place }: Position, isPrompt: boolean): boolean {
+  return seenEntries > Math.max(0, place) && (isPrompt || busyMs === 0);
+}
+
+/**
+ * The `redo_steps` of a report: the stored failures after which no step began. `thrown` is the one of `marks` whose
+ * failure has ended the processor. If a replay must keep that one, it keeps all.
+ */
+export function redoSteps(marks: readonly Mark[], thrown: Mark | undefined): number[] {
+  const asks = marks.reduce((most, { askNumber }) => Math.max(most, askNumber), 0);
+  const isHandled = ({ asksBefore }: Mark): boolean => asksBefore > 0 && asksBefore < asks;
+  const mayRedo = (mark: Mark): boolean =>
+    mark.hasFailed && !mark.isCancelled && !mark.isUnstored && !mark.isChildCancelled && !isHandled(mark);
+  if (thrown !== undefined && !mayRedo(thrown)) return [];
+  // Keep the failures that were begun before the processor handled another one, because that may have undone their
+  // part too. Also keep those before a stored step that this execution has not reached.
+  let keptAsks = 0;
+  let keptId = 0;
+  for (const mark of marks) {
+    if (mark.isPatch) continue;
+    if (mark.askNumber === 0) keptId = Math.max(keptId, mark.firstId);
+    else if (mark.hasFailed && isHandled(mark)) keptAsks = Math.max(keptAsks, mark.asksBefore);
+  }
+  return marks
+    .filter((mark) => mark === thrown || (mayRedo(mark) && mark.askNumber > keptAsks && mark.firstId > keptId))
+    .map(({ firstId }) => firstId);
+}
