@@ -11,7 +11,7 @@ from datetime import timedelta
 
 import taskd
 
-worker = taskd.Worker("checkout", lost_after=timedelta(seconds=5))
+worker = taskd.Worker("checkout", lost_after=timedelta(seconds=5), strict_cancel=True)
 
 
 def request(what: str, idempotency_key: str) -> dict[str, str]:

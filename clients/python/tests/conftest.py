@@ -63,8 +63,11 @@ class Taskd:
     def get(self, path: str) -> Any:
         return self._send(Request("GET", path))
 
-    def post(self, path: str) -> Any:
-        return self._send(Request("POST", path, {}))
+    def post(self, path: str, body: Any = None) -> Any:
+        return self._send(Request("POST", path, body or {}))
+
+    def delete(self, path: str) -> None:
+        self._send(Request("DELETE", path))
 
     def _send(self, request: Request) -> Any:
         http = Http(Server(self.url))

@@ -99,6 +99,8 @@ class FakeServer:
             if not answer:  # The server holds an exchange until the next one arrives.
                 asyncio.get_running_loop().call_later(body["waitMs"] / 1_000, self._latest.set)
                 await self._latest.wait()
+        if operation == "changes" and not answer:
+            return await asyncio.sleep(5, {"steps": [], "entries": body["knownEntries"]})
         kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")
         step = {"name": body.get("name"), "kind": kind, "state": "succeeded", "value": body.get("result")}
         lists: Json = {name: [] for name in ("runs", "unstored", "refused", "stop", "finishStep")}

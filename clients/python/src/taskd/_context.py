@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import inspect
 import logging
 import threading
@@ -19,6 +20,8 @@ from ._lease import Lease, RunLogger
 from ._model import Duration, Json, RunOptions, fields_of, run_fields_of, time_of, with_defaults
 from ._processor import Processor
 from ._retry import Retry, checked_retry
+from ._suspension import calling_thread, is_unwinding
+from ._turns import Ask
 from ._values import UnknownClass, from_json
 
 if TYPE_CHECKING:
@@ -111,7 +114,8 @@ class Context(_BaseContext):
         Give a step that undoes work `cancellable=False`, so that `Cancelled` is not raised in its place.
         """
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
-        step = self._on_loop(journal.begin(name, cancellable=cancellable, parks=False))
+        ask = journal.ask("step", name, cancellable)
+        step = self._on_loop(journal.begin(ask))
         while isinstance(step, Try):
             if self._before_step is not None:
                 self._before_step(name)
@@ -121,11 +125,12 @@ class Context(_BaseContext):
                         result = work(step.key)
                 except Exception as error:
                     if (fields := journal.failed(step, error, retry)) is None:
+                        self._on_loop(journal.caught(ask, error))
                         raise
                 else:
                     fields = {"result": result}
-                stored = self._on_loop(journal.store(step, fields))
-            step = self._on_loop(journal.after(step, stored, parks=False))
+                self._on_loop(journal.store(ask, fields))
+            step = self._on_loop(journal.after(ask, step))
         return self._typed(name, step["value"], returns, work)
 
     def patched(self, name: str) -> bool:
@@ -134,11 +139,11 @@ class Context(_BaseContext):
 
     def sleep(self, name: str, duration: Duration | datetime) -> None:
         """Sleeps for a duration or until a time, without a slot."""
-        self._on_loop(self._journal.wait("sleep", name, _sleep(duration), parks=False))
+        self._on_loop(self._journal.wait("sleep", name, _sleep(duration)))
 
     def wait_for(self, name: str, *, timeout: Duration | None = None, returns: Any = None) -> Any:
         """Waits for the next signal with this name, without a slot. Returns its value, or raises `WaitTimeout`."""
-        value = self._on_loop(self._journal.wait("waitFor", name, _wait(timeout), parks=False))
+        value = self._on_loop(self._journal.wait("waitFor", name, _wait(timeout)))
         return self._typed(name, value, returns)
 
     def call(
@@ -148,15 +153,21 @@ class Context(_BaseContext):
         arguments: Any = None,
         *,
         app: str | None = None,
+        cancellable: bool = True,
         returns: Any = None,
         **options: Unpack[RunOptions],
     ) -> Any:
-        """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`."""
-        value = self._on_loop(self._journal.wait("call", name, _call(processor, arguments, app, options), parks=False))
+        """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`.
+
+        Give a call that undoes work `cancellable=False`, as for `step`.
+        """
+        child = _call(processor, arguments, app, options)
+        value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable))
         return self._typed(name, value, returns, processor)
 
     def _on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
         if not (self._lease.batch or self._lease).is_abandoned:
+            calling_thread.set(None if is_unwinding() else threading.current_thread())
             try:
                 return asyncio.run_coroutine_threadsafe(coroutine, self._lease.loop).result()
             except concurrent.futures.CancelledError:
@@ -166,12 +177,14 @@ class Context(_BaseContext):
 
 
 class AsyncContext(_BaseContext):
-    """The context of an `async` function. Its methods are those of `Context`, and work with `asyncio.gather`."""
+    """The context of an `async` function. Its methods are those of `Context`, and can be gathered or raced."""
 
     async def emit(self, value: object, *, step: str | None = None) -> None:
         one = self._journal.emitted(value, step)
-        if not self._journal.output.offer(one):
-            await self._journal.output.add(one)
+        # After a suspension, the branch must still get to its step. The next execution emits the value.
+        if not self._journal.suspension.delays_unwinding and not self._journal.output.offer(one):
+            with contextlib.nullcontext() if one.step else self._journal.turns.paused():
+                await self._journal.output.add(one)
 
     async def step(
         self,
@@ -183,30 +196,42 @@ class AsyncContext(_BaseContext):
         returns: Any = None,
     ) -> Any:
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
-        step = await journal.begin(name, cancellable=cancellable, parks=True)
-        while isinstance(step, Try):
-            with journal.working(), journal.in_step(step):
-                try:
-                    with journal.spans.step(name, step.number):
-                        result = work(step.key)
-                        result = await result if inspect.isawaitable(result) else result
-                except Exception as error:
-                    if (fields := journal.failed(step, error, retry)) is None:
-                        raise
-                else:
-                    fields = {"result": result}
-                stored = await journal.store(step, fields)
-            step = await journal.after(step, stored, parks=True)
+        ask = journal.ask("step", name, cancellable)
+        try:
+            step = await journal.begin(ask)
+            while isinstance(step, Try):
+                if (error := await self._try(ask, step, work, retry)) is not None:
+                    await journal.caught(ask, error)
+                    raise error
+                step = await journal.after(ask, step)
+        finally:
+            journal.turns.leave(ask)
         return self._typed(name, step["value"], returns, work)
+
+    async def _try(self, ask: Ask, step: Try, work: Callable[[str], object], retry: Retry | None) -> Exception | None:
+        """Stores the outcome of one try, or returns the error that the processor gets itself."""
+        journal = self._journal
+        with journal.working(), journal.in_step(step):
+            try:
+                with journal.spans.step(step.name, step.number):
+                    result = work(step.key)
+                    result = await result if inspect.isawaitable(result) else result
+            except Exception as error:
+                if (fields := journal.failed(step, error, retry)) is None:
+                    return error
+            else:
+                fields = {"result": result}
+            await journal.store(ask, fields)
+        return None
 
     async def patched(self, name: str) -> bool:
         return await self._journal.patched(name)
 
     async def sleep(self, name: str, duration: Duration | datetime) -> None:
-        await self._journal.wait("sleep", name, _sleep(duration), parks=True)
+        await self._journal.wait("sleep", name, _sleep(duration))
 
     async def wait_for(self, name: str, *, timeout: Duration | None = None, returns: Any = None) -> Any:
-        value = await self._journal.wait("waitFor", name, _wait(timeout), parks=True)
+        value = await self._journal.wait("waitFor", name, _wait(timeout))
         return self._typed(name, value, returns)
 
     async def call(
@@ -216,10 +241,12 @@ class AsyncContext(_BaseContext):
         arguments: Any = None,
         *,
         app: str | None = None,
+        cancellable: bool = True,
         returns: Any = None,
         **options: Unpack[RunOptions],
     ) -> Any:
-        value = await self._journal.wait("call", name, _call(processor, arguments, app, options), parks=True)
+        child = _call(processor, arguments, app, options)
+        value = await self._journal.wait("call", name, child, cancellable=cancellable)
         return self._typed(name, value, returns, processor)
 
 

@@ -79,7 +79,7 @@ async def perform(
     with call.journals[0].spans.active(), call.journals[0].in_processor():
         if call.is_async:
             inner = call if inspect.iscoroutinefunction(processor.function) else call_wrapper
-            ended = _in_task(lease, lambda: around_async(middleware, call.contexts, inner))
+            ended = _in_task(lease, call.journals[0], lambda: around_async(middleware, call.contexts, inner))
         else:
             ended = _in_thread(lease, lambda: around(middleware, call.contexts, call), start)
     if await ends_in_time(lease, ended, grace):
@@ -164,7 +164,7 @@ class Call:
     def __init__(self, lease: Lease, processor: Processor[..., Any]) -> None:
         self._leases, self._processor = lease.members, processor
         self.is_async = is_async(processor)
-        self.journals = [Journal(each) for each in self._leases]
+        self.journals = [Journal(each, processor.strict_cancel) for each in self._leases]
         kind = AsyncContext if self.is_async else Context
         self.contexts = [kind(*each, processor) for each in zip(self._leases, self.journals, strict=True)]
         self._raised: dict[Lease, Throttle] = {}
@@ -260,14 +260,18 @@ def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
 def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
     if refusal := journal.output.untold_refusal:
         outcome = None, refusal
-    elif journal.is_suspended or journal.throttle:
+    elif journal.suspension.has_begun or journal.throttle:
+        if journal.branches.root is None and not journal.throttle and outcome and isinstance(outcome[1], Exception):
+            journal.suspension.failed(outcome[1])  # The processor has passed on the error of another thread.
         journal.spans.end(None)
         if journal.throttle:
             lease.note_error(journal.throttle.error)
-        return "suspensions", journal.throttle.fields() if journal.throttle else {}
+        return "suspensions", journal.suspension_fields()
     journal.spans.end(Interrupted(lease.why) if outcome is None else outcome[1])
     body = {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
-    return "reports", (body | journal.spans.fields("reports") if "error" in body else body)
+    if "error" in body:
+        body |= journal.spans.fields("reports") | journal.failure_fields(outcome[1] if outcome else None)
+    return "reports", body
 
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
@@ -297,27 +301,35 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     return {**fields, "final": is_final(cause)}
 
 
-def _in_task(lease: Lease, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
-    has_begun = False  # A task that is cancelled before it begins would give no outcome.
+def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
+    ended: asyncio.Future[Outcome] = lease.loop.create_future()
+    suspension = journal.suspension
 
-    async def guarded() -> Outcome:
-        nonlocal has_begun
-        has_begun = True
+    async def guarded() -> None:
+        journal.branches.enter()
+        outcome: Outcome
         try:
             lease.check()
-            return await call(), None
+            outcome = await call(), None
         except BaseException as error:  # also SystemExit, which would end the event loop
-            return None, error
+            outcome = None, error
+        if not ended.done():
+            return ended.set_result(outcome)
+        lease.on_stop = lambda: None
+        if suspension.delays_unwinding:
+            suspension.went_on() if outcome[1] is None else suspension.failed(outcome[1])
+        await journal.turns.close()
 
     def stop() -> None:
         if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
             lease.loop.call_later(0.1, stop)
-        elif has_begun:
+        elif journal.branches.root:  # A task that is cancelled before it begins would give no outcome.
             task.cancel()
 
     task = asyncio.create_task(guarded())
     lease.on_stop = stop
-    return task
+    suspension.on_leave = lambda: ended.set_result((None, None))
+    return ended
 
 
 def _in_thread(lease: Lease, call: Callable[[], Any], start: Callable[[Job], None]) -> asyncio.Future[Outcome]:

@@ -9,14 +9,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-import sys
 import threading
 import uuid
 from collections.abc import Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, NoReturn
+from functools import cached_property
+from typing import Any
 
+from ._branches import Branches, branches_here
 from ._error_fields import error_fields, error_from
 from ._errors import (
     Cancelled,
@@ -36,14 +37,13 @@ from ._lease import Lease, logger
 from ._model import Json
 from ._output import Emitted, Output
 from ._retry import Retry, next_delay_ms
+from ._suspension import Suspension, is_unwinding
 from ._throttle import Throttle
 from ._tracing import spans_of
+from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name
 
 _OPERATIONS = {"sleep": "sleeps", "waitFor": "waits", "call": "calls"}
-_NAME_LENGTH_MAX = 256
-_QUIET_TURNS = 20
-_THROTTLED: Json = {"state": "waiting", "isDue": False}
-"""A throttled try is not stored. Its step waits for the rest of the execution."""
+_THREAD_REPEAT_MS = 20
 
 _in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
 _current_try: ContextVar[Try] = ContextVar("taskd try")
@@ -62,16 +62,15 @@ class Try:
     """A step whose function may be called now."""
 
     name: str
-    entry: str
-    """Its name in the journal: `charge #2` if the processor has caught the error of `charge`, and begins it again."""
     key: str
     number: int
 
 
 class Journal:
-    def __init__(self, lease: Lease) -> None:
+    def __init__(self, lease: Lease, strict_cancel: bool) -> None:
         self.run_id: str = lease.run["id"]
-        self.is_suspended = False
+        self.branches = Branches()
+        self.suspension = Suspension(lease, self.branches)
         self.throttle: Throttle | None = None
         """Of the throttles that steps have raised, the one that lasts longest."""
         self.spans = spans_of(lease.run)
@@ -83,40 +82,46 @@ class Journal:
         """The threads without the processor's variables that have executed a step."""
         self._lease = lease
         steps = lease.run.get("steps", ())
-        self._stored: dict[str, Json] = {each["name"]: each for each in steps}
-        self._stored |= {entry_name(each["signal"], each["number"]): each for each in steps if "signal" in each}
         self._used: set[str] = set()
+        self._trail: dict[tuple[str, bool], None] = {}
+        """The entries that the code has asked for (False), and whose outcomes it has got (True), in that order."""
+        self._patches: dict[str, bool] = {}
         self._numbers: dict[tuple[str, str], int] = {}
-        self._caught: list[tuple[str, Exception]] = []
+        """The entry is `charge #2` if the processor has caught the error of `charge`, and begins that step again."""
+        self._caught: list[tuple[str, Exception, int]] = []
+        self._failures: dict[int, tuple[BaseException, str]] = {}
+        """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
         self._committing = asyncio.Lock()
         self._owes_cancel: bool = lease.run.get("isCancelled", False)
+        self._refuses_steps, self._has_refused = strict_cancel and self._owes_cancel, False
         earlier = itertools.takewhile(lambda each: each["state"] != "cancelled", steps)
         self._before_cancel = {each["name"] for each in earlier}
-        self._busy = 0
-        self._idle = asyncio.Event()
-        self._idle.set()
-        self._parked: set[asyncio.Future[None]] = set()
-        self._watcher: asyncio.Task[None] | None = None
         self._has_ended = False
         self._is_replaying = bool(steps)
         self._replay: asyncio.Task[None] | None = None
 
-    async def begin(self, name: str, *, cancellable: bool, parks: bool) -> Try | Json:
+    @cached_property
+    def turns(self) -> Turns:
+        """Made at its first use, so that a run without steps doesn't pay for it."""
+        return Turns(self._lease, self.branches, self.suspension, self._commit)
+
+    def ask(self, kind: str, name: str, cancellable: bool) -> Ask:
+        is_nested = _in_step_of.get() is self and _current_try.get() in self._tries
+        return Ask(kind, name, cancellable and not is_nested, is_nested)
+
+    async def begin(self, ask: Ask) -> Try | Json:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
+        name = ask.name
         self._check(name)
         key = str(uuid.uuid5(uuid.UUID(self._lease.run["idempotencyBase"]), name))
         while True:
-            entry, stored = self._claim("step", name, cancellable)
-            key = stored.get("idempotencyKey", key) if entry == name else key
+            stored = await self._claim(ask)
+            key = stored.get("idempotencyKey", key) if ask.entry == name else key
             # The server ends all waits at a cancel, but a step that undoes work must get its next try.
-            if cancellable or stored.get("state") != "cancelled":
+            if ask.is_cancellable or stored.get("state") != "cancelled":
                 break
-            self._free("step", name)
-        await self._let_others_repeat(stored, parks)
-        if stored.get("errorFields", {}).get("python", {}).get("isCaught"):
-            self._free("step", name)
-            raise mark_stored(error_from(stored["errorFields"]), entry)
-        return await self.after(Try(name, entry, key, 0), stored, parks=parks)
+            self._free(ask)
+        return await self.after(ask, Try(name, key, 0))
 
     def failed(self, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
@@ -128,56 +133,100 @@ class Journal:
             self.throttle = max(self.throttle or throttle, throttle, key=lambda each: each.end)
             return throttle
         if retry is None or isinstance(cause, Cancelled) or self._lease.stopping.is_set():
-            self._free("step", tried.name)
-            if not isinstance(cause, Cancelled):
-                self._caught.append((tried.entry, error))
             return None
         text = "run %s: try %d of the step %r has failed"
         logger.warning(text, self._lease.run["id"], tried.number, tried.name, exc_info=error)
         delay_ms = next_delay_ms(retry, tried.number, error)
         return _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
 
-    async def store(self, tried: Try, fields: Json | Throttle) -> Json:
-        if not isinstance(fields, Throttle):
-            return await self._post("steps", {"name": tried.entry, **fields})
-        await asyncio.shield(fields.send(self._lease))
-        return _THROTTLED
+    async def caught(self, ask: Ask, error: Exception) -> None:
+        """Returns when the processor may get the error of a try, for which `failed` has returned None."""
+        if self._lease.may_finish_step and not ask.is_nested:
+            # The next execution raises the cancel in this place, or tries the step again.
+            logger.warning("run %s: the step %r has failed after a stop", self.run_id, ask.name, exc_info=error)
+            if self.suspension.has_begun:
+                self.suspension.used_context()
+            self._lease.check()
+        entries = await self.turns.unstored_outcome(ask)
+        self._free(ask)
+        self._trail[ask.entry, True] = None
+        if not isinstance(cause_of(error), Cancelled):
+            self._caught.append((ask.entry, error, entries))
+            self._failures[id(error)] = error, ask.entry
 
-    async def after(self, last: Try, stored: Json, *, parks: bool) -> Try | Json:
-        """Like `begin`, after a try was stored."""
+    async def store(self, ask: Ask, fields: Json | Throttle) -> None:
+        if self._has_ended and self.suspension.has_begun:
+            self.suspension.used_context()
+        if isinstance(fields, Throttle):
+            ask.is_throttled = True
+            await asyncio.shield(fields.send(self._lease))
+        else:
+            await self._store("steps", ask.entry, {"name": ask.entry, **fields})
+
+    async def after(self, ask: Ask, last: Try) -> Try | Json:
+        """Like `begin`, after a try. One that was throttled is not stored, and `_announce` holds back the next."""
+        stored = await self._outcome(ask) if ask.entry in self.turns.stored else {}
         if stored and stored["state"] != "waiting":
-            return self._handed(stored)
-        if stored and not stored["isDue"]:
-            await self._park(parks)
-        await self._announce(last.entry, parks)
-        return Try(last.name, last.entry, last.key, stored.get("tries", 0) + 1)
+            return self._handed(ask, stored)
+        await self._announce(ask)
+        return Try(last.name, last.key, stored.get("tries", 0) + 1)
 
-    async def wait(self, kind: str, name: str, fields: Json, *, parks: bool) -> Any:
-        """Opens a sleep, a wait or a call. With `parks`, other tasks of the processor get time to open theirs."""
-        _, stored = self._claim(kind, name, True)
-        await self._let_others_repeat(stored, parks)
-        if not stored:
-            await (self._announce(name, parks) if kind == "call" else self._commit())
-            number = {"number": self._numbers.get((kind, name), 1)} if kind == "waitFor" else {}
-            with self.spans.call(name, fields["run"]) if kind == "call" else contextlib.nullcontext():
-                stored = await self._post(_OPERATIONS[kind], {"name": name, **fields, **number})
+    async def wait(self, kind: str, name: str, fields: Json, *, cancellable: bool = True) -> Any:
+        """Opens a sleep, a wait or a call, and returns its value."""
+        ask = self.ask(kind, name, cancellable)
+        try:
+            stored = await self._claim(ask)
+            is_open = not stored or stored["state"] == "waiting"
+            if not stored:
+                await self._announce(ask)
+                body = {"name": name, **fields, **self._newer({} if cancellable else {"cancellable": False})}
+                if kind == "waitFor":
+                    body["number"] = self._numbers.get((kind, name), 1)
+                with self.spans.call(name, fields["run"]) if kind == "call" else contextlib.nullcontext():
+                    await self._store(_OPERATIONS[kind], ask.entry, body)
+            stored = await self._outcome(ask)
+        except asyncio.CancelledError:
+            if kind == "waitFor":  # It has lost a race, and stays open. The next wait for its signal takes it over.
+                self._used.discard(ask.entry)
+            raise
+        finally:
+            self.turns.leave(ask)
+        if is_open:
             self.spans.waited(stored)
-        if stored["state"] == "waiting":
-            await self._park(parks)
         if kind == "waitFor":
-            self._free(kind, name)
-        return self._handed(stored)["value"]
+            self._free(ask)
+        return self._handed(ask, stored)["value"]
 
     async def patched(self, name: str) -> bool:
         self._check(name)
         entry = f"taskd.patched {name}"
-        if entry not in self._stored:
-            await self._commit()
-            reached = [each["name"] for key, each in self._stored.items() if key in self._used and "name" in each]
-            answer = await self._post("patches", {"name": name, "reached": reached})
-            self._stored[entry] = {"kind": "patch", "value": answer["patched"]}
-        self._used.add(entry)
-        return bool(self._stored[entry]["value"])
+        if entry in self.turns.stored:
+            self._patches[name] = bool(self.turns.stored[entry]["value"])
+        elif name not in self._patches:
+            facts = {"reached": [self._name_of(each) for each, has_ended in self._trail if not has_ended]}
+            if self._lease.has_places:
+                # No earlier execution has been inside this try.
+                inside = [_current_try.get().name] if _in_step_of.get() is self else []
+                facts = {"reached": [], "trail": self._told_trail() + inside}
+            with self.turns.paused():
+                await self._commit()
+                self._patches[name] = (await self._post("patches", {"name": name, **facts}))["patched"]
+        self._trail[entry, False] = None
+        return self._patches[name]
+
+    def failure_fields(self, error: BaseException | None) -> Json:
+        """Returns the facts from which the server decides what a replay redoes."""
+        if not self._trail or all(each["state"] != "failed" for each in list(self.turns.stored.values())):
+            return {}
+        seen = set()
+        while (error := cause_of(error)) is not None and id(error) not in self._failures and id(error) not in seen:
+            seen.add(id(error))
+            error = error.__cause__ or error.__context__
+        thrown = {"failedStep": self._failures[id(error)][1]} if id(error) in self._failures else {}
+        return self._newer({"trail": self._told_trail(), **thrown})
+
+    def suspension_fields(self) -> Json:
+        return self._newer({"knownEntries": self.turns.known}) | (self.throttle.fields() if self.throttle else {})
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
@@ -203,8 +252,7 @@ class Journal:
 
         The next execution counts that step as seen, so it would take the values that follow it for repeats.
         """
-        is_unwinding = isinstance(sys.exc_info()[1], Interrupted)
-        return self.is_suspended and threading.get_ident() in self._step_threads and not is_unwinding
+        return self.suspension.has_begun and threading.get_ident() in self._step_threads and not is_unwinding()
 
     @contextlib.contextmanager
     def in_processor(self) -> Iterator[None]:
@@ -220,7 +268,7 @@ class Journal:
         """Surrounds a try and its storing, on the step's thread."""
         if _in_processor_of.get() is not self:
             self._step_threads.add(threading.get_ident())
-        token, try_token = _in_step_of.set(self), _current_try.set(tried)
+        token, try_token, branches_token = _in_step_of.set(self), _current_try.set(tried), branches_here.set(None)
         self._latest_tries[tried.name] = tried
         self.output.is_new = True
         self._tries.append(tried)
@@ -230,34 +278,35 @@ class Journal:
         finally:
             self._lease.count_steps(-1)
             self._tries.remove(tried)
+            branches_here.reset(branches_token)
             _current_try.reset(try_token)
             _in_step_of.reset(token)
 
     @contextlib.contextmanager
     def working(self) -> Iterator[None]:
         """Keeps the run from being suspended or reported."""
-        self._add_busy(1)
+        self.turns.add_busy(1)
         try:
             yield
         finally:
-            self._add_busy(-1)
+            self.turns.add_busy(-1)
 
     @property
     def is_busy(self) -> bool:
         """True if `close` would have to wait."""
-        return self._busy > 0 or self.output.has_unstored
+        return self.turns.busy > 0 or self.output.has_unstored
 
     async def close(self) -> None:
         """Waits for the steps that other tasks of the processor have begun, and stores the rest of the output."""
         self._has_ended = True
-        await self._idle.wait()
-        self._watch()
-        for never in self._parked:
-            never.cancel()
+        if (self._used or self._owes_cancel) and not self.suspension.delays_unwinding:
+            await self.turns.close()
         await self.output.close()
 
     def _check(self, name: str) -> None:
-        if _in_step_of.get() is not self or self._lease.is_abandoned:
+        if _in_step_of.get() is not self or self._lease.is_abandoned or self._has_ended:
+            if self.suspension.has_begun:
+                self.suspension.used_context()
             self._lease.check()
         if self._lease.batch is not None:
             raise InvalidRequest(f"a batch has no steps or waits, such as {name!r}: use a processor without batch")
@@ -266,75 +315,143 @@ class Journal:
         if problem := self._lease.run.get("stepsError"):
             raise Unavailable(problem)
 
-    def _claim(self, kind: str, name: str, cancellable: bool) -> tuple[str, Json]:
-        """Returns the name of the entry, and what an earlier execution has stored there, which may be empty."""
+    async def _claim(self, ask: Ask) -> Json:
+        """Gives the ask its entry. Returns what an earlier execution has stored there, which may be empty."""
+        kind, name = ask.kind, ask.name
         self._check(name)
         entry = entry_name(name, self._numbers.get((kind, name), 1))
+        stored = self.turns.stored.get(entry, {})
+        self._trail[entry, False] = None
+        # Each execution gets the cancel at the same place: the operations that had not ended before it.
+        if self._owes_cancel and ask.is_cancellable and stored.get("name") not in self._before_cancel:
+            await self.turns.cancel(ask)
+            # Release 0.3.0 gave the cancel to one branch only, so another may have gone on.
+            if self._owes_cancel or stored.get("state", "cancelled") == "cancelled":
+                cancel = next((each for each in self.turns.stored.values() if each["state"] == "cancelled"), {})
+                self._got(cancel.get("name", entry), cancel)
+                self._owes_cancel = False
+                raise Cancelled("the run was cancelled")
+        if entry in self._used and kind == "waitFor":
+            await asyncio.sleep(0)  # A loser that was just cancelled has yet to give up its name.
         if entry in self._used:
             raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
-        stored = self._stored.get(entry, {})
-        if not stored.get("isSeen") or stored.get("isDue"):
-            self._lease.is_repeating = False
-        # Each execution gets the cancel at the same place: the first operation that had not ended before it.
-        if self._owes_cancel and cancellable and stored.get("name") not in self._before_cancel:
-            self._owes_cancel = False
-            raise Cancelled("the run was cancelled")
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
+        if self._refuses_steps and ask.is_cancellable and not stored and kind in ("step", "call"):
+            if not self._has_refused:
+                cause = "the run is cancelled and has strict_cancel"
+                remedy = "if it undoes work, give it cancellable=False"
+                self._lease.warn(f'{kind} "{name}" has not begun, because {cause}: {remedy}')
+            self._has_refused = True
+            raise Cancelled("the run was cancelled")
         self._used.add(entry)
-        return entry, stored
+        self.turns.enter(ask, entry)
+        await self._let_threads_repeat(stored)
+        return stored
 
-    async def _let_others_repeat(self, stored: Json, parks: bool) -> None:
-        """Before anything new, lets other tasks or threads emit their values again, which are known by position."""
+    async def _let_threads_repeat(self, stored: Json) -> None:
+        """Before anything new, lets other threads emit their values again, which are known by position.
+
+        This is a guess, because nothing tells which threads a processor has. No step or wait depends on it.
+        """
         is_thread = _in_processor_of.get() is not self
-        if (parks or is_thread) and self._is_replaying and (not stored.get("isSeen") or stored.get("isDue")):
-            self._replay = self._replay or asyncio.create_task(self._await_replay(0.001 if is_thread else 0))
+        if is_thread and self._is_replaying and (not stored.get("isSeen") or stored.get("isDue")):
+            self._replay = self._replay or asyncio.create_task(self._await_replay())
             with self.working():
                 await asyncio.shield(self._replay)
 
-    async def _await_replay(self, turn_seconds: float) -> None:
-        for _ in range(_QUIET_TURNS):
-            await asyncio.sleep(turn_seconds)
+    async def _await_replay(self) -> None:
+        for _ in range(_THREAD_REPEAT_MS):
+            await asyncio.sleep(0.001)
             await self.output.store_all()
         self._is_replaying = False
 
-    def _handed(self, stored: Json) -> Json:
-        self.output.is_new |= not stored.get("isSeen")
-        return _succeeded(stored)
+    async def _outcome(self, ask: Ask) -> Json:
+        if self._caught and not can_go_on(self.turns.stored[ask.entry]):
+            await self._commit()
+        return await self.turns.outcome(ask)
 
-    def _free(self, kind: str, name: str) -> None:
+    def _got(self, entry: str, stored: Json) -> None:
+        self._trail[entry, False] = self._trail[entry, True] = None
+        if not stored.get("isSeen"):
+            self.output.is_new, self._lease.is_repeating = True, False
+
+    def _handed(self, ask: Ask, stored: Json) -> Json:
+        self._got(ask.entry, stored)
+        match stored["state"]:
+            case "failed":
+                error = cause = error_from(stored["errorFields"])
+                if ask.kind == "step" and stored["errorFields"].get("python", {}).get("isCaught"):
+                    self._free(ask)
+                    mark_stored(error, ask.entry)
+                else:
+                    error = StepFailed(stored["name"], stored["error"], stored.get("child"))
+                    error.__cause__ = cause
+                self._failures[id(error)] = error, ask.entry
+                raise error
+            case "timed-out":
+                raise WaitTimeout(f"the signal {stored['signal']!r} has not come in time")
+            case "cancelled":
+                self._owes_cancel = False
+                raise Cancelled("the run was cancelled")
+        return stored
+
+    def _free(self, ask: Ask) -> None:
         """Lets the processor use a name again, for a new entry."""
-        self._numbers[kind, name] = self._numbers.get((kind, name), 1) + 1
+        self._numbers[ask.kind, ask.name] = self._numbers.get((ask.kind, ask.name), 1) + 1
 
-    async def _announce(self, entry: str, parks: bool) -> None:
+    def _told_trail(self) -> list[str]:
+        return [self._name_of(entry) for entry, _ in list(self._trail)]
+
+    def _name_of(self, entry: str) -> str:
+        """Returns the server's name for an entry. The two differ if a name is too long for its number."""
+        return str(self.turns.stored.get(entry, {}).get("name", entry))[:NAME_LENGTH_MAX] or "?"
+
+    def _newer(self, fields: Json) -> Json:
+        """Leaves out fields that a server of release 0.3.0 would refuse."""
+        return fields if self._lease.has_places else {}
+
+    async def _announce(self, ask: Ask) -> None:
+        """Returns when the ask may begin."""
+        await self.turns.beginning(ask)
+        if self._has_ended:
+            self._check(ask.name)
+        self._lease.is_repeating = False
         with self.working():
             await self._commit()
             # A nested step is a part of the outer one, which could not end without it.
-            if _in_step_of.get() is self:
+            if ask.kind in ("sleep", "waitFor") or (ask.is_nested and not ask.is_throttled):
                 return
-            if self.throttle is None and (await self._post("starts", {"name": entry}))["mayBegin"]:
+            if self.throttle is None and (await self._post("starts", {"name": ask.entry}))["mayBegin"]:
                 return
-        await self._park(parks)
+        await self.turns.park(ask, is_held=True)
 
-    async def _commit(self) -> None:
-        """Stores the caught errors."""
+    async def _commit(self) -> bool:
+        """Stores the caught errors. Returns False if there were none."""
+        had_errors = bool(self._caught) or self._committing.locked()
         async with self._committing:
             while self._caught:
-                entry, error = self._caught.pop(0)
+                entry, error, entries = self._caught.pop(0)
                 fields = _failure(error)
                 if isinstance(error_from(fields["errorFields"]), type(error)):
                     fields["errorFields"]["python"]["isCaught"] = True
-                    await self._post("steps", {"name": entry, **fields})
+                    await self._store(
+                        "steps", entry, {"name": entry, **fields} | self._newer({"afterEntries": entries})
+                    )
                     mark_stored(error, entry)
                 else:  # The processor's `except` would miss the copy.
                     text = "run %s: a %s can't be copied, so the step %r will run again: give it retry=taskd.Retry(1)"
                     logger.warning(text, self._lease.run["id"], type(error).__name__, entry)
+        return had_errors
+
+    async def _store(self, operation: str, entry: str, body: Json) -> None:
+        self.turns.learn(entry, await self._post(operation, body | self._newer({"inOrder": True})))
 
     async def _post(self, operation: str, body: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
         request = asyncio.create_task(self._post_after_output(operation, body | self.spans.fields(operation)))
-        self._add_busy(1)
-        request.add_done_callback(lambda _: self._add_busy(-1))
+        self.turns.add_busy(1)
+        request.add_done_callback(lambda _: self.turns.add_busy(-1))
         try:
             stored: Json = await asyncio.shield(request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
@@ -348,67 +465,7 @@ class Journal:
             await self.output.flush()
         return await self._lease.post(operation, body)
 
-    async def _park(self, parks: bool) -> NoReturn:
-        await self._commit()
-        if not parks or _in_step_of.get() is self:
-            self._suspend()
-        self._lease.check()
-        never = self._lease.loop.create_future()
-        self._parked.add(never)
-        self._watch()
-        try:
-            await never
-        finally:
-            self._parked.discard(never)
-        raise Interrupted(self._lease.why)
-
-    def _add_busy(self, change: int) -> None:
-        self._busy += change
-        if self._busy:
-            self._idle.clear()
-        else:
-            self._idle.set()
-        self._watch()
-
-    def _watch(self) -> None:
-        if self._watcher is not None:
-            self._watcher.cancel()
-        if self._parked and not self._busy and not self._has_ended:
-            self._watcher = asyncio.create_task(self._suspend_when_quiet())
-
-    async def _suspend_when_quiet(self) -> None:
-        # Count turns of the loop as well as time: on a busy loop, nested tasks need several turns to reach a step.
-        for _ in range(_QUIET_TURNS):
-            await asyncio.sleep(0.001)
-        if self._parked and self._caught:
-            await asyncio.shield(self._commit())  # A request replaces this watcher.
-        if self._parked:
-            self._suspend()
-
-    def _suspend(self) -> None:
-        if not self._lease.stopping.is_set():
-            self.is_suspended = True
-            self._lease.stop("the run waits, and will be executed again")
-
-
-def entry_name(name: str, number: int) -> str:
-    entry = name if number == 1 else f"{name} #{number}"
-    return entry if number == 1 or len(entry) <= _NAME_LENGTH_MAX else str(uuid.uuid5(uuid.NAMESPACE_OID, entry))
-
 
 def _failure(error: Exception) -> Json:
     fields = error_fields(error)
     return {"error": f"{fields['name']}: {fields['message']}", "errorFields": fields}
-
-
-def _succeeded(stored: Json) -> Json:
-    match stored["state"]:
-        case "failed":
-            raise StepFailed(stored["name"], stored["error"], stored.get("child")) from error_from(
-                stored["errorFields"]
-            )
-        case "timed-out":
-            raise WaitTimeout(f"the signal {stored['signal']!r} has not come in time")
-        case "cancelled":
-            raise Cancelled("the run was cancelled")
-    return stored

@@ -27,6 +27,8 @@ class LeaseHolder(Protocol):
 
     def throttled(self, lease: Lease, budget: str | None) -> None: ...
 
+    def wake(self, lease: Lease, busy_ms: int) -> None: ...
+
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any: ...
 
 
@@ -35,11 +37,11 @@ class Lease:
 
     steps_executing = 0
     may_finish_step = False
-    """The stop is a first cancel, so the server waits for the steps that are executing."""
+    """The stop is a first cancel or a suspension, so the server waits for the steps that are executing."""
     batch: BatchLease | None = None
 
     def __init__(self, session: LeaseHolder, run: Json) -> None:
-        self._session, self.run = session, run
+        self.session, self.run = session, run
         self.token: int = run["leaseToken"]
         self.loop = asyncio.get_running_loop()
         self.stopping = threading.Event()
@@ -60,6 +62,11 @@ class Lease:
         """The leases of the runs that the processor's call is for."""
         return (self,)
 
+    @property
+    def has_places(self) -> bool:
+        """False if the run comes from a server of release 0.3.0, which knows no order of outcomes and no wakes."""
+        return "entries" in self.run
+
     def stop(self, why: str) -> None:
         if not self.stopping.is_set():
             self.why = why
@@ -79,7 +86,11 @@ class Lease:
 
     def throttled(self, budget: str | None) -> None:
         """The worker begins no run that this run's throttle covers, until the server knows of it."""
-        self._session.throttled(self, budget)
+        self.session.throttled(self, budget)
+
+    def wake(self, busy_ms: int) -> None:
+        """Has the run executed again after its suspension, even if none of its waits has ended."""
+        self.session.wake(self, busy_ms)
 
     def note_error(self, error: BaseException) -> None:
         """Gets the error that ends the execution. Tests raise it again."""
@@ -93,7 +104,7 @@ class Lease:
 
     async def post(self, operation: str, body: Json, *, retry_for: float = 30) -> Any:
         async with self.batch.requests if self.batch else contextlib.nullcontext():
-            return await self._session.post(self, operation, body, retry_for)
+            return await self.session.post(self, operation, body, retry_for)
 
     def write(self, text: str) -> None:
         if self.is_repeating:
@@ -103,6 +114,11 @@ class Lease:
         else:
             self._dropped += 1
         self._wake_sender()
+
+    def warn(self, text: str) -> None:
+        """Writes a warning about the processor's code, as `ctx.log` would."""
+        if not self.is_repeating:
+            RunLogger(self).warning(text)
 
     def set_progress(self, done: float, text: str) -> None:
         if self.is_repeating:

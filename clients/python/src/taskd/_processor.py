@@ -70,12 +70,13 @@ class Processor(Generic[P, R]):
         plain_json: bool = False,
         step_retry: Retry | None = None,
         batch: Batch | None = None,
+        strict_cancel: bool = False,
     ) -> None:
         self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
         functools.update_wrapper(self, self.function, updated=())
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
-        self.batch = batch
+        self.batch, self.strict_cancel = batch, strict_cancel
         self._signature = (_Signature if batch is None else _BatchSignature)(self.function, plain_json)
 
     def __call__(self, ctx: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:

@@ -30,6 +30,8 @@ _PATIENCE_SECONDS = 5
 # The same, if there is another server. Leases last for 10 s, and a login can take 5 s while a server hangs.
 _CLUSTER_PATIENCE_SECONDS = 2
 _LOGINS_PER_REQUEST_MAX = 10
+_NEWER = {"inOrder", "trail", "knownEntries"}
+"""Fields that a server of release 0.3.0 refuses."""
 
 
 class _Login:
@@ -41,6 +43,8 @@ class _Login:
         """The lease tokens of the ends to send, in order."""
         self.received: set[int] = set()
         """The ends that the server has in memory."""
+        self.inherited: set[int] = set()
+        """The runs that an earlier login has taken."""
         self.returned: list[int] = []
         self.suspects: set[int] = set()
         """The ends of a refused exchange. Each is sent alone, to find the bad report."""
@@ -67,6 +71,7 @@ class Session:
         """The reports that are not known to be on disk. None stands for a run that was given up."""
         self._throttles: dict[int, Scope] = {}
         """The throttles that are not known to be on disk, by lease token. The server may still send their runs."""
+        self._wakes: set[asyncio.Task[None]] = set()
         self._changed = asyncio.Event()
         self._gathering: asyncio.TimerHandle | None = None
         self._patience_min = _CLUSTER_PATIENCE_SECONDS if len(http.server.endpoints) > 1 else _PATIENCE_SECONDS
@@ -106,7 +111,7 @@ class Session:
 
     async def drained(self) -> None:
         """Returns when all runs have ended, their reports are on disk, and no answer with runs can be on its way."""
-        while self.slots.executions or self._ends or (self._login and self._login.exchanges):
+        while self.slots.executions or self._ends or self._wakes or (self._login and self._login.exchanges):
             await self._change()
 
     async def log_out(self) -> None:
@@ -135,6 +140,23 @@ class Session:
         self._throttles[lease.token] = scope_of(lease.run, budget)
         self.slots.return_waiting()
 
+    def wake(self, lease: Lease, busy_ms: int) -> None:
+        waking = asyncio.create_task(self._wake(lease, busy_ms))
+        self._wakes.add(waking)
+        waking.add_done_callback(self._wakes.discard)
+        waking.add_done_callback(lambda _: self._changed.set())
+
+    async def _wake(self, lease: Lease, busy_ms: int) -> None:
+        assert self._login
+        body = {"leaseToken": lease.token, "busyMs": busy_ms}
+        try:
+            await self._http.send(
+                Request("POST", f"{self._login.path}/wakes", body, repeatable=True), _PATIENCE_SECONDS
+            )
+        except TaskdError as error:
+            text = "run %s was suspended during work outside steps, and goes on only when one of its waits ends: %s"
+            logger.warning(text, lease.run["id"], error if lease.has_places else "update the server")
+
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
         if operation != "throttles":
@@ -147,7 +169,7 @@ class Session:
 
     async def _post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         data = encode({"leaseToken": lease.token, **body})
-        if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
+        if operation == "reports" and "trail" not in body and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
             return self._add_end(lease, data)
         logins, end = 0, self._loop.time() + retry_for
         while self._leases.get(lease.token) is lease:
@@ -161,6 +183,9 @@ class Session:
                     login.end(error)
                 elif isinstance(error, Unavailable) and error.code != "UNSUPPORTED_VERSION" and self._loop.time() < end:
                     await asyncio.sleep(1)
+                elif isinstance(error, InvalidRequest) and lease.token in login.inherited and _NEWER & body.keys():
+                    # This server may be older than the one that sent the run. A new execution adapts to it.
+                    raise Unavailable(str(error)) from None
                 else:
                     raise
             else:
@@ -195,7 +220,7 @@ class Session:
             lease.abandon("the server has lost this worker")
         self._ends = {token: end for token, end in self._ends.items() if token in kept}
         login = self._login = _Login(answer["id"])
-        login.unsent = dict.fromkeys(self._ends)
+        login.unsent, login.inherited = dict.fromkeys(self._ends), kept
         self._hurry()
         return login
 

@@ -40,7 +40,9 @@ class Worker:
     With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
     returns a context manager that is entered around the processor, in its thread or child.
 
-    `step_retry` gives each step tries of its own, unless its processor or the step sets others.
+    `step_retry` gives each step tries of its own, unless its processor or the step sets others. With `strict_cancel`,
+    only steps and calls with `cancellable=False` begin after a cancel, and any other raises `Cancelled`. A processor
+    can set that too.
 
     Values are converted to their annotated types. With `plain_json`, annotations are ignored.
     """
@@ -60,6 +62,7 @@ class Worker:
         pool: Literal["thread", "process"] | ProcessPool = "thread",
         middleware: Sequence[Middleware] = (),
         step_retry: Retry | None = None,
+        strict_cancel: bool = False,
     ) -> None:
         if pool not in ("thread", "process") and not isinstance(pool, ProcessPool):
             raise ValueError(f'pool must be "thread", "process" or a taskd.ProcessPool, not {pool!r}')
@@ -69,7 +72,7 @@ class Worker:
         self._drain_timeout = seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "slots": slots, "tags": tags, "steps": True}
         self._profile["announcesSteps"] = True
-        self._step_retry = checked_retry(step_retry)
+        self._step_retry, self._strict_cancel = checked_retry(step_retry), strict_cancel
         if lost_after is not None:
             self._profile["silentMsMax"] = milliseconds(lost_after)
         if zone is not None:
@@ -88,6 +91,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[P, R]: ...
     @overload
@@ -98,11 +102,18 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[..., R]: ...
     @overload
     def processor(
-        self, /, *, name: str | None = None, step_retry: Retry | None = None, **options: Unpack[RunOptions]
+        self,
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
+        **options: Unpack[RunOptions],
     ) -> Decorator: ...
     @overload
     def processor(
@@ -115,6 +126,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
         batch: Batch | None = None,
         **options: Unpack[RunOptions],
     ) -> Any:
@@ -136,8 +148,9 @@ class Worker:
             if self._loop is not None:
                 raise RuntimeError(f"the worker has started: register {key!r} before that")
             retry = checked_retry(step_retry) or self._step_retry
+            is_strict = self._strict_cancel if strict_cancel is None else strict_cancel
             self._processors[key] = Processor(
-                function, key, self._destination, options, self._plain_json, retry, checked_batch(batch)
+                function, key, self._destination, options, self._plain_json, retry, checked_batch(batch), is_strict
             )
             return self._processors[key]
 

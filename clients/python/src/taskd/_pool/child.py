@@ -117,13 +117,21 @@ class _Child:
             ) is self._lease:  # A thread of an earlier run must not write to the current one.
                 self._channel.sendall(pack(*message))
 
+    def wake(self, lease: Lease, busy_ms: int) -> None:
+        with self._sending:  # This child may have another run by now.
+            run = {name: lease.run[name] for name in ("id", "leaseToken", "entries") if name in lease.run}
+            self.send(self._lease, "wake", run, busy_ms)
+
     async def post(self, lease: _ChildLease, *request: object) -> Any:
         if (lease.batch or lease) is not self._lease:
             raise NotFound("the run has ended")
         number = next(self._numbers)
         answer = self._answers[number] = self.loop.create_future()
         self.send(lease, "post", lease.index, number, *request)
-        value, error = await answer
+        try:
+            value, error = await answer
+        finally:
+            del self._answers[number]
         if error is not None:
             raise error
         return value
@@ -154,7 +162,7 @@ class _Child:
                     self._member_stops[token] = why
                     self._stop_members()
             case ("answer", number, *outcome):
-                if not (answer := self._answers.pop(number)).done():
+                if (answer := self._answers.get(number)) and not answer.done():
                     answer.set_result(outcome)
 
     def _stop_members(self) -> None:
@@ -229,6 +237,9 @@ class _ChildLease(Lease):
 
     def throttled(self, budget: str | None) -> None:
         self._relay("throttled", budget and str(budget))
+
+    def wake(self, busy_ms: int) -> None:
+        self._child.wake(self, busy_ms)
 
     def count_steps(self, change: int) -> None:
         self._relay("count_steps", change)

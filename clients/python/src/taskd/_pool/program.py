@@ -92,18 +92,31 @@ def _main_module() -> dict[str, Any]:
     return {"sys_argv": sys.argv}
 
 
-def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, Batch | None]:
+def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, Batch | None, bool]:
     # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
     decorated = _pickled(processor)
     pickled = decorated if isinstance(decorated, bytes) else _pickled(processor.function)
-    return pickled, processor._destination.app, processor.plain_json, processor.step_retry, processor.batch
+    return (
+        pickled,
+        processor._destination.app,
+        processor.plain_json,
+        processor.step_retry,
+        processor.batch,
+        processor.strict_cancel,
+    )
 
 
 def _load_processor(
-    name: str, pickled: bytes | str, app: str, plain_json: bool, step_retry: Retry | None, batch: Batch | None
+    name: str,
+    pickled: bytes | str,
+    app: str,
+    plain_json: bool,
+    step_retry: Retry | None,
+    batch: Batch | None,
+    strict: bool,
 ) -> Processor[..., Any]:
     function = _unpickled(f"the processor {name!r}", pickled)
-    return Processor(function, name, Destination(app), None, plain_json, step_retry, batch)
+    return Processor(function, name, Destination(app), None, plain_json, step_retry, batch, strict)
 
 
 def _pickled(value: object) -> bytes | str:

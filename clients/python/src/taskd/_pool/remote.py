@@ -28,7 +28,8 @@ class Remote(asyncio.BufferedProtocol):
         self._received, self._buffer = bytearray(), memoryview(bytearray(65_536))
         self._lease: Lease | None = None
         self._ended: asyncio.Future[list[Ending]] = self._loop.create_future()
-        self._posts: set[asyncio.Task[None]] = set()
+        self._posts: dict[asyncio.Task[None], str] = {}
+        """The open requests, and their operations."""
         self.has_missed_run = False
         """The child died before it had read its run, so another child can execute that."""
 
@@ -39,6 +40,7 @@ class Remote(asyncio.BufferedProtocol):
     async def perform(self, lease: Lease) -> list[Ending]:
         self._send("run", [each.run for each in lease.members])
         self._lease, self._ended = lease, self._loop.create_future()
+        self._session = lease.members[0].session
         self.runs += 1
         lease.on_stop = lambda: self._send("stop", lease.why, lease.is_abandoned, lease.may_finish_step)
         if isinstance(lease, BatchLease):
@@ -59,6 +61,9 @@ class Remote(asyncio.BufferedProtocol):
             self._lease, lease.on_stop = None, lambda: None
             if lease.stopping.is_set():  # The run may have left threads and programs behind.
                 self.retire()
+            for task, operation in self._posts.items():
+                if operation == "changes":
+                    task.cancel()
             if self._posts:  # Store a finished step before the report, even if the child has died since.
                 await asyncio.wait(self._posts)
 
@@ -92,8 +97,10 @@ class Remote(asyncio.BufferedProtocol):
                     getattr(lease.members[index], method)(*args)
                 case ("post", index, *request) if lease:
                     task = asyncio.create_task(self._post(lease.members[index], *request))
-                    self._posts.add(task)
-                    task.add_done_callback(self._posts.discard)
+                    self._posts[task] = request[1]
+                    task.add_done_callback(self._posts.pop)
+                case ("wake", run, busy_ms):
+                    Lease(self._session, run).wake(busy_ms)
                 case ("ready",):
                     self.ready.set_result(None)
                 case ("broken", problem):

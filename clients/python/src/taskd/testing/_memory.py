@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import sys
 import threading
@@ -13,13 +14,16 @@ from datetime import datetime
 from typing import Any, cast
 
 from .._error_fields import error_fields
-from .._journal import entry_name
 from .._lease import Lease
 from .._model import Duration, Json, milliseconds
+from .._turns import entry_name
 from .._values import to_json
 from ._output import MemoryOutput
 
 _KINDS = {"steps": "step", "sleeps": "sleep", "waits": "waitFor", "calls": "call"}
+_TICK_MS = 50
+_BRANCH_MS_MAX = 5_000.0
+"""How long time stands still in one run, for branches that are at work after a suspension and don't wake it."""
 
 Children = Mapping[str, Callable[[Any], object]]
 
@@ -40,6 +44,12 @@ class MemoryRun:
         self._signals = sorted(signals, key=lambda each: milliseconds(each.after))
         self._children, self._cancel = children, cancel
         self._steps: dict[str, Json] = {}
+        self._entries = self._taken_entries = self._seen_entries = 0
+        self._failed_at = -1
+        """The number of entries at the latest failure that has woken the run."""
+        self._is_woken = False
+        self._branch_ms_left = _BRANCH_MS_MAX
+        self._branch_ended = asyncio.Event()
         self._waits: dict[str, tuple[float, Json]] = {}
         """When each open wait ends, and how that changes its step."""
         self._now_ms, self._start_ms = 0.0, time.time() * 1000
@@ -48,6 +58,9 @@ class MemoryRun:
 
     def taken(self) -> Json:
         self.output.leased()
+        self._taken_entries = self._fields["entries"] = self._entries
+        self._is_woken = False
+        self._branch_ended.clear()
         return {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
 
     def answer(self, operation: str, body: Json) -> Json:
@@ -60,11 +73,17 @@ class MemoryRun:
         if operation == "throttles":
             return {}
         if operation == "patches":
-            return {"patched": True}
+            name = f"taskd.patched {body['name']}"
+            if name not in self._steps:
+                self._store(name, {"kind": "step", "state": "succeeded", "value": not self._has_passed(body["trail"])})
+            return {"patched": self._steps[name]["value"]}
         name = entry_name(body["name"], body.get("number", 1))
-        tries = self._steps.pop(name, {}).get("tries", 0) + 1
-        step = {**body, "name": name, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")}
-        self._steps[name] = step
+        if operation == "waits" and name in self._steps:
+            return self._steps[name]
+        tries = self._steps.get(name, {}).get("tries", 0) + 1
+        step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")})
+        if "afterEntries" in body:
+            step["place"] = body["afterEntries"] - 0.5
         if "error" in body:
             self.output.discard(name)
         if "retryAfterMs" in body:
@@ -86,23 +105,85 @@ class MemoryRun:
             self._waits[name] = self._now_ms + body["delayMs"], {"state": "succeeded"}
         return step
 
-    def resume(self) -> None:
-        """Applies the cancel, or else ends the wait that is due first."""
+    async def changes(self, known: int) -> Json:
+        """While the run executes, its waits end in real time."""
+        while known >= self._entries:
+            if self._next_due_ms() <= self._now_ms and self._cancel.is_set() == self.is_cancelled:
+                self._end_next_wait()
+            else:
+                await asyncio.sleep(_TICK_MS / 1_000)
+                self._now_ms += _TICK_MS
+        return {"entries": self._entries, "steps": [each for each in self._steps.values() if each["index"] >= known]}
+
+    def wake(self, busy_ms: int) -> None:
+        self._is_woken |= busy_ms > 0 or self._failed_at < self._entries
+        self._failed_at = self._failed_at if busy_ms else self._entries
+        self._fields["busyMs"] = max(self._fields.get("busyMs", 0), busy_ms)
+        self._branch_ended.set()
+
+    async def resume(self, *, has_branches: bool) -> None:
+        """Applies the cancel, or else ends the wait that is due first, unless a branch wakes the run before."""
+        self._seen_entries = self._entries
         for each in self._steps.values():
             each["isSeen"] = True
         if self._cancel.is_set() and not self.is_cancelled:
             self.is_cancelled = True
-            for name in [name for name, step in self._steps.items() if step["state"] == "waiting"] or ["taskd.cancel"]:
-                self._steps[name] = {**self._steps.pop(name, {"name": name}), "state": "cancelled", "isSeen": False}
-            self._waits.clear()
+            waiting = [name for name, each in self._steps.items() if each["state"] == "waiting"]
+            for name in [each for each in waiting if self._steps[each].get("cancellable", True)] or ["taskd.cancel"]:
+                self._store(name, {"kind": "step", **self._steps.get(name, {}), "state": "cancelled"})
+                self._waits.pop(name, None)
             return
+        if has_branches:
+            limit_ms = max(0, min(self._next_due_ms() - self._now_ms, self._branch_ms_left))
+            try:
+                await asyncio.wait_for(self._branch_ended.wait(), limit_ms / 1_000)
+            except asyncio.TimeoutError:
+                self._branch_ms_left -= limit_ms
+        if not self._is_woken:
+            self._end_next_wait()
+
+    def succeeded(self) -> None:
+        self.output.end_repeats()
+        for name in {each["step"] for each in self.output.kept if "step" in each} - self._steps.keys():
+            self.output.discard(name)
+
+    def _next_due_ms(self) -> float:
+        return min((due_ms for due_ms, _ in self._waits.values()), default=math.inf)
+
+    def _end_next_wait(self) -> None:
         name = min(self._waits, key=lambda each: self._waits[each][0])
         due_ms, change = self._waits.pop(name)
         if due_ms == math.inf:
             raise AssertionError(f"the run would wait for {name!r} forever: add a Signal to `signals`")
         self._now_ms = max(self._now_ms, due_ms)
-        step = self._steps.pop(name)
-        self._steps[name] = step | (change or self._call(step["run"])) | {"isSeen": False}
+        step = self._steps[name]
+        self._store(name, step | (change or self._call(step["run"])))
+
+    def _store(self, name: str, step: Json) -> Json:
+        index, self._entries = self._entries, self._entries + 1
+        first = self._steps.pop(name, {}).get("first", index)
+        self._steps[name] = {**step, "name": name, "first": first, "index": index, "place": index, "isSeen": False}
+        return self._steps[name]
+
+    def _has_passed(self, trail: list[str]) -> bool:
+        """The server's rule `hasPassed`, in src/model/flow-rules.ts."""
+        earlier = {name: each for name, each in self._steps.items() if each["first"] < self._taken_entries}
+        asked: dict[str, int] = {}
+        place, asks_before, is_on_new_work = -1, 0, False
+        for name in trail:
+            if name not in asked:
+                asked[name] = len(asked)
+                continue
+            asks_before, is_on_new_work = len(asked), name not in earlier or earlier[name]["state"] == "waiting"
+            place = place if is_on_new_work else max(place, earlier[name]["place"])
+        is_prompt = not self._fields.get("busyMs")
+        if is_prompt and not is_on_new_work and self._seen_entries > max(0, place):
+            return True
+        return any(
+            name not in asked or (is_prompt and asked[name] >= asks_before and not name.startswith("taskd.patched "))
+            for name, each in earlier.items()
+            if each["first"] > place and name != "taskd.cancel"
+        )
 
     def _end_of_wait(self, body: Json) -> tuple[float, Json]:
         end_ms = self._now_ms + body.get("timeoutMs", math.inf)
@@ -132,10 +213,15 @@ class MemoryLease(Lease):
     def throttled(self, budget: str | None) -> None:
         pass
 
+    def wake(self, busy_ms: int) -> None:
+        self._memory.wake(busy_ms)
+
     def note_error(self, error: BaseException) -> None:
         self.error = error
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
+        if operation == "changes":
+            return to_json(await self._memory.changes(body["knownEntries"]))
         return to_json(self._memory.answer(operation, to_json(body)))
 
     def write(self, text: str) -> None:

@@ -36,6 +36,8 @@ class Options(TypedDict, total=False):
     """For each processor that the run calls: a plain function from its JSON arguments to its result."""
     cancel: threading.Event
     """Set it, for example in a step, to cancel the run."""
+    strict_cancel: bool
+    """Replaces the setting of the processor or its worker."""
     attempt: int
     labels: Mapping[str, str]
     """`ctx.labels` has these, and the processor's default labels."""
@@ -92,6 +94,9 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
     if unknown := options.keys() - Options.__optional_keys__:
         raise TypeError(f"there is no option {min(unknown)!r}: pass the run's arguments as one dict")
     processor = given if isinstance(given, Processor) else Processor(given, "test", Destination("test"))
+    if "strict_cancel" in options:
+        processor = processor.options()
+        processor.strict_cancel = options["strict_cancel"]
     memory = _memory_run(processor, 1, arguments, options)
     try:
         for _ in range(_EXECUTIONS_MAX):
@@ -101,11 +106,11 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
             if lease.error or "error" in body:
                 raise lease.error or InvalidRequest(body["error"])
             if operation == "suspensions":
-                memory.resume()
+                await memory.resume(has_branches=not lease.stopping.is_set())
             elif memory.is_cancelled:
                 raise Cancelled("the run was cancelled")
             else:
-                memory.output.end_repeats()
+                memory.succeeded()
                 return processor._signature.result_of(to_json(body["result"]))
     finally:
         options.get("output", []).extend(each["value"] for each in memory.output.kept)

@@ -1,0 +1,174 @@
+"""When an execution that waits gives up its slot, and what becomes of its other branches. Runs on the event loop.
+
+- If all branches wait, the run is suspended at once, and the processor *unwinds*: it gets a `CancelledError`.
+- If a branch is at work outside steps, the run first *stays* for a short time. Nothing tells whether that work ends, so
+  the run is then suspended all the same. The processor doesn't unwind while it awaits that branch.
+- A branch that goes on after the suspension wakes the run. Its next execution stays twice as long as the work took.
+- A branch that fails after the suspension wakes the run too, but without a longer stay.
+
+Threads can't be seen before they use the context, so a plain function stays only after one of them has woken the run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import sys
+import threading
+import time
+import weakref
+from collections.abc import Callable, Collection
+from contextvars import ContextVar
+
+from ._branches import Branches, Task, unhandled_error
+from ._lease import Lease, logger
+from ._model import time_of
+
+_STAY_SECONDS = 0.1
+"""Short beside sleeps, so that a timer which the flow has left running doesn't fail it."""
+_LONG_STAY_SECONDS = 1
+"""Beside a signal or a child, which may come at any moment."""
+_WORK_SECONDS_MAX = 60
+_DEADLINE_SHARE = 0.9
+_WHY = "the run waits, and will be executed again"
+_REMEDY = "if the flow needs that work, put it into a step"
+
+calling_thread: ContextVar[threading.Thread | None] = ContextVar("taskd thread", default=None)
+"""The thread of a plain function for which the loop executes this code. None if that thread is unwinding."""
+_not_unwound: weakref.WeakValueDictionary[str, Suspension] = weakref.WeakValueDictionary()
+
+
+def is_unwinding() -> bool:
+    return isinstance(sys.exc_info()[1], asyncio.CancelledError)
+
+
+class Suspension:
+    def __init__(self, lease: Lease, branches: Branches) -> None:
+        self._lease, self._branches = lease, branches
+        self.has_begun = False
+        self.on_leave: Callable[[], object] = lambda: None
+        """Ends the execution, although its processor has not unwound."""
+        self.waiting_threads: set[threading.Thread | None] = {None}
+        self._busy_seconds: float = lease.run.get("busyMs", 0) / 1_000
+        self._idle_since: float | None = None
+        self._began = 0.0
+        self._limit: asyncio.TimerHandle | None = None
+        self._has_woken = False
+        self._ended: list[Task] = []
+        """The branches that have ended since the stay began."""
+        if _not_unwound and (earlier := _not_unwound.get(lease.run.get("idempotencyBase", ""))):
+            with contextlib.suppress(RuntimeError):  # Its worker may have ended.
+                earlier._lease.loop.call_soon_threadsafe(earlier._unwind)
+
+    @property
+    def delays_unwinding(self) -> bool:
+        return self.has_begun and not self._lease.stopping.is_set()
+
+    def progressed(self) -> None:
+        """The code has asked for something, or has got an outcome. A stay begins anew."""
+        if not self.has_begun:
+            self._idle_since = None
+            self._ended.clear()
+
+    def consider(self, waiting: Collection[Task | None], *, only_sleeps: bool, is_held: bool) -> float | None:
+        """Call this while the execution waits. If it stays, returns the seconds after which to call again."""
+        branches, now = self._branches, self._lease.loop.time()
+        working = set() if is_held else branches.at_work(waiting)
+        awaits_work = any(map(branches.is_awaited, working))
+        if not self.has_begun:
+            if self._idle_since is None or self._lease.steps_executing:
+                self._idle_since = now
+            if working or (self._busy_seconds and branches.root is None and not is_held):
+                least = _STAY_SECONDS if only_sleeps and branches.root not in working else _LONG_STAY_SECONDS
+                if (left := self._stay_left(least if working else 0, now - self._idle_since)) > 0.001:
+                    return min(left, _STAY_SECONDS)
+            self._begin(working, awaits_work)
+        if not awaits_work:
+            branches.tasks &= working  # What the others do from now on is a reaction to the unwinding.
+            self._stop()
+            self._check_ended()
+        return None
+
+    def begin_now(self) -> None:
+        """For a wait inside a step, which can't end before the run is executed again."""
+        if not self._lease.stopping.is_set():
+            self._begin(set(), False)
+            self._unwind()
+
+    def used_context(self) -> None:
+        """The caller has come to a step or a wait after the suspension."""
+        if self._branches.root is not None:
+            if self.delays_unwinding or (asyncio.current_task() in self._branches.tasks and not is_unwinding()):
+                self.went_on()
+        elif calling_thread.get() not in self.waiting_threads:
+            # A thread that joins a waiting one comes right after each suspension, however long the run has stayed.
+            if self._busy_seconds and self._lease.loop.time() - self._began < _STAY_SECONDS:
+                self._warn("a thread went on just after the run was suspended, and is stopped until a wait ends")
+            else:
+                self.went_on()
+
+    def went_on(self) -> None:
+        since = self._began if self._idle_since is None else self._idle_since
+        if self._busy_seconds < _WORK_SECONDS_MAX:
+            self._wake(max(1, math.ceil(1_000 * (self._lease.loop.time() - since))))
+        else:
+            self._give_up()
+
+    def failed(self, error: BaseException) -> None:
+        if not self._has_woken:
+            text = "run %s: a branch has failed outside steps while the run was waiting: %s"
+            logger.warning(text, self._lease.run["id"], _REMEDY, exc_info=error)
+            self._wake(0)
+
+    def branch_ended(self, task: Task) -> None:
+        if self._idle_since is not None and task in self._branches.tasks:
+            self._ended.append(task)
+            if self.has_begun and not self.delays_unwinding:  # Until then, the processor may handle an error.
+                self._check_ended()
+
+    def _check_ended(self) -> None:
+        while self._ended:
+            if error := unhandled_error(self._ended.pop()):
+                self.failed(error)
+
+    def _stay_left(self, least: float, stayed: float) -> float:
+        stay = max(least, 2 * self._busy_seconds + _STAY_SECONDS)
+        if deadline := time_of(self._lease.run["deadline"]):
+            stay = min(stay, _DEADLINE_SHARE * (deadline.timestamp() - time.time() + stayed))
+        return stay - stayed
+
+    def _begin(self, working: set[Task], awaits_work: bool) -> None:
+        self.has_begun, self._began = True, self._lease.loop.time()
+        if self._branches.root is None:
+            self._lease.may_finish_step = True
+        if working:
+            name = min(getattr(each.get_coro(), "__qualname__", "a task") for each in working)
+            what = "the processor" if self._branches.root in working else name
+            self._lease.warn(f"the run gives up its slot while {what} is at work outside steps: {_REMEDY}")
+        if awaits_work:
+            _not_unwound[self._lease.run["idempotencyBase"]] = self
+            self._limit = self._lease.loop.call_later(_WORK_SECONDS_MAX, self._give_up)
+            self.on_leave()
+
+    def _give_up(self) -> None:
+        self._warn(f"a branch has worked outside steps for {_WORK_SECONDS_MAX} s, and is stopped until a wait ends")
+        self._unwind()
+
+    def _warn(self, text: str) -> None:
+        logger.warning("run %s: %s: %s", self._lease.run["id"], text, _REMEDY)
+
+    def _wake(self, busy_ms: int) -> None:
+        if not self._has_woken:
+            self._has_woken = True
+            self._lease.wake(busy_ms)
+            self._unwind()
+
+    def _unwind(self) -> None:
+        self._branches.tasks.clear()
+        self._stop()
+
+    def _stop(self) -> None:
+        if self._limit is not None:
+            self._limit.cancel()
+        self._lease.stop(_WHY)

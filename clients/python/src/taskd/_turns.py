@@ -1,0 +1,323 @@
+"""Gives the branches of an execution their outcomes in the order that the server states. Runs on the event loop.
+
+Each *turn* waits until the branches have reacted to the one before, and then does the first of these that applies:
+
+1. Hand out the outcome with the lowest `place`. If the journal has an unknown entry before it, fetch that first.
+2. Hand out the cancel, unless something that is not cancellable has yet to end.
+3. Let the new steps, waits and calls begin.
+4. If no step executes, store the caught errors, and consider a suspension.
+
+So a race has the same winner in each execution, and its cancelled loser doesn't begin again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import heapq
+import itertools
+import uuid
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from ._branches import Branches, Task
+from ._errors import Interrupted, NotFound, OutcomeUnknown, Unavailable
+from ._lease import Lease
+from ._model import Json
+from ._suspension import Suspension, calling_thread
+
+NAME_LENGTH_MAX = 256
+_WATCH_DELAY_SECONDS = 0.05
+"""Saves a request beside short steps. The order of outcomes doesn't depend on it."""
+
+
+@dataclass(eq=False)
+class Ask:
+    """One call of `step`, `sleep`, `wait_for` or `call`."""
+
+    kind: str
+    name: str
+    is_cancellable: bool
+    is_nested: bool
+    is_throttled: bool = False
+    entry: str = ""
+    """Its name in the journal, once it has claimed one."""
+    turn: asyncio.Future[None] | None = None
+    task: Task | None = None
+
+
+class Turns:
+    def __init__(
+        self, lease: Lease, branches: Branches, suspension: Suspension, commit: Callable[[], Awaitable[bool]]
+    ) -> None:
+        self._lease, self._branches, self._suspension, self._commit = lease, branches, suspension, commit
+        self._numbers = itertools.count()
+        # Release 0.3.0 states no places, but lists the steps in the order in which they ended. It tells of a wait
+        # only in the next execution, so what the code has seen comes first.
+        steps = lease.run.get("steps", ())
+        if not lease.has_places:
+            steps = sorted(steps, key=lambda each: not each.get("isSeen"))
+        self.stored: dict[str, Json] = {entry_of(each): {"place": next(self._numbers), **each} for each in steps}
+        self.known: int = lease.run.get("entries", 0)
+        """The number of the journal's entries that are known without a gap."""
+        self._after_gap: set[int] = set()
+        self._handed_entries = 0
+        self._asks: dict[str, Ask] = {}
+        self._outcomes: list[tuple[float, bool, int, int, Ask]] = []
+        self._unanswered: set[Ask] = set()
+        """Their outcomes were fetched before their own requests were answered."""
+        self._cancels: list[Ask] = []
+        self._beginners: list[Ask] = []
+        self._parked: set[Ask] = set()
+        self._is_held = self._has_ended = False
+        self.busy = self._pauses = 0
+        self._idle: asyncio.Event | None = None
+        self._turning: Task | None = None
+        self._fetching: Task | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        branches.on_end = self._branch_ended
+
+    def enter(self, ask: Ask, entry: str) -> None:
+        self._asks.pop(ask.entry, None)
+        ask.entry, self._asks[entry] = entry, ask
+        self._suspension.progressed()
+
+    def leave(self, ask: Ask) -> None:
+        """A plain function needn't call this for its steps, because they take no turns."""
+        self._asks.pop(ask.entry, None)
+        self._unanswered.discard(ask)
+        self._plan()
+
+    def learn(self, entry: str, stored: Json) -> None:
+        """Takes the state of a step from an answer, unless a later one is known."""
+        if not self._lease.has_places:  # The worker may have moved to a newer server since it got the run.
+            stored = {**stored, "index": -1, "place": next(self._numbers)}
+        elif (index := stored.get("index")) is not None:
+            if index <= self.stored.get(entry, {}).get("index", -1):
+                return
+            self._after_gap.add(index)
+            self._advance(self.known)
+        stored = self.stored[entry] = {"place": next(self._numbers), **stored}
+        if (ask := self._asks.get(entry)) and can_go_on(stored):
+            if ask in self._parked:
+                self._parked.remove(ask)
+                self._queue(ask, stored)
+            elif self._takes_turns(ask):
+                self._unanswered.add(ask)
+
+    async def outcome(self, ask: Ask) -> Json:
+        """Returns the stored step when it has ended or its next try is due, and it is its turn."""
+        self._unanswered.discard(ask)
+        if not can_go_on(stored := self.stored[ask.entry]):
+            await self.park(ask)
+        elif self._takes_turns(ask):
+            self._queue(ask, stored)
+            await self._turn_of(ask)
+        stored = self.stored[ask.entry]
+        self._handed_entries = max(self._handed_entries, stored.get("index", -1) + 1)
+        self._suspension.progressed()
+        return stored
+
+    async def unstored_outcome(self, ask: Ask) -> int:
+        """Waits for the turn of an error that is not stored. Returns the number of entries that come before it."""
+        entries = max(self.known, self._handed_entries)
+        if self._takes_turns(ask):
+            self._queue(ask, {"place": entries - 0.5 if self._lease.has_places else next(self._numbers)})
+            await self._turn_of(ask)
+        return entries
+
+    async def cancel(self, ask: Ask) -> None:
+        if self._takes_turns(ask):
+            self._cancels.append(ask)
+            await self._turn_of(ask)
+
+    async def beginning(self, ask: Ask) -> None:
+        if self._takes_turns(ask):
+            self._beginners.append(ask)
+            await self._turn_of(ask)
+
+    async def park(self, ask: Ask, *, is_held: bool = False) -> None:
+        """Waits until the ask's wait ends. `is_held`: it has none, and can go on only in another execution."""
+        self._is_held |= is_held
+        self._suspension.waiting_threads.add(thread := calling_thread.get())
+        if ask.is_nested:
+            self._suspension.begin_now()
+        self._lease.check()
+        self._parked.add(ask)
+        await self._turn_of(ask)
+        if thread:
+            self._suspension.waiting_threads.discard(thread)
+
+    def add_busy(self, change: int) -> None:
+        """A busy run is not suspended or reported."""
+        self.busy += change
+        if self._idle and not self.busy:
+            self._idle.set()
+        self._plan()
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Surrounds a request that another execution may not need, so that no other branch gets ahead meanwhile."""
+        self._pauses += 1
+        try:
+            yield
+        finally:
+            self._pauses -= 1
+            self._plan()
+
+    async def close(self) -> None:
+        """The processor has ended. Waits for the steps that are executing."""
+        self._has_ended = True
+        while self.busy:
+            self._idle = asyncio.Event()
+            await self._idle.wait()
+        self._stop_watching()
+        self._end_asks(None)
+
+    def _takes_turns(self, ask: Ask) -> bool:
+        """Threads have no order, a nested step is a part of the outer one, and a single branch has no rival."""
+        return not (self._branches.root is None or ask.is_nested or (self._branches.is_alone and len(self._asks) < 2))
+
+    def _queue(self, ask: Ask, stored: Json) -> None:
+        place, index = stored["place"], stored.get("index", -1)
+        order = index if place % 1 and index >= 0 else self.known + next(self._numbers)
+        heapq.heappush(self._outcomes, (place, not stored.get("isSeen"), order, index, ask))
+
+    async def _turn_of(self, ask: Ask) -> None:
+        ask.turn, ask.task = self._lease.loop.create_future(), asyncio.current_task()
+        self._plan()
+        try:
+            await ask.turn
+        finally:
+            ask.turn = None
+            self._parked.discard(ask)
+
+    def _branch_ended(self, task: Task) -> None:
+        self._suspension.branch_ended(task)
+        self._plan()
+
+    def _plan(self) -> None:
+        if self._turning is None and (self._outcomes or self._cancels or self._beginners or self._parked):
+            self._turning = self._start(self._take_turns())
+
+    def _start(self, coroutine: Coroutine[Any, Any, None]) -> Task:
+        """Creates a task that is no branch."""
+        return contextvars.Context().run(self._lease.loop.create_task, coroutine)
+
+    async def _take_turns(self) -> None:
+        try:
+            while await self._take_turn():
+                await asyncio.sleep(0)
+        except (Exception, Interrupted) as error:
+            self._end_asks(error)
+        finally:
+            self._turning = None
+
+    async def _take_turn(self) -> bool:
+        """Returns False if nothing can be done until there is new input."""
+        await self._branches.settled()
+        if self._pauses or self._unanswered:
+            return False
+        if (self._has_ended or self._branches.has_ended) and not self.busy:
+            self._end_asks(None)
+            return False
+        if self._outcomes:
+            return self._hand_out()
+        if self._cancels and all(each.is_cancellable for each in self._asks.values()):
+            return _release(self._cancels)
+        if self._beginners:
+            return _release(self._beginners)
+        if not self._parked:
+            return False
+        if self.busy:
+            self._watch(_WATCH_DELAY_SECONDS)
+            return False
+        if not self._lease.stopping.is_set():
+            if await self._commit():
+                return True
+            self._consider_suspension()
+        if self._lease.stopping.is_set() and self._branches.root is None:
+            self._end_asks(None)
+        return False
+
+    def _hand_out(self) -> bool:
+        place, is_new, _, index, ask = self._outcomes[0]
+        if ask.turn and index >= self.known and len(self._asks) > 1 and not self._lease.is_abandoned:
+            self._watch(_WATCH_DELAY_SECONDS if self.busy else 0)
+            return False
+        asks = [heapq.heappop(self._outcomes)[-1]]
+        # Outcomes share a whole place if the code has once got them together.
+        while self._outcomes and self._outcomes[0][:2] == (place, is_new) and not place % 1:
+            asks.append(heapq.heappop(self._outcomes)[-1])
+        return _release(asks)
+
+    def _consider_suspension(self) -> None:
+        waiting = {each.task for each in (*self._parked, *self._cancels)}
+        only_sleeps = all(each.kind in ("sleep", "step") for each in self._parked)
+        seconds = self._suspension.consider(waiting, only_sleeps=only_sleeps, is_held=self._is_held)
+        if seconds is None:
+            self._stop_watching()
+        else:
+            self._watch(_WATCH_DELAY_SECONDS)
+            if self._timer:
+                self._timer.cancel()
+            self._timer = self._lease.loop.call_later(seconds, self._plan)
+
+    def _watch(self, delay: float) -> None:
+        if self._fetching is None and self._lease.has_places:
+            self._fetching = self._start(self._fetch(delay))
+
+    def _stop_watching(self) -> None:
+        for each in (self._fetching, self._timer):
+            if each is not None:
+                each.cancel()
+
+    async def _fetch(self, delay: float) -> None:
+        try:
+            await asyncio.sleep(delay)
+            if self._outcomes or self._parked:
+                answer = await self._lease.post("changes", {"knownEntries": self.known})
+                for each in answer["steps"]:
+                    self.learn(entry_of(each), each)
+                self._advance(answer["entries"])
+        except (NotFound, OutcomeUnknown, Unavailable) as error:
+            self._lease.give_up(error)
+            self._end_asks(None)
+        except Exception as error:
+            self._end_asks(error)
+        self._fetching = None
+        self._plan()
+
+    def _advance(self, entries: int) -> None:
+        self.known = max(self.known, entries)
+        while self.known in self._after_gap:
+            self._after_gap.remove(self.known)
+            self.known += 1
+
+    def _end_asks(self, error: BaseException | None) -> None:
+        for ask in (*self._asks.values(), *self._cancels):
+            if ask.turn and not ask.turn.done():
+                ask.turn.set_exception(error or Interrupted(self._lease.why))
+
+
+def _release(asks: list[Ask]) -> bool:
+    for each in asks:
+        if each.turn and not each.turn.done():
+            each.turn.set_result(None)
+    asks.clear()
+    return True
+
+
+def can_go_on(stored: Json) -> bool:
+    return bool(stored["state"] != "waiting" or stored.get("isDue"))
+
+
+def entry_of(stored: Json) -> str:
+    return entry_name(stored["signal"], stored["number"]) if "signal" in stored else str(stored["name"])
+
+
+def entry_name(name: str, number: int) -> str:
+    entry = name if number == 1 else f"{name} #{number}"
+    return entry if number == 1 or len(entry) <= NAME_LENGTH_MAX else str(uuid.uuid5(uuid.NAMESPACE_OID, entry))

@@ -1,0 +1,210 @@
+"""Races and suspensions with asyncio and with threads. test/stories has the rules that all hosts share."""
+
+import asyncio
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+from conftest import until
+from simulated import FakeServer, execute, now, raising, run
+
+import taskd
+from taskd.testing import Signal, run_processor
+
+NEW = {"entries": 0}
+OPEN = {"state": "waiting", "index": 0, "place": 0}
+
+
+async def gather(*branches: Any) -> Any:
+    return await asyncio.gather(*branches)
+
+
+async def first(*branches: Any) -> Any:
+    [winner], losers = await asyncio.wait(set(map(asyncio.create_task, branches)), return_when=asyncio.FIRST_COMPLETED)
+    for each in losers:
+        each.cancel()
+    return winner.result()
+
+
+async def completed(*branches: Any) -> Any:
+    return await next(iter(asyncio.as_completed(branches)))
+
+
+async def group(*branches: Any) -> None:
+    if sys.version_info < (3, 11):
+        await gather(*branches)
+    else:
+        async with asyncio.TaskGroup() as tasks:
+            for each in branches:
+                tasks.create_task(each)
+
+
+async def limited(*branches: Any) -> Any:
+    return await gather(*(asyncio.wait_for(each, 30) for each in branches))
+
+
+async def background(waiting: Any, other: Any) -> None:
+    task = asyncio.create_task(other)
+    await waiting
+    await task
+
+
+JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limited, background])
+
+
+@JOINS
+def test_a_run_that_only_waits_leaves_at_once(join: Any) -> None:
+    server = execute(lambda ctx: join(ctx.wait_for("a"), ctx.sleep("b", 99)), NEW, waits=[OPEN], sleeps=[OPEN])
+    assert server.times("suspensions") == [0]
+    assert server.bodies("wakes") == server.bodies("changes") == server.bodies("logs") == []
+
+
+@JOINS
+@pytest.mark.parametrize(("seconds", "busy_ms", "wakes"), [(0.5, 0, []), (8, 0, [8]), (8, 8_000, [])])
+def test_a_branch_at_work_gets_to_its_step(join: Any, seconds: float, busy_ms: int, wakes: list[int]) -> None:
+    async def ask(ctx: taskd.AsyncContext) -> None:
+        await asyncio.sleep(seconds)
+        await ctx.step("ask", str)
+
+    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), {**NEW, "busyMs": busy_ms}, waits=[OPEN])
+    assert [round(each["busyMs"] / 1_000) for each in server.bodies("wakes")] == wakes
+    assert len(server.bodies("steps")) == 1 - len(wakes)
+
+
+@JOINS
+def test_a_late_failure_wakes_the_run_without_a_longer_stay(join: Any) -> None:
+    server = execute(lambda ctx: join(ctx.sleep("a", 99), raising(TimeoutError(), 0.5)()), NEW, sleeps=[OPEN])
+    assert (server.times("suspensions"), server.exchanged("reports")) == ([0.1], [])
+    assert server.bodies("wakes") == [{"leaseToken": 1, "busyMs": 0}]
+
+
+def test_a_failure_that_nothing_awaits_yet_wakes_the_run() -> None:
+    server = execute(lambda ctx: background(ctx.wait_for("a"), raising(OSError(), 0.5)()), NEW, waits=[OPEN])
+    assert (server.times("suspensions"), server.bodies("wakes")) == ([0.5], [{"leaseToken": 1, "busyMs": 0}])
+
+
+def test_a_run_that_moves_to_an_older_server_is_given_up_and_does_not_fail() -> None:
+    answers = [taskd.Unavailable("away"), taskd.InvalidRequest("there is no field inOrder")]
+    server = FakeServer(exchange=[{"runs": [run(**NEW)]}], workers=[{}, {"running": [1]}], steps=answers)
+    server.serve(lambda ctx: ctx.step("a", str))
+    assert (server.exchanged("givenUp"), server.exchanged("reports")) == ([1], [])
+
+
+@pytest.mark.parametrize(("is_awaited", "unwinds_at"), [(False, 0.1), (True, 60.1)])
+def test_an_endless_task_keeps_no_slot(is_awaited: bool, unwinds_at: float) -> None:
+    ends = []
+
+    async def beat() -> None:
+        while True:
+            await asyncio.sleep(0.03)
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        task = asyncio.create_task(beat())
+        try:
+            await (gather(task, ctx.sleep("a", 99)) if is_awaited else ctx.sleep("a", 99))
+        finally:
+            task.cancel()
+            ends.append(now())
+            await ctx.step("not while unwinding", str)
+
+    server = execute(work, NEW, sleeps=[OPEN])
+    assert (server.times("suspensions"), ends, server.bodies("wakes")) == ([0.1], [unwinds_at], [])
+    assert "beat is at work outside steps" in server.bodies("logs")[0]["text"]
+
+
+@pytest.mark.parametrize("race", [first, completed])
+def test_the_winner_stays_the_same_however_deep_its_tasks_are(race: Any) -> None:
+    winners = []
+
+    async def deep(ctx: taskd.AsyncContext, depth: int) -> Any:
+        return (await gather(deep(ctx, depth - 1)))[0] if depth else await ctx.wait_for("early")
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        winners.append(await race(ctx.sleep("late", 20), deep(ctx, 15)))
+        await ctx.sleep("rest", 60)
+
+    run_processor(work, signals=[Signal("early", "signal", after=10)])
+    assert winners == ["signal"] * 3
+
+
+def test_the_next_wait_takes_over_a_cancelled_loser() -> None:
+    async def work(ctx: taskd.AsyncContext) -> Any:
+        return [await first(ctx.wait_for("paid"), ctx.sleep("a", 10)), await ctx.wait_for("paid")]
+
+    assert run_processor(work, signals=[Signal("paid", 7, after=15)]) == [None, 7]
+
+
+def test_a_wait_that_ended_before_a_step_wins_although_its_news_come_later() -> None:
+    slept = {"name": "a", "kind": "sleep", "state": "succeeded", "value": None, "index": 1, "place": 1}
+    answers: Any = {"steps": [{"index": 2, "place": 2}], "changes": [{"steps": [slept], "entries": 3}]}
+    server = execute(lambda ctx: first(ctx.sleep("a", 1), ctx.step("b", str)), NEW, sleeps=[OPEN], **answers)
+    assert server.report == {"result": None}
+
+
+def test_without_places_the_outcome_that_the_code_has_seen_wins() -> None:
+    ended = {"state": "succeeded", "value": 7}
+    steps = [{**ended, "name": "a", "kind": "sleep"}, {**ended, "name": "b", "kind": "step", "isSeen": True}]
+    assert execute(lambda ctx: first(ctx.sleep("a", 1), ctx.step("b", str)), {"steps": steps}).report == {"result": 7}
+
+
+def test_a_step_that_has_lost_is_not_begun_again(client: taskd.Client, worker: taskd.Worker) -> None:
+    keys = []
+
+    @worker.processor
+    async def flow(ctx: taskd.AsyncContext) -> Any:
+        async def endless(key: str) -> None:
+            keys.append(key)
+            await asyncio.to_thread(client.signal, ctx.run_id, "stop", 7)
+            await asyncio.Event().wait()
+
+        winner = await first(ctx.step("work", endless), ctx.wait_for("stop"))
+        await ctx.sleep("rest", 0.05)
+        return winner
+
+    with worker:
+        assert (flow.result(flow.submit(), timeout=60), len(keys)) == (7, 1)
+
+
+@pytest.mark.parametrize("is_joined", [True, False])
+def test_a_thread_beside_a_wait_gets_to_its_step(client: taskd.Client, worker: taskd.Worker, is_joined: bool) -> None:
+    asked = threading.Event()
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        def ask() -> None:
+            if not ctx.raw["steps"]:
+                until(lambda: ctx.stopping.is_set() if is_joined else client.get(ctx.run_id).state == "SCHEDULED")
+                threading.Event().wait(0.3)
+            ctx.step("ask", lambda _: asked.set())
+
+        threads = ThreadPoolExecutor()
+        try:
+            threads.submit(ask)
+            ctx.wait_for("approved")
+        finally:
+            threads.shutdown(wait=is_joined)
+
+    with worker:
+        run_id = flow.submit()
+        assert asked.wait(60)
+        client.signal(run_id, "approved")
+        flow.result(run_id, timeout=60)
+
+
+def test_the_kit_and_a_processor_override_strict_cancel() -> None:
+    def work(ctx: taskd.Context) -> None:
+        ctx.step("book", lambda _: cancel.set())
+        try:
+            ctx.wait_for("paid")
+        except taskd.Cancelled:
+            ctx.step("mail", mails.append)
+
+    cases: Any = [({}, {}, 0), ({"strict_cancel": False}, {}, 1), ({}, {"strict_cancel": False}, 1)]
+    for of_processor, of_kit, count in cases:
+        cancel, mails = threading.Event(), list[str]()
+        worker = taskd.Worker("shop", url="http://127.0.0.1:1", strict_cancel=True)
+        with pytest.raises(taskd.Cancelled):
+            run_processor(worker.processor(work, **of_processor), cancel=cancel, **of_kit)
+        assert len(mails) == count
