@@ -21,6 +21,13 @@ export interface Mark {
   readonly isCancelled: boolean;
   readonly isChildCancelled: boolean;
   readonly isUnstored: boolean;
+  readonly isOpenCall: boolean;
+}
+
+/** The fields of a report that say what a replay does again. */
+export interface Redo {
+  readonly redoSteps: number[];
+  readonly redoIfFailed: number[];
 }
 
 /** What the earlier executions have left. See `JournalHead`. */
@@ -91,15 +98,15 @@ function wasSuspendedLater({ seenEntries = 0, busyMs = 0 }: Past, { place }: Pos
 }
 
 /**
- * The `redo_steps` of a report: the stored failures after which no step began. `thrown` is the one of `marks` whose
- * failure has ended the processor. If a replay must keep that one, it keeps all.
+ * A replay redoes the stored failures after which no step began, also those of children that fail after their caller.
+ * `thrown` is the one of `marks` whose failure has ended the processor. If a replay must keep that one, it keeps all.
  */
-export function redoSteps(marks: readonly Mark[], thrown: Mark | undefined): number[] {
+export function toRedo(marks: readonly Mark[], thrown: Mark | undefined): Redo {
   const asks = marks.reduce((most, { askNumber }) => Math.max(most, askNumber), 0);
   const isHandled = ({ asksBefore }: Mark): boolean => asksBefore > 0 && asksBefore < asks;
   const mayRedo = (mark: Mark): boolean =>
     mark.hasFailed && !mark.isCancelled && !mark.isUnstored && !mark.isChildCancelled && !isHandled(mark);
-  if (thrown !== undefined && !mayRedo(thrown)) return [];
+  if (thrown !== undefined && !mayRedo(thrown)) return { redoSteps: [], redoIfFailed: [] };
   // Keep the failures that were begun before the processor handled another one, because that may have undone their
   // part too. Also keep those before a stored step that this execution has not reached.
   let keptAsks = 0;
@@ -109,7 +116,10 @@ export function redoSteps(marks: readonly Mark[], thrown: Mark | undefined): num
     if (mark.askNumber === 0) keptId = Math.max(keptId, mark.firstId);
     else if (mark.hasFailed && isHandled(mark)) keptAsks = Math.max(keptAsks, mark.asksBefore);
   }
-  return marks
-    .filter((mark) => mark === thrown || (mayRedo(mark) && mark.askNumber > keptAsks && mark.firstId > keptId))
-    .map(({ firstId }) => firstId);
+  const isLater = ({ askNumber, firstId }: Mark): boolean => askNumber > keptAsks && firstId > keptId;
+  const idsOf = (isChosen: (mark: Mark) => boolean): number[] => marks.filter(isChosen).map(({ firstId }) => firstId);
+  return {
+    redoSteps: idsOf((mark) => mark === thrown || (mayRedo(mark) && isLater(mark))),
+    redoIfFailed: idsOf((mark) => mark.isOpenCall && isLater(mark)),
+  };
 }

@@ -1,7 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
-import { hasPassed, placeOf, redoSteps } from '../../model/flow-rules.js';
+import { hasPassed, placeOf, type Redo, toRedo } from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalEntry, JournalLink, JournalStart, Refusal, Step } from '../../worker/steps/journal-link.js';
@@ -232,10 +232,10 @@ export class HttpSteps {
   }
 
   /** For the report of a failure. Without a trail, the last step is taken to have ended the code, if it has failed. */
-  redoSteps({ trail, failedStep }: FailureFacts): number[] {
+  toRedo({ trail, failedStep }: FailureFacts): Redo {
     const { marks } = followed(this.#start, this.#journalSteps(), trail ?? this.#inferred);
     const thrown = marks.get(failedStep ?? (trail ? '' : this.#lastBegun));
-    return redoSteps([...marks.values()], thrown?.hasFailed ? thrown : undefined);
+    return toRedo([...marks.values()], thrown?.hasFailed ? thrown : undefined);
   }
 
   #hasPassed(trail: readonly string[] | undefined): boolean {
@@ -250,7 +250,8 @@ export class HttpSteps {
   #journalSteps(): JournalStep[] {
     return [...this.#byName].map(([name, entries]) => {
       const outcome = this.#get(name).step.state === 'waiting' ? undefined : entries.at(-1)!.step!;
-      return { name, firstId: entries[0]!.id, ...this.#places.get(name)!, outcome };
+      const isOpenCall = entries.at(-1)!.step!.kind === StepKind.STEP_KIND_CALL;
+      return { name, isOpenCall, firstId: entries[0]!.id, ...this.#places.get(name)!, outcome };
     });
   }
 

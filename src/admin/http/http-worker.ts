@@ -369,8 +369,7 @@ export class HttpWorker {
     if (traceparent) report.traceparent = traceparent;
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
-    const redoSteps = run.execution?.steps.redoSteps(facts) ?? [];
-    if (redoSteps.length > 0) report.redoSteps = redoSteps;
+    Object.assign(report, run.execution?.steps.toRedo(facts));
     // The error may be the dismissal itself.
     if (run.execution?.isDismissed) run.execution.suspend(throttle);
     else run.reject(new ReportedFailure(throttle ?? report));

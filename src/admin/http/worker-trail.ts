@@ -17,6 +17,7 @@ const patchPrefix = patchName('');
 export interface JournalStep {
   readonly name: string;
   readonly firstId: number;
+  readonly isOpenCall: boolean;
   /** The indexes of its first and its last entry. */
   readonly first: number;
   readonly last: number;
@@ -58,6 +59,7 @@ function markOf(step: JournalStep | undefined): Draft {
   return {
     ...{ firstId: step?.firstId ?? 0, firstIndex: step?.first ?? Number.POSITIVE_INFINITY },
     ...{ askNumber: 0, asksBefore: 0, isPatch: false, isUnstored: outcome === undefined },
+    isOpenCall: step?.isOpenCall ?? false,
     hasFailed: outcome?.kind === taskd.StepKind.STEP_KIND_FAILURE,
     isCancelled: outcome?.isCancel === true,
     isChildCancelled: outcome?.closes != null && outcome.errorName === childCancelled,

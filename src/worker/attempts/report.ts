@@ -207,7 +207,7 @@ function reportBytes(report: Report): number {
     64 +
     (report.result?.length ?? 0) +
     3 * (texts + (report.throttle?.length ?? 0)) +
-    9 * (report.redoSteps?.length ?? 0)
+    10 * ((report.redoSteps?.length ?? 0) + (report.redoIfFailed?.length ?? 0))
   );
 }
 

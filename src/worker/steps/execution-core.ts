@@ -15,7 +15,7 @@
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  */
-import { advanced, firstLine, hasPassed, placeOf, redoSteps, repeats } from '../../model/flow-rules.js';
+import { advanced, firstLine, hasPassed, placeOf, type Redo, repeats, toRedo } from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -83,6 +83,10 @@ export class Slot<A> implements Due {
   constructor(name: string, kind: SlotKind) {
     this.name = name;
     this.kind = kind;
+  }
+
+  get isOpenCall(): boolean {
+    return this.kind === 'call' && this.state === 'open';
   }
 }
 
@@ -363,9 +367,9 @@ export class ExecutionCore<A> {
     return 0;
   }
 
-  /** The `redo_steps` of a report. `thrown` is the slot whose failure has ended the processor. */
-  redoSteps(thrown: Slot<A> | undefined): number[] {
-    return redoSteps([...this.#slots.values()], thrown);
+  /** `thrown` is the slot whose failure has ended the processor. */
+  toRedo(thrown: Slot<A> | undefined): Redo {
+    return toRedo([...this.#slots.values()], thrown);
   }
 
   /** The part of `next` that only hands out outcomes. */

@@ -37,17 +37,17 @@ export class Verdict<A> {
     const failure = parts.find((each) => this.#isStored(each));
     const slot = this.#handed.get(failure);
     if (slot?.isCancelled && failure === thrown) return cancelled(thrown as AttemptStopped);
-    const redoSteps = this.#core.redoSteps(slot);
+    const { redoSteps, redoIfFailed } = this.#core.toRedo(slot);
     const isRepeated = slot !== undefined && !slot.isCancelled;
     // The next attempt would try a step with an unstored failure again, and may then end differently.
     const hasTriesLeft = [...this.#handed.values()].some(({ isUnstored }) => isUnstored);
     const isFinal = isRepeated ? !hasTriesLeft : this.limitErrors.has(original);
     let advice = parts.length === 0 ? this.#hint() : '';
     if (isRepeated && isFinal) advice = adviceFor(slot, failure instanceof StepFailed, redoSteps.length === 0);
-    if (!isFinal && advice === '' && redoSteps.length === 0) return original;
+    if (!isFinal && advice === '' && redoSteps.length + redoIfFailed.length === 0) return original;
     const error = withAdvice(report.error ?? '', advice);
     const retry = isFinal ? { nonRetryable: true, retryAfterMs: null } : {};
-    return new JudgedFailure({ ...report, ...retry, error, redoSteps }, original);
+    return new JudgedFailure({ ...report, ...retry, error, redoSteps, redoIfFailed }, original);
   }
 
   #isStored(error: unknown): boolean {

@@ -135,7 +135,7 @@ t.test('without a trail, a replay redoes all failed children, unless the code ha
     closed(4),
   ]);
   await steps.load();
-  t.same(steps.redoSteps({}), [1, 3]);
+  t.same(steps.toRedo({}).redoSteps, [1, 3]);
   await steps.add('step', result('undo'), 1);
-  t.same(steps.redoSteps({}), []);
+  t.same(steps.toRedo({}).redoSteps, []);
 });

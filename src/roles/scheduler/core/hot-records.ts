@@ -77,6 +77,7 @@ export interface ReportFields {
   isReady: boolean;
   unstarted: boolean;
   redoSteps: number[] | undefined;
+  redoIfFailed: number[] | undefined;
   throttle: string | undefined;
 }
 
@@ -127,6 +128,7 @@ export const newReportFields = (): ReportFields => ({
   isReady: false,
   unstarted: false,
   redoSteps: undefined,
+  redoIfFailed: undefined,
   throttle: undefined,
 });
 
@@ -196,7 +198,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = into.knownEntries = 0;
   into.nonRetryable = into.workerStops = into.isReady = into.unstarted = false;
   into.retryAfterMs = -1;
-  into.redoSteps = into.throttle = undefined;
+  into.redoSteps = into.redoIfFailed = into.throttle = undefined;
   clear(into.result);
   clear(into.error);
   clear(into.traceparent);
@@ -218,6 +220,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x70) (into.redoSteps ??= []).push(reader.number());
     else if (tag === 0x80) into.isReady = reader.number() !== 0;
     else if (tag === 0x92) reader.range(into.traceparent);
+    else if (tag === 0x98) (into.redoIfFailed ??= []).push(reader.number());
     else if (tag === 0x1e2) into.throttle = readText(bytes);
     else if (tag === 0x1e8) into.unstarted = reader.number() !== 0;
     else reader.skip(tag);
@@ -330,8 +333,12 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
-    if (report.throttle == null && report.unstarted !== true) return value;
-    const rare = { throttle: report.throttle?.slice(0, nameLengthMax) ?? null, unstarted: report.unstarted || null };
+    if (report.throttle == null && report.unstarted !== true && !report.redoIfFailed?.length) return value;
+    const rare = {
+      redoIfFailed: report.redoIfFailed?.slice(0, stepsMax) ?? null,
+      throttle: report.throttle?.slice(0, nameLengthMax) ?? null,
+      unstarted: report.unstarted || null,
+    };
     return Buffer.concat([value, taskd.RunReport.encode(rare).finish()]);
   }
 }

@@ -278,7 +278,10 @@ export class RunMachine {
       if (this.#state.hasResumptions) this.#state.traces.add(fields.run, record.value!, fields.traceparent);
       this.#fail(row, record.offset, appendMs, fields);
       const journal = this.#state.journals.of(row);
-      if (journal !== undefined && runs.isDeadLetter(row)) journal.redoSteps = fields.redoSteps;
+      if (journal !== undefined && runs.isDeadLetter(row)) {
+        journal.redoSteps = fields.redoSteps;
+        if (this.#state.rules >= replayRulesTogether) journal.redoIfFailed = fields.redoIfFailed;
+      }
     }
     return true;
   }

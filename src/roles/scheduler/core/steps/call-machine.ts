@@ -1,5 +1,5 @@
 import { replayRulesBudgets, replayRulesTiming, replayRulesTogether } from '../../../../model/replay-rules.js';
-import { callDepthMax } from '../../../../model/steps.js';
+import { callDepthMax, childCancelled } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import { callerConflict } from '../runs/run-lines.js';
@@ -109,7 +109,7 @@ export class CallMachine {
   }
 
   answered({ call: id, child, outcome, windsDown }: taskd.CallAnswered, at: number, appendMs: number): boolean {
-    const { runs, calls } = this.#state;
+    const { calls } = this.#state;
     const call = calls.open.get(id);
     if (call === undefined || call.shard < 0) return false;
     call.child = child;
@@ -117,7 +117,8 @@ export class CallMachine {
     calls.removeCall(id);
     if (windsDown) this.#runs.windDowns.leftBehind(call);
     if (outcome.app && outcome.valueArtifact) calls.addLoan(call.journal, call.appId, at);
-    this.#runs.steps.add(runs.find(call.journal.run), { at, closes: id, appendMs });
+    const hasFailed = outcome.kind === taskd.StepKind.STEP_KIND_FAILURE && outcome.errorName !== childCancelled;
+    this.#runs.steps.closeCall(call.journal, { at, closes: id, appendMs }, hasFailed);
     return true;
   }
 

@@ -51,7 +51,8 @@ export class Children {
       if (!this.#state.windDowns.isOver(id)) this.#windDowns.leftBehind(call);
       // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
       const at = state === taskd.RunState.CANCELLED ? id : cause;
-      this.#steps.add(runs.find(call.journal.run), { at, closes: id, appendMs });
+      const hasFailed = state !== taskd.RunState.CANCELLED && state !== taskd.RunState.SUCCEEDED;
+      this.#steps.closeCall(call.journal, { at, closes: id, appendMs }, hasFailed);
     }
     if (!runs.isDeadLetter(row)) this.cancelOpen(journal, cause, appendMs);
   }

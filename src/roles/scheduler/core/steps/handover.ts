@@ -21,7 +21,7 @@ export function handOver(state: ShardState, children: Children, dead: number, ro
     journal.originRun = journal.run;
     journal.originMs = runs.created.get(row);
   }
-  journal.redoSteps = undefined;
+  journal.redoSteps = journal.redoIfFailed = journal.failedCalls = undefined;
   journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
   if (runs.hasTrait(dead, Trait.COMPENSATES)) compensations.add(row);

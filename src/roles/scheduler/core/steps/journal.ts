@@ -87,8 +87,11 @@ export class Journal {
   stored: number[] | undefined;
   /** Append time of the run's first lease for compensating, or 0. */
   compensatesSinceMs = 0;
-  /** For a dead letter: the `redo_steps` of its last report. Undefined if there are none. */
+  /** For a dead letter: these two lists of its last report. Undefined if they are empty. */
   redoSteps: number[] | undefined;
+  redoIfFailed: number[] | undefined;
+  /** The ids of this run's calls whose child has failed, other than by a cancel. */
+  failedCalls: number[] | undefined;
   /** The ids of the dead letters that have had this journal, oldest first. At most `formerRunsMax`. */
   formerRuns: number[] | undefined;
   /** The signals that waits have taken. rewind.ts needs their names. */

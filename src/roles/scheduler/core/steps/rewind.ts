@@ -15,12 +15,14 @@ export function stepWith(journal: Journal, id: number): number | undefined {
 }
 
 /**
- * Returns the ids of the steps that `Journal.redoSteps` names, without open waits. Also without the calls that began
+ * Returns the ids of the steps that the last report names, without open waits. Also without the calls that began
  * before a replay from a step: these would get another origin, and so a new child with new keys.
  */
 export function stepsToRedo(journal: Journal): Set<number> {
   const stepOf = stepFinder(journal);
   const named = new Set(journal.redoSteps);
+  const failed = new Set(journal.failedCalls);
+  for (const id of journal.redoIfFailed ?? []) if (failed.has(id)) named.add(id);
   const originSince = journal.formerRuns?.includes(journal.originRun) ? journal.originRun : 0;
   const steps = new Set<number>();
   const waits = new Set(journal.waits?.keys());

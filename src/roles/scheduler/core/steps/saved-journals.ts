@@ -49,6 +49,8 @@ function savedJournal(journal: Journal): taskd.SavedJournal.$Properties {
     heldCaller: journal.heldCaller,
     stored: journal.stored ?? null,
     redoSteps: journal.redoSteps ?? null,
+    redoIfFailed: journal.redoIfFailed ?? null,
+    failedCalls: journal.failedCalls ?? null,
     formerRuns: journal.formerRuns ?? null,
     places: journal.places === undefined ? null : [...journal.places].flat(),
     taken: journal.taken ?? null,
@@ -78,6 +80,8 @@ function restoreJournal(state: ShardState, saved: taskd.SavedJournal): void {
   if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
   for (const id of saved.formerRuns) state.journals.byFormerRun.set(id, journal);
   if (saved.redoSteps.length > 0) journal.redoSteps = saved.redoSteps;
+  if (saved.redoIfFailed.length > 0) journal.redoIfFailed = saved.redoIfFailed;
+  if (saved.failedCalls.length > 0) journal.failedCalls = saved.failedCalls;
   if (saved.signalKeys.length > 0) journal.signalKeys = new Set(saved.signalKeys);
   if (saved.stored.length > 0) journal.stored = saved.stored;
   copyFields(plainFields, saved, journal);

@@ -101,6 +101,12 @@ export class StepMachine {
     observer.stepped(row);
   }
 
+  /** Like `add`, for the end of a child. */
+  closeCall(journal: Journal, entry: Entry, hasFailed: boolean): void {
+    if (hasFailed && this.#state.rules >= replayRulesTogether) (journal.failedCalls ??= []).push(entry.closes);
+    this.add(this.#state.runs.find(journal.run), entry);
+  }
+
   /** Makes the run READY if it is suspended, unless its cancelled children are still at work. */
   wake(row: number, appendMs: number): void {
     const { journals } = this.#state;
