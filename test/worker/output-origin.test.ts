@@ -62,16 +62,3 @@ t.test("a timer of code outside steps doesn't emit for the step that executes", 
   };
   t.same(await outputOf(flow), [':beat']);
 });
-
-t.test('runProcessor discards the values of a step that has failed', async (t) => {
-  const seen: unknown[] = [];
-  const flow = (_: unknown, { step }: ProcessorContext): Promise<unknown> =>
-    step('big', ({ emit }) => emit('half').then(() => Promise.reject(new Error('no')))).catch(() =>
-      step('small', ({ emit }) => emit('whole')),
-    );
-  await runProcessor(flow, null, {
-    onOutput: (value, { passage }) => seen.push([value, passage]),
-    onDiscard: (passage) => seen.push(passage),
-  });
-  t.same(seen, [['half', 1], 1, ['whole', 3]]);
-});

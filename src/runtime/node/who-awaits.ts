@@ -98,18 +98,11 @@ function findCaller(): object | undefined {
 }
 
 const stepName = 'taskd step function';
-const awaitAsStep = { [stepName]: async (fn: () => unknown) => await fn() }[stepName];
 
-/** Calls the function of a step so that `awaitingHandler` finds its attempt, and `isAwaitedByStep` the step. */
-export function callStepFunction(attempt: object, fn: () => unknown): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    callHandler(attempt, {
-      call: () => awaitAsStep(fn),
-      returned: (_, value) => resolve(value),
-      threw: (_, error) => reject(error),
-    });
-  });
-}
+/** Calls the function of a step so that `isAwaitedByStep` can find it. */
+export const callAsStep: <I>(fn: (info: I) => unknown, info: I) => Promise<unknown> = {
+  [stepName]: async <I>(fn: (info: I) => unknown, info: I) => await fn(info),
+}[stepName];
 
 export function isAwaitedByStep(): boolean {
   return stack().includes(stepName);

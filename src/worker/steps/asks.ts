@@ -111,7 +111,7 @@ export class Asks {
     if (kind === 'step') {
       const work = stepWork(name, given, options, attempt.flow.defaults.stepRetry);
       ask.isCancellable = work.isCancellable;
-      void this.#tries.make(ask, work);
+      this.#tries.prepare(ask, work);
     } else if (kind === 'call') {
       const step = callStep(name, given as ChildRun, options, clock, codec);
       const [parent, { traceparent }] = [spans?.active, given as ChildRun];

@@ -21,11 +21,11 @@ const rivals: unique symbol = Symbol('rivals');
 type Settle = ((value: unknown) => unknown) & { [rivals]?: (() => void)[] };
 /** True while `then` creates its result. */
 let isDeriving = false;
+/** The promise whose `constructor` was just read. A combinator's call of `then` belongs to that subscription. */
+let justRead: object | undefined;
 
 export class StepPromise extends Promise<unknown> {
   #subscriptions = 0;
-  /** True if `constructor` was just read, so that a combinator's call of `then` belongs to that subscription. */
-  #isJustRead = false;
   #onAwaited: (isAwaited: boolean) => void = ignore;
   /** The engine's functions that settle this promise, or that it calls. Shared with the promises derived from it. */
   #settlers: Settle[] | undefined;
@@ -35,10 +35,8 @@ export class StepPromise extends Promise<unknown> {
       get(this: object) {
         if (isDeriving || !(#subscriptions in this)) return StepPromise;
         this.#count(1);
-        this.#isJustRead = true;
-        void settled.then(() => {
-          this.#isJustRead = false;
-        });
+        if (justRead === undefined) void settled.then(() => (justRead = undefined));
+        justRead = this;
         return Promise;
       },
     });
@@ -76,7 +74,7 @@ export class StepPromise extends Promise<unknown> {
     rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
     const settles = isBuiltIn(resolved) && isBuiltIn(rejected);
-    if (settles && this.#isJustRead) this.#isJustRead = false;
+    if (settles && justRead === this) justRead = undefined;
     else this.#count(1);
     let isCounted = true;
     let isDecided = false;

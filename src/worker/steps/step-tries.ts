@@ -6,7 +6,7 @@ import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inScope } from '../../runtime/node/scope.js';
-import { callStepFunction } from '../../runtime/node/who-awaits.js';
+import { callAsStep, callHandler } from '../../runtime/node/who-awaits.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
 import { NonRetryable } from '../attempts/run-error.js';
 import { emit } from '../output/emitter.js';
@@ -43,35 +43,38 @@ export class StepTries {
   }
 
   /**
-   * Makes a try at each `ask.begin`. Call it together with `step`, so that the step's function has the processor's async
-   * context, such as its tracing span.
+   * Makes a try at the next `ask.begin`. Call it together with `step`, so that the step's function has the processor's async
+   * context, such as its tracing span. Each promise here costs time, because it carries the scope.
    */
-  async make(ask: Ask, work: StepWork): Promise<void> {
+  prepare(ask: Ask, work: StepWork): void {
+    void new Promise<void>((resolve) => (ask.begin = () => void resolve())).then(() => this.#try(ask, work));
+  }
+
+  #try(ask: Ask, work: StepWork): void {
     const { attempt, clock, spans, plan } = this.#shared;
-    const { fn } = work;
-    for (;;) {
-      await new Promise<void>((resolve) => {
-        ask.begin = () => void resolve();
-      });
-      const begun = this.origin.began(ask.name);
-      const call = (): Promise<unknown> =>
-        inScope(begun, () => callStepFunction(attempt, () => fn(this.#infoOf(ask, begun))));
-      const beganMs = clock.monotonicMs();
-      const ranMs = (): number => Math.round(clock.monotonicMs() - beganMs);
+    const begun = this.origin.began(ask.name);
+    const call = (): Promise<unknown> => inScope(begun, () => callAsStep(work.fn, this.#infoOf(ask, begun)));
+    const beganMs = clock.monotonicMs();
+    const ended = (value: unknown, failure?: { readonly error: unknown }): void => {
+      const ranMs = Math.round(clock.monotonicMs() - beganMs);
+      // The function may have caught the rejection of its call, so its value may not be the real one.
+      failure ??= this.#shared.broken ? { error: this.#shared.broken } : attempt.output?.takeUnseen();
       try {
-        const value: unknown = await (spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call());
-        // The function may have caught the rejection of its call, so its value may not be the real one.
-        if (this.#shared.broken !== undefined) throw this.#shared.broken;
-        const unseen = attempt.output?.takeUnseen();
-        if (unseen !== undefined) throw unseen.error;
-        this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs()));
+        if (failure !== undefined) throw failure.error;
+        this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs));
       } catch (thrown) {
-        this.#tryFailed(ask, work, thrown, ranMs());
+        this.#tryFailed(ask, work, thrown, ranMs);
+        this.prepare(ask, work);
       }
       this.origin.ended(begun);
       ask.controller = undefined;
       plan();
-    }
+    };
+    callHandler(attempt, {
+      call: () => spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call(),
+      returned: (_, value) => ended(value),
+      threw: (_, error) => ended(undefined, { error }),
+    });
   }
 
   #keyOf({ key, name }: Slot<Ask>): string {

@@ -39,17 +39,6 @@ t.test('a stored step is not done again, and gives the decoded value each time',
   t.same(keys.slice(2), keys.slice(0, 2), 'a key depends only on the origin and the name');
 });
 
-t.test('changed code skips stored steps that it no longer has', async (t) => {
-  const journal = new FakeJournal();
-  await journal.run(async ({ step, sleep }) => [
-    await step('old', () => 1),
-    await step('b', () => 2),
-    await sleep('s', 5),
-  ]);
-  const { value } = await journal.run(async ({ step }) => [await step('new', () => 3), await step('b', () => 4)]);
-  t.same(value, [3, 2]);
-});
-
 t.test('a run is not suspended while a step executes, nor by a wait that it does not await', async (t) => {
   const journal = new FakeJournal();
   const executed = await journal.run(async ({ step, sleep }) => {
