@@ -157,7 +157,11 @@ export class WorkerDriver {
     }
     return new ShutdownPromise(runtime, {
       ended: this.#drained,
-      limitMs: this.#drainEndMs - nowMs,
+      hasLimit: Number.isFinite(this.#drainEndMs),
+      abortMs: (handler) =>
+        handler instanceof Attempt && handler.timeoutMs > 0
+          ? Math.min(this.#drainEndMs, handler.startedMs + handler.timeoutMs)
+          : this.#drainEndMs,
       waitForOthers: (handler) => {
         const own = handler instanceof Attempt ? [...(handler.batch?.leases ?? [handler])] : [];
         return own.some(isRunning) ? this.#waitForOthers(own) : undefined;

@@ -61,6 +61,8 @@ for (const [way, make] of Object.entries(ways)) {
 
 for (const [where, runMs, options] of [
   ['processor', 20_000, {}],
+  ['processor', 7_000, { timeoutMs: 10_000 }],
+  ['processor', 117_000, { timeoutMs: 120_000 }],
   ['timer', 20_000, {}],
   ['timer', 9_000, { timeoutMs: 10_000 }],
   ['timer', 100_000, { timeoutMs: 120_000 }],
@@ -91,6 +93,41 @@ t.test('a processor that waits through a callback ends before a short limit', (t
     t.match(stage.logged().join('\n'), /may be waiting for it through a callback/);
   }),
 );
+
+for (const limit of ['the timeout of its run', 'the limit of a later drain']) {
+  t.test(`a processor that waits through a callback ends before ${limit}`, (t) =>
+    onStage(async (stage) => {
+      const quit = () => new Promise<void>((done) => worker.drain().then(() => done()));
+      const worker: Worker = await stage.worker({ quit });
+      const hasTimeout = limit === 'the timeout of its run';
+      const { id } = await stage.client.runs.submit('a', {
+        processor: 'quit',
+        timeoutMs: hasTimeout ? 10_000 : 60_000,
+      });
+      await stage.elapse(1_000);
+      await worker.drain(hasTimeout ? {} : { timeoutMs: 7_000 });
+      t.match(await stage.client.runs.get(id), { state: 'SUCCEEDED', attempt: 1 });
+    }),
+  );
+}
+
+for (const options of [{}, { handlerTimeoutMs: 10_000 }]) {
+  t.test(`a handler that waits for close through a callback is not aborted, with ${JSON.stringify(options)}`, (t) =>
+    onStage(async (stage) => {
+      await stage.client.topics.create('t', { partitions: 1 });
+      await stage.client.producer().send('t', { value: 'stop' });
+      const consumer = stage.client.consumer({ topics: ['t'], group: 'g', ...options });
+      let wasAborted: boolean | undefined;
+      await consumer.run(async (_, { signal }) => {
+        await new Promise<void>((done) => consumer.close().then(() => done()));
+        await stage.elapse(1_000);
+        wasAborted = signal.aborted;
+      });
+      t.equal(wasAborted, false);
+      t.match((await stage.client.groups.describe('g')).partitions, [{ lag: 0 }]);
+    }),
+  );
+}
 
 t.test('a batch may await a drain through a callback', (t) =>
   onStage(async (stage) => {

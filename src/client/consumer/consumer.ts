@@ -15,6 +15,7 @@ import {
   consumerSettings,
 } from './consumer-options.js';
 import type { ConsumerRecord } from './consumer-record.js';
+import { abortShare } from './consumption.js';
 import {
   type BatchHandler,
   BatchHandlerContext,
@@ -78,6 +79,8 @@ export class Consumer {
   readonly #ended: (consumer: Consumer) => void;
   #driver: ConsumerDriver | undefined;
   #isClosed = false;
+  /** When `close` was first called. */
+  #closedMs = Number.POSITIVE_INFINITY;
   #isPaused = false;
   /** True if a stream is known to read ahead from `records()`. */
   #isReadAhead = false;
@@ -274,7 +277,8 @@ export class Consumer {
     if (consumers.length === 0) return ended;
     return new ShutdownPromise(consumers[0]!.#network.runtime, {
       ended,
-      limitMs: Math.min(...consumers.map((each) => each.#settings.closeTimeoutMs)),
+      hasLimit: true,
+      abortMs: (handler) => Math.min(...consumers.map((each) => each.#abortMs(handler))),
       waitForOthers: (handler) => consumers.flatMap((each) => each.#waitForOthers(handler) ?? [])[0],
     });
   }
@@ -285,8 +289,19 @@ export class Consumer {
    */
   async closeAll(): Promise<void> {
     this.#isClosed = true;
+    this.#closedMs = Math.min(this.#closedMs, this.#network.runtime.clock.monotonicMs());
     await outsideScope(() => this.#driver?.close());
     this.#ended(this);
+  }
+
+  /** See `Shutdown`. */
+  #abortMs(caller: object | undefined): number {
+    const { closeTimeoutMs, handlerTimeoutMs } = this.#settings;
+    const byCloseMs = this.#closedMs + closeTimeoutMs * abortShare;
+    if (this.#driver?.isCallback(caller)) return byCloseMs;
+    const runner = this.#driver?.runner;
+    if (runner === undefined || !runner.isRunning(caller)) return Number.POSITIVE_INFINITY;
+    return handlerTimeoutMs === 0 ? byCloseMs : Math.min(byCloseMs, caller.startedMs + handlerTimeoutMs);
   }
 
   /** See `Shutdown`. For `onRevoked`, it resolves at once. */

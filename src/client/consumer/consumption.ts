@@ -37,6 +37,8 @@ export interface ConsumptionEvents {
 }
 
 const leastShareBytes = 64 * 1024;
+/** A release or a close aborts the running handlers after this share of its time limit. */
+export const abortShare = 0.8;
 /** Time limit for asking the broker for a partition's end offset. */
 const endMs = 60_000;
 /** How often to check whether the partitions of a deleted topic have been released. */
@@ -149,7 +151,7 @@ export class Consumption {
       this.#queue.drop(work);
       this.finished(work);
     });
-    const abort = clock.timer(limitMs * 0.8, () => this.#runner.abort(cause, work));
+    const abort = clock.timer(limitMs * abortShare, () => this.#runner.abort(cause, work));
     await new Promise<void>((resolve) => {
       partition.idle = resolve;
     });

@@ -145,8 +145,9 @@ function stack(): string {
 /** A drain or a close, which waits for the running handlers. */
 export interface Shutdown {
   readonly ended: Promise<void>;
-  /** The time until it aborts the handlers. May be Infinity. */
-  readonly limitMs: number;
+  readonly hasLimit: boolean;
+  /** The monotonic time at which `handler` is aborted, by that limit or by its own timeout. May be Infinity. */
+  abortMs(handler: object | undefined): number;
   /** Resolves when only handlers that await the shutdown are left. Undefined if it doesn't wait for `handler`. */
   waitForOthers(handler: object | undefined): Promise<void> | undefined;
 }
@@ -155,22 +156,19 @@ const lookMs = 250;
 const assumedWarning =
   'the promise of drain() or close() resolves while a processor or handler still runs, because that may be waiting for it through a callback: if so, await it directly; if not, call it outside the processor or handler';
 
-/**
- * How long a handler may run until its callback on a shutdown counts as a wait. That is late, because the callback may
- * end the process, but leaves a waiting handler 5 s. Without a limit, Kubernetes' 30 s count. If the call came from a
- * timer or listener, a short limit ends the wait instead.
- */
-function patienceMs(limitMs: number, isOwnCall: boolean): number {
-  if (isOwnCall || limitMs === Number.POSITIVE_INFINITY)
-    return Math.min(25_000, Math.max(limitMs - 5_000, limitMs / 2));
-  return Math.max(15_000, limitMs - 5_000);
-}
+/** A handler that may be waiting through a callback is released this long before it would be aborted. */
+const beforeAbortMs = 2_000;
+/** If the shutdown has no limit, it is released after this long. By default, Kubernetes kills a pod after 30 s. */
+const unlimitedMs = 25_000;
+/** A handler seldom waits for a call by one of its timers or listeners, so a short limit doesn't release it. */
+const indirectMsMin = 15_000;
 
 /** Resolves when the shutdown has ended, or earlier for a handler that awaits it. Each `then` is judged separately. */
 export class ShutdownPromise extends Promise<void> {
   readonly #runtime: Runtime;
   readonly #shutdown: Shutdown;
-  readonly #patienceEndMs: number;
+  readonly #beganMs: number;
+  readonly #isDirect = awaitingHandler() !== undefined;
 
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
@@ -180,7 +178,7 @@ export class ShutdownPromise extends Promise<void> {
     super((resolve) => resolve(shutdown.ended));
     this.#runtime = runtime;
     this.#shutdown = shutdown;
-    this.#patienceEndMs = runtime.clock.monotonicMs() + patienceMs(shutdown.limitMs, awaitingHandler() !== undefined);
+    this.#beganMs = runtime.clock.monotonicMs();
   }
 
   // biome-ignore lint/suspicious/noThenProperty: this is a promise
@@ -190,6 +188,13 @@ export class ShutdownPromise extends Promise<void> {
     rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
     return this.#wait(super.then()).then(fulfilled, rejected);
+  }
+
+  /** When a callback begins to count as a wait of the calling handler. That is late, because it may end the process. */
+  #releaseMs(): number {
+    const limitMs = this.#shutdown.abortMs(callingHandler()) - this.#beganMs;
+    const waitMs = Math.max(limitMs - beforeAbortMs, this.#isDirect ? limitMs / 2 : indirectMsMin);
+    return this.#beganMs + (this.#shutdown.hasLimit ? waitMs : Math.min(waitMs, unlimitedMs));
   }
 
   /** Looks again and again, because a handler may begin to await the result of `then` later. */
@@ -207,7 +212,7 @@ export class ShutdownPromise extends Promise<void> {
       if (hasEnded) break;
       const seen = this.#shutdown.waitForOthers(awaitingHandler());
       if (seen !== undefined) return Promise.race([ended, seen]);
-      const assumed = clock.monotonicMs() >= this.#patienceEndMs && this.#shutdown.waitForOthers(callingHandler());
+      const assumed = clock.monotonicMs() >= this.#releaseMs() && this.#shutdown.waitForOthers(callingHandler());
       if (!assumed) continue;
       await Promise.race([ended, assumed]);
       if (!hasEnded && callingHandler() !== undefined) return logger.warn({}, assumedWarning);
