@@ -5,8 +5,7 @@
 
 import { sharedValue } from '../base/package-copies.js';
 import { hasCode } from '../base/reason-sentences.js';
-import { callingHandler } from '../runtime/node/scope.js';
-import { awaitingHandler } from '../runtime/node/who-awaits.js';
+import { responsibleHandler } from '../runtime/node/who-awaits.js';
 import { olderReason } from './older-reasons.js';
 import type { Run } from './run.js';
 
@@ -70,11 +69,8 @@ export function attributeWaits(current: () => AwaitedRuns | undefined): void {
   soleHandler.current = current;
 }
 
-/** The workers of 0.3.0 have no scopes. */
-const anyCaller = (): object | undefined => callingHandler() ?? awaitingHandler();
-
 /** Returns the record of the handler that `find` returns, if there is one. */
-export function callersAwaitedRuns(find: () => object | undefined = anyCaller): AwaitedRuns | undefined {
+export function callersAwaitedRuns(find: () => object | undefined = responsibleHandler): AwaitedRuns | undefined {
   if (soleHandler.current !== undefined) return soleHandler.current();
   const handler = find();
   if (handler === undefined) return undefined;

@@ -44,6 +44,14 @@ export const callHandler: <H extends object>(handler: H, kind: HandlerKind<H>) =
 /** The handler that can't go on before the current code has ended, as far as a stack trace shows. */
 export const awaitingHandler: () => object | undefined = shared.findCaller;
 
+/**
+ * The handler that awaits the current code, or else the one that has called it. The scope alone isn't enough: a shared
+ * queue may run a handler's function in another scope, and the workers of 0.3.0 have none.
+ */
+export function responsibleHandler(): object | undefined {
+  return awaitingHandler() ?? callingHandler();
+}
+
 function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
   const before = calling;
   calling = handler;

@@ -1,4 +1,5 @@
 /** A failed record harms neither other records nor its own content. */
+import { AsyncResource } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { headersMax, recordBytesMax } from '../../../src/base/limits.js';
@@ -117,6 +118,26 @@ for (const values of [
     t.equal((await rig.committed(group))['orders/0'], 0, 'other offsets are committed as they are');
   });
 }
+
+t.test('a retry may await its commit through a queue that has another async context', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send('bad');
+  const consumer = rig.consumer({ group, autoCommit: false, retry: { delaysMs: [5] } });
+  const queue = new AsyncResource('queue');
+  let isDone = false;
+  void consumer.run(async (record) => {
+    if (record.attempt === 1) throw new Error('no');
+    await queue.runInAsyncScope(async () => {
+      await Promise.resolve();
+      await commitAfter(consumer, record);
+    });
+    isDone = true;
+    rig.changed();
+  });
+  await rig.until(() => isDone);
+  const retries = (await rig.groups.describe(group)).partitions.find(({ topic }) => topic.startsWith('retry.'));
+  t.match(retries, { lag: 0, committed: Number });
+});
 
 t.test('a commit passes no retry that is still running', async (t) => {
   const rig = await ConsumerRig.start(t);
