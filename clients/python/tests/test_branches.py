@@ -51,7 +51,11 @@ async def background(waiting: Any, other: Any) -> None:
     await task
 
 
-JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limited, background])
+async def shielded(*branches: Any) -> Any:
+    return await asyncio.shield(gather(*branches))
+
+
+JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limited, background, shielded])
 
 
 @JOINS
@@ -59,6 +63,65 @@ def test_a_run_that_only_waits_leaves_at_once(join: Any) -> None:
     server = execute(lambda ctx: join(ctx.wait_for("a"), ctx.sleep("b", 99)), NEW, waits=[OPEN], sleeps=[OPEN])
     assert server.times("suspensions") == [0]
     assert server.bodies("wakes") == server.bodies("changes") == server.bodies("logs") == []
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="no eager tasks")
+@JOINS
+def test_eager_tasks_are_branches_too(join: Any) -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        if ctx.run_id == "0:1":
+            asyncio.get_running_loop().set_task_factory(vars(asyncio)["eager_task_factory"])
+        else:
+            await gather(join(ctx.wait_for("a"), ctx.sleep("b", 99)))
+
+    runs = [{"runs": [run(1, **NEW), run(2, **NEW)]}]
+    assert FakeServer(exchange=runs, waits=[OPEN], sleeps=[OPEN]).serve(work).times("suspensions") == [0]
+
+
+async def behind_semaphore(ctx: taskd.AsyncContext) -> None:
+    async def one(name: str, limit: asyncio.Semaphore) -> None:
+        async with limit:
+            await asyncio.wait_for(ctx.call(name, "child"), 30)
+
+    limit = asyncio.Semaphore(1)
+    await gather(*(one(name, limit) for name in "abc"))
+
+
+async def behind_queue(ctx: taskd.AsyncContext) -> None:
+    async def consume() -> None:
+        await ctx.call(await names.get(), "child")
+
+    names = asyncio.Queue[str]()
+    names.put_nowait("a")
+    await background(names.join(), consume())
+
+
+@pytest.mark.parametrize("queued", [behind_semaphore, behind_queue])
+def test_a_branch_behind_a_waiting_one_waits_too(queued: Any) -> None:
+    ends = []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        try:
+            await queued(ctx)
+        finally:
+            ends.append(now())
+
+    server = execute(work, NEW, calls=[OPEN])
+    assert (server.times("suspensions"), ends, server.bodies("wakes"), server.bodies("logs")) == ([0], [0], [], [])
+
+
+def test_a_branch_behind_a_lock_that_other_code_holds_gets_to_its_step() -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def ask() -> None:
+            async with lock:
+                await ctx.step("ask", str)
+
+        async with (lock := asyncio.Lock()):
+            asyncio.get_running_loop().call_later(0.5, lock.release)
+        await lock.acquire()
+        await gather(ctx.wait_for("a"), ask())
+
+    assert execute(work, NEW, waits=[OPEN]).times("steps") == [0.5]
 
 
 @JOINS
@@ -102,6 +165,7 @@ def test_an_endless_task_keeps_no_slot(is_awaited: bool, unwinds_at: float) -> N
 
     async def work(ctx: taskd.AsyncContext) -> None:
         task = asyncio.create_task(beat())
+        task.add_done_callback({task}.discard)
         try:
             await (gather(task, ctx.sleep("a", 99)) if is_awaited else ctx.sleep("a", 99))
         finally:

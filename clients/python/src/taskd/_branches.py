@@ -7,8 +7,12 @@ missing, a branch counts as being at work, which costs time but loses nothing.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+import gc
+import inspect
+import itertools
+from collections.abc import Callable, Collection, Iterator
 from contextvars import ContextVar
+from types import MethodType
 from typing import Any
 
 Task = asyncio.Task[Any]
@@ -23,6 +27,8 @@ class Branches:
     def __init__(self) -> None:
         self.root: Task | None = None
         self.tasks: set[Task] = set()
+        self.creating = 0
+        """Above 0 while a branch creates a task. An eager task begins then, before it is known."""
         self.on_end: Callable[[Task], object] = lambda _: None
 
     def enter(self) -> None:
@@ -58,10 +64,16 @@ class Branches:
 
     def at_work(self, waiting: Collection[Task | None]) -> set[Task]:
         """Returns the branches that are not `waiting` for taskd, and await something else than other branches."""
-        return {each for each in self.tasks if not (each in waiting or each.done() or self._joins(each))}
+        working = {each for each in self.tasks if not (each in waiting or each.done() or self._joins(each))}
+        if queued := {each: gate for each in working if (gate := _gate_of(each)) is not None}:
+            held = {id(gate) for each in self.tasks - working for gate in _gates_held_by(each)}
+            working -= {each for each, gate in queued.items() if id(gate) in held}
+        return working
 
     def is_awaited(self, task: Task) -> bool:
-        return task is self.root or any(each != self._ended for each, _ in getattr(task, "_callbacks", None) or ())
+        # A callback such as `tasks.discard` only drops a reference.
+        owners = (getattr(each, "__self__", None) for each, _ in getattr(task, "_callbacks", None) or ())
+        return task is self.root or any(not isinstance(each, Branches | set | list) for each in owners)
 
     def _joins(self, task: Task) -> bool:
         if (awaited := getattr(task, "_fut_waiter", None)) is None or awaited.done():
@@ -69,24 +81,58 @@ class Branches:
         if self._is_own(awaited):
             return True
         # `wait`, `wait_for`, `as_completed` and `TaskGroup` await a plain future, which doesn't name their tasks.
-        inner: Any = task.get_coro()
-        while frame := getattr(inner, "cr_frame", None):
-            if frame.f_globals.get("__name__") in ("asyncio.tasks", "asyncio.taskgroups"):
-                names = frame.f_locals
+        for module, coroutine in _calls_of(task):
+            if module in ("asyncio.tasks", "asyncio.taskgroups"):
+                names = coroutine.cr_frame.f_locals
                 if not asyncio.iscoroutine(names.get("fut")):
                     joined = [names["fut"]] if "fut" in names else names.get("fs", ())
-                    return frame.f_code is not asyncio.sleep.__code__ and all(map(self._is_own, joined))
-            inner = inner.cr_await
+                    return coroutine.cr_code is not asyncio.sleep.__code__ and all(map(self._is_own, joined))
         return False
 
     def _is_own(self, future: Any) -> bool:
         if gathered := getattr(future, "_children", None):
             return all(map(self._is_own, gathered))
-        return future in self.tasks or (asyncio.isfuture(future) and future.done())
+        if future in self.tasks or (asyncio.isfuture(future) and future.done()):
+            return True
+        for callback, _ in getattr(future, "_callbacks", None) or ():
+            if inspect.isfunction(callback) and callback.__code__ in asyncio.shield.__code__.co_consts:
+                names = inspect.getclosurevars(callback).nonlocals
+                if names.get("inner", future) is not future:
+                    return self._is_own(names["inner"])
+        return False
 
     def _ended(self, task: Task) -> None:
         self.on_end(task)
         self.tasks.discard(task)
+
+
+def _calls_of(task: Task) -> Iterator[tuple[str, Any]]:
+    """Yields the coroutines that a task is in, outermost first, each after the name of its module."""
+    inner: Any = task.get_coro()
+    while frame := getattr(inner, "cr_frame", None):
+        yield frame.f_globals.get("__name__"), inner
+        inner = inner.cr_await
+
+
+def _gate_of(task: Task) -> object:
+    """Returns the lock or semaphore that a task is queued for, or the queue whose consumers it waits for."""
+    for module, coroutine in _calls_of(task):
+        if module in ("asyncio.locks", "asyncio.queues") and coroutine.__name__ in ("acquire", "put", "join"):
+            return coroutine.cr_frame.f_locals.get("self")
+    return None
+
+
+def _gates_held_by(task: Task) -> Iterator[object]:
+    """Yields the locks and semaphores whose `async with` a task is in, and the queues in its variables."""
+    leave = asyncio.Lock.__aexit__
+    for _, coroutine in _calls_of(task):
+        yield from (each for each in coroutine.cr_frame.f_locals.values() if issubclass(type(each), asyncio.Queue))
+        # The frame's stack has the method that ends the block. From Python 3.14 on, its object follows it.
+        for each, following in itertools.pairwise([*gc.get_referents(coroutine, coroutine.cr_frame), None]):
+            if each is leave:
+                yield following
+            elif type(each) is MethodType and each.__func__ is leave:
+                yield each.__self__
 
 
 def unhandled_error(task: Task) -> BaseException | None:
@@ -98,10 +144,16 @@ class _Factory:
     """Notes the tasks that branches create. The loop's earlier factory still makes them."""
 
     def __init__(self, earlier: Callable[..., Any] | None) -> None:
-        self._create = earlier or (lambda loop, coroutine, **options: asyncio.Task(coroutine, loop=loop, **options))
+        self._create: Callable[..., Task] = earlier or (lambda loop, coroutine, **options: asyncio.Task(coroutine, loop=loop, **options))
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, /, **options: Any) -> Task:
-        task: Task = self._create(loop, coroutine, **options)
-        if (branches := branches_here.get()) and asyncio.current_task(loop) in branches.tasks:
-            branches.add(task)
+        branches = branches_here.get()
+        if branches is None or not (branches.creating or asyncio.current_task(loop) in branches.tasks):
+            return self._create(loop, coroutine, **options)
+        branches.creating += 1
+        try:
+            task = self._create(loop, coroutine, **options)
+        finally:
+            branches.creating -= 1
+        branches.add(task)
         return task

@@ -203,8 +203,8 @@ class Turns:
             self._turning = self._start(self._take_turns())
 
     def _start(self, coroutine: Coroutine[Any, Any, None]) -> Task:
-        """Creates a task that is no branch."""
-        return contextvars.Context().run(self._lease.loop.create_task, coroutine)
+        """Creates a task that is no branch. The loop's factory may be eager, and end it before the caller has it."""
+        return contextvars.Context().run(asyncio.Task, coroutine, loop=self._lease.loop)
 
     async def _take_turns(self) -> None:
         try:
