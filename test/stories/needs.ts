@@ -26,6 +26,11 @@ export const needs: Readonly<Record<string, Need>> = {
     lackedBy: kits,
     isIn: (story) => uses(story, 'work'),
   },
+  'a step inside a step': {
+    lackedBy: ['Node.js inline', 'Node.js process', 'Node.js kit'],
+    isIn: ({ code, expect }) =>
+      fieldsIn(fieldsIn(code, 'does'), 'step').some((name) => expect.did?.includes(name as string)),
+  },
   'another attempt, or a throttle': {
     lackedBy: kits,
     isIn: (story) => uses(story, 'attempts') || fieldsIn(story, 'error').includes('Throttled'),

@@ -158,4 +158,9 @@ export const steps: readonly Story[] = [
     events: [{ during: 'charge', killWorker: true }],
     expect: { state: 'SUCCEEDED', did: ['reserve', 'charge', 'charge'], keys: { charge: 1 }, output: 'thank you' },
   },
+  {
+    name: 'a step inside a step is not repeated when the outer one is tried again',
+    code: [{ step: 'outer', tries: 2, fails: 1, does: [{ step: 'inner' }] }],
+    expect: { state: 'SUCCEEDED', did: ['outer', 'inner', 'outer'] },
+  },
 ];
