@@ -4,10 +4,11 @@ import asyncio
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 import pytest
-from conftest import until
+from conftest import Taskd, until
 from simulated import FakeServer, execute, now, raising, run
 
 import taskd
@@ -140,12 +141,33 @@ def test_a_branch_at_work_gets_to_its_step(join: Any, seconds: float, busy_ms: i
 def test_a_late_failure_wakes_the_run_without_a_longer_stay(join: Any) -> None:
     server = execute(lambda ctx: join(ctx.sleep("a", 99), raising(TimeoutError(), 0.5)()), NEW, sleeps=[OPEN])
     assert (server.times("suspensions"), server.exchanged("reports")) == ([0.1], [])
-    assert server.bodies("wakes") == [{"leaseToken": 1, "busyMs": 0}]
+    [wake] = server.bodies("wakes")
+    assert wake["busyMs"] == 0 and "TimeoutError" in wake["warning"]
 
 
 def test_a_failure_that_nothing_awaits_yet_wakes_the_run() -> None:
     server = execute(lambda ctx: background(ctx.wait_for("a"), raising(OSError(), 0.5)()), NEW, waits=[OPEN])
-    assert (server.times("suspensions"), server.bodies("wakes")) == ([0.5], [{"leaseToken": 1, "busyMs": 0}])
+    assert (server.times("suspensions"), [each["busyMs"] for each in server.bodies("wakes")]) == ([0.5], [0])
+
+
+def test_a_drain_wakes_a_run_whose_branch_is_still_at_work() -> None:
+    server = FakeServer(exchange=[{"runs": [run(**NEW)]}], waits=[OPEN])
+    server.serve(lambda ctx: gather(ctx.wait_for("a"), asyncio.sleep(8)), drain_at=3)
+    assert (server.times("suspensions"), list(map(round, server.times("wakes")))) == ([1], [3])
+
+
+def test_stays_do_not_use_up_the_time_of_an_attempt() -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def poll() -> None:
+            for number in range(100):
+                await asyncio.sleep(0.5)
+                await ctx.step(f"poll {number}", str)
+
+        await gather(ctx.wait_for("a"), poll())
+
+    deadline = datetime.now(timezone.utc) + timedelta(seconds=40)
+    [left_at] = execute(work, {**NEW, "deadline": deadline.isoformat()}, waits=[OPEN]).times("suspensions")
+    assert left_at < 6
 
 
 def test_a_run_that_moves_to_an_older_server_is_given_up_and_does_not_fail() -> None:
@@ -174,7 +196,8 @@ def test_an_endless_task_keeps_no_slot(is_awaited: bool, unwinds_at: float) -> N
             await ctx.step("not while unwinding", str)
 
     server = execute(work, NEW, sleeps=[OPEN])
-    assert (server.times("suspensions"), ends, server.bodies("wakes")) == ([0.1], [unwinds_at], [])
+    assert (server.times("suspensions"), ends) == ([0.1], [unwinds_at])
+    assert [set(each) for each in server.bodies("wakes")] == [{"leaseToken", "warning"}] * is_awaited
     assert "beat is at work outside steps" in server.bodies("logs")[0]["text"]
 
 
@@ -255,6 +278,19 @@ def test_a_thread_beside_a_wait_gets_to_its_step(client: taskd.Client, worker: t
         assert asked.wait(60)
         client.signal(run_id, "approved")
         flow.result(run_id, timeout=60)
+
+
+async def fails_late(ctx: taskd.AsyncContext) -> None:
+    await gather(ctx.sleep("a", 999), raising(OSError("no route"), 2)())
+
+
+@pytest.mark.parametrize("pool", ["thread", pytest.param("process", marks=pytest.mark.heavy)])
+def test_a_late_failure_is_in_the_log_of_the_run(server: Taskd, app: str, pool: Any) -> None:
+    worker = taskd.Worker(app, url=server.url, slots=1, pool=pool)
+    flow = worker.processor(fails_late)
+    with worker:
+        run_id = flow.submit()
+        until(lambda: "OSError: no route" in str(server.get(f"/runs/{run_id}/logs")))
 
 
 def test_the_kit_and_a_processor_override_strict_cancel() -> None:

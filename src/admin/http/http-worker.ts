@@ -61,9 +61,14 @@ interface HeldRun extends HttpRun {
   reject(error: unknown): void;
 }
 
-function wakerOf({ context }: HttpRun): (busyMs: number) => void {
+interface Waker {
+  wake(busyMs: number): void;
+  log(text: string): void;
+}
+
+function wakerOf({ context }: HttpRun): Waker {
   const attempt = AttemptContext.attemptOf(context);
-  return attempt.stepHost!.wakerOf!(attempt);
+  return { wake: attempt.stepHost!.wakerOf!(attempt), log: attempt.lateLog() };
 }
 
 export interface StepUse {
@@ -130,7 +135,7 @@ export class HttpWorker {
   readonly #reported = new Map<number, Attempt>();
   /** The runs that have started and have not been reported or lost, by lease token. */
   readonly #runs = new Map<number, HeldRun>();
-  readonly #wakers = new Map<number, (busyMs: number) => void>();
+  readonly #wakers = new Map<number, Waker>();
   readonly #usesSteps: boolean;
   readonly #announcesSteps: boolean;
   #poll: { readonly isExchange: boolean; end(): void } | undefined;
@@ -335,8 +340,11 @@ export class HttpWorker {
   }
 
   /** See `StepHost.wentOn`. The request may overtake that of the suspension. */
-  wake(token: number, busyMs: number): void {
-    (this.#wakers.get(token) ?? wakerOf(this.#requireRun(token)))(busyMs);
+  wake(token: number, busyMs: number | undefined, warning?: string): void {
+    const waker = this.#wakers.get(token) ?? wakerOf(this.#requireRun(token));
+    if (warning) waker.log(warning);
+    if (busyMs === undefined) return;
+    waker.wake(busyMs);
     this.#wakers.delete(token);
   }
 

@@ -19,10 +19,12 @@ import type { Report } from './report.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
 import { messagingAttributes } from './span-attributes.js';
 
+export type LoggedAttempt = Pick<Attempt, 'run' | 'attempt' | 'folder' | 'lines' | 'report'>;
+
 /** Receives the log lines of attempts. */
 export interface LogSink {
   /** Drops the line if the attempt is reported, unless `isLate` is set. */
-  write(attempt: Attempt, line: LogLine, isLate?: boolean): void;
+  write(attempt: LoggedAttempt, line: LogLine, isLate?: boolean): void;
 }
 
 /** How an execution has ended. Undefined: the processor's result stands. */
@@ -185,6 +187,13 @@ export class Attempt extends DispatchedLease {
   warn(text: string, isLate = false): void {
     this.#sink?.write(this, { source: taskd.LogSource.LOG_SOURCE_LOG, text, timeMs: 0 }, isLate);
     this.stepHost!.warn?.(this, text);
+  }
+
+  /** Returns a function that writes to the run's log after the report, and doesn't keep the attempt in memory. */
+  lateLog(): (text: string) => void {
+    const sink = this.#sink;
+    const kept = { run: this.run, attempt: this.attempt, folder: this.folder, lines: undefined, report: undefined };
+    return (text) => sink?.write(kept, { source: taskd.LogSource.LOG_SOURCE_LOG, text, timeMs: 0 }, true);
   }
 
   /** Why the attempt's signal was aborted, or undefined if it wasn't. */

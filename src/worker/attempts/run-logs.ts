@@ -9,7 +9,7 @@ import {
 } from '../../model/run-log-limits.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import type { Attempt, LogSink } from './attempt.js';
+import type { Attempt, LoggedAttempt, LogSink } from './attempt.js';
 import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js';
 import { throttleOf } from './report.js';
 
@@ -67,7 +67,7 @@ export class RunLogs implements LogSink {
   }
 
   /** Queues one or more lines of text. `line.timeMs` defaults to the current time. */
-  write(attempt: Attempt, line: LogLine, isLate = false): void {
+  write(attempt: LoggedAttempt, line: LogLine, isLate = false): void {
     if (attempt.report === undefined || isLate) this.#add(attempt, line);
   }
 
@@ -83,7 +83,7 @@ export class RunLogs implements LogSink {
     this.#add(attempt, { source: taskd.LogSource.LOG_SOURCE_STDERR, text });
   }
 
-  #add(attempt: Attempt, line: LogLine): void {
+  #add(attempt: LoggedAttempt, line: LogLine): void {
     if (this.#isClosed || this.#target() === 'none') return;
     if (attempt.folder?.isReplaced) return;
     attempt.lines ??= new AttemptLog(attempt.run, attempt.attempt, attempt.folder);

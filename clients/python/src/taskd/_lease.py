@@ -27,7 +27,7 @@ class LeaseHolder(Protocol):
 
     def throttled(self, lease: Lease, budget: str | None) -> None: ...
 
-    def wake(self, lease: Lease, busy_ms: int) -> None: ...
+    def wake(self, lease: Lease, busy_ms: int | None, warning: str | None) -> None: ...
 
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any: ...
 
@@ -88,9 +88,12 @@ class Lease:
         """The worker begins no run that this run's throttle covers, until the server knows of it."""
         self.session.throttled(self, budget)
 
-    def wake(self, busy_ms: int) -> None:
-        """Has the run executed again after its suspension, even if none of its waits has ended."""
-        self.session.wake(self, busy_ms)
+    def wake(self, busy_ms: int | None, warning: str | None) -> None:
+        """Has the run executed again after its suspension, even if none of its waits has ended.
+
+        Writes `warning` to the run's log. Without `busy_ms`, it does only that.
+        """
+        self.session.wake(self, busy_ms, warning)
 
     def note_error(self, error: BaseException) -> None:
         """Gets the error that ends the execution. Tests raise it again."""

@@ -19,6 +19,7 @@ from ._lease import Lease, logger
 from ._model import Json, encode
 from ._older_releases import LackingField
 from ._slots import AHEAD_MAX, Slots
+from ._suspension import wake_unfinished
 from ._throttle import Scope, scope_of, scopes_of
 
 _BATCH_MAX = 200
@@ -111,7 +112,10 @@ class Session:
 
     async def drained(self) -> None:
         """Returns when all runs have ended, their reports are on disk, and no answer with runs can be on its way."""
-        while self.slots.executions or self._ends or self._wakes or (self._login and self._login.exchanges):
+        while self.slots.executions or self._ends or (self._login and self._login.exchanges):
+            await self._change()
+        wake_unfinished(self)
+        while self._wakes:
             await self._change()
 
     async def log_out(self) -> None:
@@ -140,15 +144,15 @@ class Session:
         self._throttles[lease.token] = scope_of(lease.run, budget)
         self.slots.return_waiting()
 
-    def wake(self, lease: Lease, busy_ms: int) -> None:
-        waking = asyncio.create_task(self._wake(lease, busy_ms))
+    def wake(self, lease: Lease, busy_ms: int | None, warning: str | None) -> None:
+        fields = {"leaseToken": lease.token, "busyMs": busy_ms, "warning": warning}
+        waking = asyncio.create_task(self._wake(lease, {name: each for name, each in fields.items() if each is not None}))
         self._wakes.add(waking)
         waking.add_done_callback(self._wakes.discard)
         waking.add_done_callback(lambda _: self._changed.set())
 
-    async def _wake(self, lease: Lease, busy_ms: int) -> None:
+    async def _wake(self, lease: Lease, body: Json) -> None:
         assert self._login
-        body = {"leaseToken": lease.token, "busyMs": busy_ms}
         try:
             await self._http.send(
                 Request("POST", f"{self._login.path}/wakes", body, repeatable=True), _PATIENCE_SECONDS

@@ -22,7 +22,9 @@ from collections.abc import Callable, Collection
 from contextvars import ContextVar
 
 from ._branches import Branches, Task, unhandled_error
-from ._lease import Lease, logger
+from ._error_fields import error_fields
+from ._errors import cause_of
+from ._lease import Lease, LeaseHolder, logger
 from ._model import time_of
 
 _STAY_SECONDS = 0.1
@@ -31,6 +33,9 @@ _LONG_STAY_SECONDS = 1
 """Beside a signal or a child, which may come at any moment."""
 _WORK_SECONDS_MAX = 60
 _DEADLINE_SHARE = 0.9
+_RENEWAL_SHARE = 0.1
+"""Unless its run was woken, an execution stays again only in this first part of its timeout. Steps need the rest."""
+_ERROR_LENGTH_MAX = 500
 _WHY = "the run waits, and will be executed again"
 _REMEDY = "if the flow needs that work, put it into a step"
 
@@ -43,6 +48,13 @@ def is_unwinding() -> bool:
     return isinstance(sys.exc_info()[1], asyncio.CancelledError)
 
 
+def wake_unfinished(session: LeaseHolder) -> None:
+    """The worker ends, so another must repeat the work that its suspended processors still await."""
+    for reference in _not_unwound.valuerefs():
+        if (each := reference()) and each.delays_unwinding and each._lease.session is session:
+            each._wake(1)
+
+
 class Suspension:
     def __init__(self, lease: Lease, branches: Branches) -> None:
         self._lease, self._branches = lease, branches
@@ -53,6 +65,8 @@ class Suspension:
         self._busy_seconds: float = lease.run.get("busyMs", 0) / 1_000
         self._idle_since: float | None = None
         self._began = 0.0
+        self._created = lease.loop.time()
+        self._has_stayed = False
         self._limit: asyncio.TimerHandle | None = None
         self._has_woken = False
         self._ended: list[Task] = []
@@ -68,6 +82,7 @@ class Suspension:
     def progressed(self) -> None:
         """The code has asked for something, or has got an outcome. A stay begins anew."""
         if not self.has_begun:
+            self._has_stayed |= self._idle_since is not None
             self._idle_since = None
             self._ended.clear()
 
@@ -117,9 +132,10 @@ class Suspension:
 
     def failed(self, error: BaseException) -> None:
         if not self._has_woken:
-            text = "run %s: a branch has failed outside steps while the run was waiting: %s"
-            logger.warning(text, self._lease.run["id"], _REMEDY, exc_info=error)
-            self._wake(0)
+            fields = error_fields(cause_of(error) or error)
+            what = f"{fields['name']}: {fields['message']}"[:_ERROR_LENGTH_MAX]
+            rule = "The run executes again once; if it fails at the same place, it goes on only when a wait ends"
+            self._wake(0, self._logged(f"a branch has failed while its run was waiting ({what}). {rule}", error))
 
     def branch_ended(self, task: Task) -> None:
         if self._idle_since is not None and task in self._branches.tasks:
@@ -135,7 +151,10 @@ class Suspension:
     def _stay_left(self, least: float, stayed: float) -> float:
         stay = max(least, 2 * self._busy_seconds + _STAY_SECONDS)
         if deadline := time_of(self._lease.run["deadline"]):
-            stay = min(stay, _DEADLINE_SHARE * (deadline.timestamp() - time.time() + stayed))
+            left, used = deadline.timestamp() - time.time(), self._lease.loop.time() - self._created
+            if self._has_stayed and not self._busy_seconds and used > _RENEWAL_SHARE * (used + left):
+                return 0
+            stay = min(stay, _DEADLINE_SHARE * (left + stayed))
         return stay - stayed
 
     def _begin(self, working: set[Task], awaits_work: bool) -> None:
@@ -156,12 +175,18 @@ class Suspension:
         self._unwind()
 
     def _warn(self, text: str) -> None:
-        logger.warning("run %s: %s: %s", self._lease.run["id"], text, _REMEDY)
+        if not self._has_woken:
+            self._lease.wake(None, self._logged(text))
 
-    def _wake(self, busy_ms: int) -> None:
+    def _logged(self, text: str, error: BaseException | None = None) -> str:
+        """Writes a warning to the worker's log, and returns it for the run's."""
+        logger.warning("run %s: %s: %s", self._lease.run["id"], text, _REMEDY, exc_info=error)
+        return f"{text}: {_REMEDY}"
+
+    def _wake(self, busy_ms: int, warning: str | None = None) -> None:
         if not self._has_woken:
             self._has_woken = True
-            self._lease.wake(busy_ms)
+            self._lease.wake(busy_ms, warning)
             self._unwind()
 
     def _unwind(self) -> None:

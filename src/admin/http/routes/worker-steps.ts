@@ -363,10 +363,14 @@ export const workerStepRoutes: readonly Route[] = [
         .int()
         .min(0)
         .max(2 ** 31)
-        .describe('How long the code has worked outside steps. 0 if it has failed'),
+        .optional()
+        .describe('How long the code has worked outside steps. 0 if it has failed. Without it, the run is not woken'),
+      warning: z.string().max(errorTextMax).optional().describe("For the run's log, such as the code's error"),
     }),
     status: 204,
     handle: ({ workers, token, path, body }) =>
-      workers.use(path['worker']!, token, async (worker) => worker.wake(body.leaseToken, body.busyMs)),
+      workers.use(path['worker']!, token, async (worker) =>
+        worker.wake(body.leaseToken, body.busyMs, withoutUrlLogins(body.warning ?? '')),
+      ),
   }),
 ];

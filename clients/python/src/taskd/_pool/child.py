@@ -117,10 +117,10 @@ class _Child:
             ) is self._lease:  # A thread of an earlier run must not write to the current one.
                 self._channel.sendall(pack(*message))
 
-    def wake(self, lease: Lease, busy_ms: int) -> None:
+    def wake(self, lease: Lease, busy_ms: int | None, warning: str | None) -> None:
         with self._sending:  # This child may have another run by now.
             run = {name: lease.run[name] for name in ("id", "leaseToken", "entries") if name in lease.run}
-            self.send(self._lease, "wake", run, busy_ms)
+            self.send(self._lease, "wake", run, busy_ms, warning)
 
     async def post(self, lease: _ChildLease, *request: object) -> Any:
         if (lease.batch or lease) is not self._lease:
@@ -238,8 +238,8 @@ class _ChildLease(Lease):
     def throttled(self, budget: str | None) -> None:
         self._relay("throttled", budget and str(budget))
 
-    def wake(self, busy_ms: int) -> None:
-        self._child.wake(self, busy_ms)
+    def wake(self, busy_ms: int | None, warning: str | None) -> None:
+        self._child.wake(self, busy_ms, warning)
 
     def count_steps(self, change: int) -> None:
         self._relay("count_steps", change)

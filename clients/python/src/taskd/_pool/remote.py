@@ -99,8 +99,8 @@ class Remote(asyncio.BufferedProtocol):
                     task = asyncio.create_task(self._post(lease.members[index], *request))
                     self._posts[task] = request[1]
                     task.add_done_callback(self._posts.pop)
-                case ("wake", run, busy_ms):
-                    Lease(self._session, run).wake(busy_ms)
+                case ("wake", run, busy_ms, warning):
+                    Lease(self._session, run).wake(busy_ms, warning)
                 case ("ready",):
                     self.ready.set_result(None)
                 case ("broken", problem):

@@ -213,8 +213,9 @@ class MemoryLease(Lease):
     def throttled(self, budget: str | None) -> None:
         pass
 
-    def wake(self, busy_ms: int) -> None:
-        self._memory.wake(busy_ms)
+    def wake(self, busy_ms: int | None, warning: str | None) -> None:
+        if busy_ms is not None:
+            self._memory.wake(busy_ms)
 
     def note_error(self, error: BaseException) -> None:
         self.error = error
