@@ -216,6 +216,24 @@ def test_the_winner_stays_the_same_however_deep_its_tasks_are(race: Any) -> None
     assert winners == ["signal"] * 3
 
 
+def test_a_retry_in_the_same_execution_gets_its_nested_steps_again() -> None:
+    did: list[str] = []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def outer(_: str) -> None:
+            if did:
+                retried.set()
+            await ctx.step("inner", lambda _: did.append("inner"))
+            did.append("outer")
+            assert retried.is_set()
+
+        retried, retry = asyncio.Event(), taskd.Retry(2, delays=[0.01])
+        await gather(ctx.step("outer", outer, retry=retry), ctx.step("slow", lambda _: retried.wait()))
+
+    run_processor(work)
+    assert did == ["inner", "outer", "outer"]
+
+
 def test_the_next_wait_takes_over_a_cancelled_loser() -> None:
     async def work(ctx: taskd.AsyncContext) -> Any:
         return [await first(ctx.wait_for("paid"), ctx.sleep("a", 10)), await ctx.wait_for("paid")]

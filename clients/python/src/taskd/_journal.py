@@ -88,6 +88,8 @@ class Journal:
         self._patches: dict[str, bool] = {}
         self._numbers: dict[tuple[str, str], int] = {}
         """The entry is `charge #2` if the processor has caught the error of `charge`, and begins that step again."""
+        self._nested: dict[str, list[tuple[str, str, int]]] = {}
+        """The kinds, names and numbers that the latest try of each step has claimed."""
         self._caught: list[tuple[str, Exception, int]] = []
         self._failures: dict[int, tuple[BaseException, str]] = {}
         """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
@@ -169,6 +171,9 @@ class Journal:
         if stored and stored["state"] != "waiting":
             return self._handed(ask, stored)
         await self._announce(ask)
+        if last.number:
+            self._forget_nested(last.name)
+        self._nested.pop(last.name, None)
         return Try(last.name, last.key, stored.get("tries", 0) + 1)
 
     async def wait(self, kind: str, name: str, fields: Json, *, cancellable: bool = True) -> Any:
@@ -319,7 +324,7 @@ class Journal:
         """Gives the ask its entry. Returns what an earlier execution has stored there, which may be empty."""
         kind, name = ask.kind, ask.name
         self._check(name)
-        entry = entry_name(name, self._numbers.get((kind, name), 1))
+        entry = entry_name(name, number := self._numbers.get((kind, name), 1))
         stored = self.turns.stored.get(entry, {})
         self._trail[entry, False] = None
         # Each execution gets the cancel at the same place: the operations that had not ended before it.
@@ -345,6 +350,8 @@ class Journal:
             self._has_refused = True
             raise Cancelled("the run was cancelled")
         self._used.add(entry)
+        if ask.is_nested:
+            self._nested.setdefault(_current_try.get().name, []).append((kind, name, number))
         self.turns.enter(ask, entry)
         await self._let_threads_repeat(stored)
         return stored
@@ -399,6 +406,13 @@ class Journal:
     def _free(self, ask: Ask) -> None:
         """Lets the processor use a name again, for a new entry."""
         self._numbers[ask.kind, ask.name] = self._numbers.get((ask.kind, ask.name), 1) + 1
+
+    def _forget_nested(self, outer: str) -> None:
+        """Lets the next try of a step come to the same entries, as it would in another execution."""
+        for kind, name, number in reversed(self._nested.pop(outer, [])):
+            self._used.discard(entry_name(name, number))
+            self._numbers[kind, name] = number
+            self._forget_nested(name)
 
     def _told_trail(self) -> list[str]:
         return [self._name_of(entry) for entry, _ in list(self._trail)]
