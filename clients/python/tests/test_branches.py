@@ -73,6 +73,8 @@ def test_eager_tasks_are_branches_too(join: Any) -> None:
         if ctx.run_id == "0:1":
             asyncio.get_running_loop().set_task_factory(vars(asyncio)["eager_task_factory"])
         else:
+            factory: Any = asyncio.get_running_loop().get_task_factory()
+            assert factory.__code__ is vars(asyncio)["eager_task_factory"].__code__, "anyio must recognize it"
             await gather(join(ctx.wait_for("a"), ctx.sleep("b", 99)))
 
     runs = [{"runs": [run(1, **NEW), run(2, **NEW)]}]

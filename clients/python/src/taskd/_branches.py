@@ -10,6 +10,7 @@ import asyncio
 import gc
 import inspect
 import itertools
+import sys
 from collections.abc import Callable, Collection, Iterator
 from contextvars import ContextVar
 from types import MethodType
@@ -37,9 +38,7 @@ class Branches:
         assert root
         self.tasks.add(root)
         branches_here.set(self)
-        loop = root.get_loop()
-        if not isinstance(factory := loop.get_task_factory(), _Factory):
-            loop.set_task_factory(_Factory(factory))
+        _note_tasks_of(root.get_loop())
 
     def add(self, task: Task) -> None:
         if task not in self.tasks:
@@ -140,11 +139,29 @@ def unhandled_error(task: Task) -> BaseException | None:
     return task.exception() if getattr(task, "_log_traceback", False) else None
 
 
+def _note_tasks_of(loop: asyncio.AbstractEventLoop) -> None:
+    factory: Any = loop.get_task_factory()
+    if sys.version_info >= (3, 12) and getattr(factory, "__code__", None) is asyncio.eager_task_factory.__code__:
+        # anyio's tasks fail unless it recognizes an eager factory, so wrap only that factory's constructor.
+        construct = factory.__closure__[0].cell_contents
+        if not isinstance(getattr(construct, "__self__", None), _Factory):
+            noting = _Factory(lambda loop, coroutine, **options: construct(coroutine, loop=loop, **options))
+            factory = asyncio.create_eager_task_factory(noting.construct)
+            loop.set_task_factory(factory)
+    elif not isinstance(factory, _Factory):
+        loop.set_task_factory(_Factory(factory))
+
+
 class _Factory:
     """Notes the tasks that branches create. The loop's earlier factory still makes them."""
 
     def __init__(self, earlier: Callable[..., Any] | None) -> None:
-        self._create: Callable[..., Task] = earlier or (lambda loop, coroutine, **options: asyncio.Task(coroutine, loop=loop, **options))
+        self._create: Callable[..., Task] = earlier or (
+            lambda loop, coroutine, **options: asyncio.Task(coroutine, loop=loop, **options)
+        )
+
+    def construct(self, coroutine: Any, /, *, loop: asyncio.AbstractEventLoop, **options: Any) -> Task:
+        return self(loop, coroutine, **options)
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, /, **options: Any) -> Task:
         branches = branches_here.get()

@@ -146,7 +146,9 @@ class Session:
 
     def wake(self, lease: Lease, busy_ms: int | None, warning: str | None) -> None:
         fields = {"leaseToken": lease.token, "busyMs": busy_ms, "warning": warning}
-        waking = asyncio.create_task(self._wake(lease, {name: each for name, each in fields.items() if each is not None}))
+        waking = asyncio.create_task(
+            self._wake(lease, {name: each for name, each in fields.items() if each is not None})
+        )
         self._wakes.add(waking)
         waking.add_done_callback(self._wakes.discard)
         waking.add_done_callback(lambda _: self._changed.set())
