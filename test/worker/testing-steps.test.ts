@@ -122,3 +122,29 @@ t.test('a test that could never end is refused', async (t) => {
   await t.rejects(runProcessor(waits, 0, { signals: { packed: 1 } as never }), /signals is .*: give an array/);
   await t.rejects(runProcessor(waits, 0, { signals: [{ name: 'a', afterMs: -1 }] }), /afterMs/);
 });
+
+t.test('a value belongs to the step that awaits it through a shared queue', async (t) => {
+  const jobs: (() => void)[] = [];
+  const next = (): void => {
+    jobs.shift();
+    jobs[0]?.();
+  };
+  // Each job begins in the async context of the first.
+  const queued = (work: () => Promise<void>): Promise<void> =>
+    new Promise((resolve) => {
+      if (jobs.push(() => void work().then(resolve).then(next)) === 1) jobs[0]!();
+    });
+  const seen: string[] = [];
+  await runProcessor(
+    (_, { step, emit }) => {
+      const work = async (name: string): Promise<void> => {
+        await new Promise((resolve) => setImmediate(resolve));
+        await emit(name);
+      };
+      return Promise.all([...'abc'].map((name) => step(name, () => queued(() => work(name)))));
+    },
+    undefined,
+    { onOutput: (value, { step }) => seen.push(`${step}:${value}`) },
+  );
+  t.strictSame(seen, ['a:a', 'b:b', 'c:c']);
+});

@@ -6,15 +6,18 @@
  * promise only in async stack traces, and not at all behind a callback or a promise with two listeners.
  *
  * Steps need it too. A step may await a call that the processor has begun. And a queue that a step shares with the
- * processor runs the processor's code in the step's scope, which must not be refused as a step inside a step.
+ * processor runs the processor's code in the step's scope, which must not be refused as a step inside a step. A
+ * queue that steps share runs their code in the scope of one that has ended, and its values must still get their step.
  */
 import { sharedValue } from '../../base/package-copies.js';
 import type { Runtime } from '../runtime.js';
 import { wokenWithin } from '../waiting.js';
-import { callingHandler } from './scope.js';
+import { callingHandler, type PartScope } from './scope.js';
 
 /** How to call a handler, and where its result goes. `H` stands for one call of user code, as an `Attempt` does. */
 export interface HandlerKind<H extends object> {
+  /** Set if the call is only a part of the handler, such as a step. */
+  readonly part?: PartScope;
   call(handler: H): unknown;
   returned(handler: H, value: unknown): void;
   threw(handler: H, error: unknown): void;
@@ -23,7 +26,8 @@ export interface HandlerKind<H extends object> {
 /** The wait for a handler's promise. These are reused, because a `WeakRef` for each run would be slow. */
 interface Wait {
   handler: object | undefined;
-  /** Follows the handler's promise. Undefined once `findCaller` awaits it. */
+  part: PartScope | undefined;
+  /** Follows the handler's promise. Undefined once `findWait` awaits it. */
   reported: Promise<void> | undefined;
 }
 
@@ -72,6 +76,7 @@ function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
   }
   const wait = free.pop() ?? newWait();
   wait.handler = handler;
+  wait.part = kind.part;
   wait.reported = Promise.resolve(result).then(
     (value) => kind.returned(endWait(wait) as H, value),
     (error) => kind.threw(endWait(wait) as H, error),
@@ -79,7 +84,7 @@ function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
 }
 
 function newWait(): Wait {
-  const wait = { handler: undefined, reported: undefined };
+  const wait = { handler: undefined, part: undefined, reported: undefined };
   waits.set(nextNumber, new WeakRef(wait));
   collected.register(wait, nextNumber++);
   return wait;
@@ -87,14 +92,23 @@ function newWait(): Wait {
 
 function endWait(wait: Wait): object | undefined {
   const { handler } = wait;
-  wait.handler = wait.reported = undefined;
+  wait.handler = wait.part = wait.reported = undefined;
   free.push(wait);
   return handler;
 }
 
-/** Awaits each handler in a function with a number in its name, which no minifier changes, and looks for such a name. */
 function findCaller(): object | undefined {
-  if (calling !== undefined || waits.size === free.length) return calling;
+  return calling ?? findWait()?.handler;
+}
+
+/** Like `awaitingHandler`, for a part of a handler. */
+export function awaitingPart(): PartScope | undefined {
+  return findWait()?.part;
+}
+
+/** Awaits each handler in a function with a number in its name, which no minifier changes, and looks for such a name. */
+function findWait(): Wait | undefined {
+  if (waits.size === free.length) return undefined;
   for (const [number, reference] of waits) {
     const wait = reference.deref();
     if (wait?.reported === undefined) continue;
@@ -102,7 +116,7 @@ function findCaller(): object | undefined {
     void { [name]: async (reported: unknown) => void (await reported) }[name]!(wait.reported);
     wait.reported = undefined;
   }
-  return waits.get(Number(/taskd handler (\d+)/.exec(stack())?.[1]))?.deref()?.handler;
+  return waits.get(Number(/taskd handler (\d+)/.exec(stack())?.[1]))?.deref();
 }
 
 const stepName = 'taskd step function';

@@ -1,10 +1,12 @@
 /**
  * Finds out which code of an execution is calling: a try of a step, or code outside steps. The scope says that. In the
- * callbacks of a shared connection or queue, it can be a foreign one. `emit` then counts for the only step that executes.
+ * callbacks of a shared connection or queue, it can be a foreign one. `emit` then counts for the only step that executes,
+ * or else for the one that awaits it.
  */
 import type { OutputValue } from '../../model/run-output.js';
 import { afterMicrotasks } from '../../runtime/node/microtasks.js';
 import { currentScope, type PartScope, type Scope } from '../../runtime/node/scope.js';
+import { awaitingPart } from '../../runtime/node/who-awaits.js';
 import type { Attempt } from '../attempts/attempt.js';
 
 export interface StepTry extends PartScope {
@@ -54,8 +56,10 @@ export class OutputOrigin {
   caller(): StepTry | undefined {
     if (this.#tries.size === 0 || currentScope() === this.#attempt.scope) return undefined;
     const own = this.current();
-    if (own !== undefined || this.#isReacting) return own;
-    if (this.#tries.size === 1) return this.#tries.values().next().value;
+    if (own !== undefined) return own;
+    if (this.#tries.size === 1 && !this.#isReacting) return this.#tries.values().next().value;
+    const awaiting = this.current(awaitingPart());
+    if (awaiting !== undefined || this.#isReacting) return awaiting;
     const problem = 'emit was called from a callback while several steps execute, and its step is unknown';
     const remedy = "use the emit in the argument of the step's function";
     this.#attempt.flow.warnOnce('unknown step', `${problem}, so its values have none: ${remedy}`);

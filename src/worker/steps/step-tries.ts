@@ -71,6 +71,7 @@ export class StepTries {
       plan();
     };
     callHandler(attempt, {
+      part: begun,
       call: () => spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call(),
       returned: (_, value) => ended(value),
       threw: (_, error) => ended(undefined, { error }),
