@@ -117,6 +117,8 @@ export interface Script {
   readonly events: readonly Event[];
   /** A deploy doesn't change the code of a child. */
   readonly isChild?: true;
+  /** The caller's cancel doesn't reach this child. */
+  readonly isSpared?: boolean;
 }
 
 /** The values of all fields with this name, at any depth. */

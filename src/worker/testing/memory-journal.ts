@@ -25,7 +25,7 @@ export interface ChildEnd {
 }
 
 /** Resolves with a text that says what the child waits for, if it can never end. */
-export type RunChild = (child: taskd.RunSubmit.$Properties, runId: string, nowMs: number) => Promise<ChildEnd | string>;
+export type RunChild = (call: Step, runId: string, nowMs: number) => Promise<ChildEnd | string>;
 
 /** What a run shares with its children. */
 export interface Family {
@@ -149,7 +149,7 @@ export class MemoryJournal {
       const at = this.#inbox.findIndex(({ name }) => name === signalOf(step));
       if (at >= 0) this.#deliver(this.#inbox.splice(at, 1)[0]!);
     } else if (step.kind === StepKind.STEP_KIND_CALL) {
-      const running = this.#runChild(step.child!, entry.childRun!, this.nowMs).then((end) => {
+      const running = this.#runChild(step, entry.childRun!, this.nowMs).then((end) => {
         this.#children.delete(running);
         if (typeof end === 'string') this.#stuck.set(id, end);
         else this.#events.push({ atMs: end.endedMs, step: { ...end.step, closes: id } });

@@ -228,9 +228,10 @@ export class TestRun {
     return attempt;
   }
 
-  async #runChild(child: taskd.RunSubmit.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
+  async #runChild(call: taskd.Step.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
     const { children = {}, codec, middleware = [] } = this.#options;
-    const cancel = this.#options.cancel?.aborted ? undefined : this.#options.cancel;
+    const child = call.child!;
+    const cancel = call.isSpared || this.#options.cancel?.aborted ? undefined : this.#options.cancel;
     const name = child.processor!;
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);

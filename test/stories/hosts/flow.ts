@@ -89,7 +89,7 @@ class Flow {
     if ('waitFor' in op)
       return context.waitFor(op.waitFor, op.hours === undefined ? {} : { timeoutMs: op.hours * hourMs });
     if ('call' in op) {
-      const script = { ...this.#script, code: op.child, isChild: true };
+      const script = { ...this.#script, code: op.child, isChild: true, isSpared: op.cancellable === false };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
       return context.call(op.call, { processor: 'flow', arguments: script, retry, ...spared });
     }
@@ -115,7 +115,7 @@ class Flow {
     for (const [index, event] of this.#script.events.entries()) {
       if (calls > 1 || !('during' in event) || event.during !== op.step) continue;
       await poll(() => this.#notes.count('happened', index) > 0);
-      if ('cancel' in event) await poll(() => this.#context.signal.aborted);
+      if ('cancel' in event && !this.#script.isSpared) await poll(() => this.#context.signal.aborted);
     }
     failIfDue(op, calls);
     return 'returns' in op ? op.returns : op.step;

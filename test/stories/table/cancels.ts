@@ -140,6 +140,15 @@ export const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['book', 'hold seat', 'release'], got: { flight: 'throws the cancel' } },
   },
   {
+    name: 'a cancel passes over a child that is not cancellable',
+    code: booking([
+      { call: 'flight', cancellable: false, child: [{ step: 'hold seat' }, { step: 'ticket' }] },
+      { step: 'mail' },
+    ]),
+    events: [{ during: 'hold seat', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'hold seat', 'ticket', 'release'], got: { flight: 'ticket' } },
+  },
+  {
     name: 'a child that succeeds after the cancel gives its result',
     code: booking([{ call: 'flight', child: [{ sleep: 'queue', hours: 1 }, { step: 'ticket' }] }, { step: 'mail' }]),
     events: [{ during: 'ticket', cancel: true }],
