@@ -102,7 +102,9 @@ function wasSuspendedLater({ seenEntries = 0, busyMs = 0 }: Past, { place }: Pos
  * `thrown` is the one of `marks` whose failure has ended the processor. If a replay must keep that one, it keeps all.
  */
 export function toRedo(marks: readonly Mark[], thrown: Mark | undefined): Redo {
-  const asks = marks.reduce((most, { askNumber }) => Math.max(most, askNumber), 0);
+  // A request alone undoes nothing. A queue makes its next one as soon as a step has failed.
+  const begun = marks.filter(({ firstId, hasFailed, asksBefore }) => firstId > 0 || hasFailed || asksBefore > 0);
+  const asks = begun.reduce((most, { askNumber }) => Math.max(most, askNumber), 0);
   const isHandled = ({ asksBefore }: Mark): boolean => asksBefore > 0 && asksBefore < asks;
   const mayRedo = (mark: Mark): boolean =>
     mark.hasFailed && !mark.isCancelled && !mark.isUnstored && !mark.isChildCancelled && !isHandled(mark);

@@ -152,6 +152,18 @@ export const replays: readonly Story[] = [
     events: [{ hour: 3, replay: true }],
     expect: { state: 'DEAD', did: ['a', 'b', 'release'] },
   },
+  {
+    name: 'a replay tries a failed child again although a queue had asked for the next one',
+    code: [{ all: [failingChild('a', 1), { call: 'child b', child: [{ step: 'b' }] }], queued: true }],
+    events: [{ hour: 2, replay: true }],
+    expect: { state: 'SUCCEEDED', did: ['a', 'a', 'b'] },
+  },
+  {
+    name: 'a replay keeps a failure whose undoing has failed too',
+    code: [{ try: [pay], catch: [{ step: 'release', fails: 1 }], rethrow: true }],
+    events: [{ hour: 1, replay: true }],
+    expect: { state: 'DEAD', did: ['reserve', 'charge', 'release', 'release'] },
+  },
   ...['123', '132', '213', '231', '312', '321', '000'].map((hours) => parallelFailures(hours, {})),
   ...['123', '321'].map((hours) => parallelFailures(hours, { settled: true })),
 ];
