@@ -31,6 +31,11 @@ export async function stepping({ way, servers }: Order, context: ProcessorContex
     const work = new Promise((done) => (hasWorked ? done(1) : defer(() => done((hasWorked = true)))));
     return Promise.race([waitFor('never'), work]);
   }
+  if (way === 'exit') process.exit(3);
+  if (way === 'works until its host ends') {
+    const isFirstHost = (await step('host', () => host)) === host;
+    return Promise.race([waitFor('never'), isFirstHost ? new Promise(() => {}) : 'worked']);
+  }
   if (way === 'block') {
     const client = new TaskdClient({ servers: servers! });
     const { id } = await client.runs.submit('shop', { processor: 'stepping', arguments: { way: 'host' } });

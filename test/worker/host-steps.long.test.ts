@@ -53,6 +53,11 @@ for (const runIn of ['thread', 'process'] as const) {
     await runs.cancel(hanging);
     t.match(await runs.result(await submit('busy')), { attempt: 1, value: 1 });
 
+    const beside = await submit('works until its host ends');
+    while ((await runs.get(beside)).state !== 'SCHEDULED');
+    await runs.submit('shop', { processor: 'stepping', arguments: { way: 'exit' }, retry: { attemptsMax: 1 } });
+    t.match(await runs.result(beside), { attempt: 1, value: 'worked' }, 'the end of its host wakes a suspended run');
+
     const failure = new Promise((resolve) => worker.on('failed', (_, error) => resolve(error)));
     t.match(await runs.result(await submit('fail')), { state: 'DEAD', attempt: 1, error: /no money/ });
     t.match(await failure, { name: 'StepFailed', step: 'pay' });

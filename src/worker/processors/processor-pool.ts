@@ -285,7 +285,10 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
 
   /** Kills all threads or processes. */
   close(): void {
-    for (const { script } of this.#hosts) script.kill();
+    for (const { script, suspended } of this.#hosts) {
+      suspended.clear();
+      script.kill();
+    }
   }
 
   #start(): Host {
@@ -295,6 +298,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         output.end();
         end();
       });
+    // The report of a suspension may still be waiting for the host's output.
+    const afterReport = (then: () => void): void => script.afterOutput(() => this.#clock.defer(then));
     const script = new SideScript({
       runIn: this.#runIn,
       script: this.#hostScript,
@@ -310,10 +315,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           | JournalCall
           | OutputCall;
         if (answer.kind === 'taskd went on') {
-          // The report of the suspension may still be waiting for the host's output.
-          script.afterOutput(() =>
-            this.#clock.defer(() => host.suspended.get(answer.leaseToken)?.wentOn(answer.busyMs, answer.warning)),
-          );
+          afterReport(() => host.suspended.get(answer.leaseToken)?.wentOn(answer.busyMs, answer.warning));
         }
         if (answer.leaseToken !== host.leaseToken) return;
         if (answer.kind === 'taskd log') host.logged(answer.lines);
@@ -337,6 +339,11 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         afterOutput(() =>
           host.failed(new Error(this.#endText(host, how), cause === undefined ? undefined : { cause })),
         );
+        // Any branch that was still at work here has failed, and can't say so.
+        afterReport(() => {
+          for (const attempt of host.suspended.values()) attempt.wentOn(0);
+          host.suspended.clear();
+        });
       },
     });
     const host: Host = {

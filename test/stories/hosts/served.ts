@@ -48,7 +48,15 @@ export function served(protocol: 'native' | 'http', command: readonly string[]):
           uses(play.story, 'loseAnswer', 'killWorker') || fieldsIn(play.story, 'error').includes('Throttled'),
       );
       const others = runs.filter((run) => !disturbing.includes(run));
-      await inTurn(() => replaceWorker().then(() => playTogether(server, others)));
+      // A cancel during a step ends a pool's process, which wakes the runs that were suspended there.
+      const stopping = others.filter(({ play }) =>
+        play.script.events.some((each) => 'cancel' in each && 'during' in each),
+      );
+      const quiet = others.filter((run) => !stopping.includes(run));
+      await inTurn(async () => {
+        await replaceWorker();
+        for (const group of [quiet, stopping]) await playTogether(server, group);
+      });
       for (alone of disturbing) await playTogether(server, [alone]);
       return await Promise.all(runs.map((run) => run.ending()));
     } finally {
