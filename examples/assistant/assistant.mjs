@@ -8,7 +8,12 @@ import { listener } from './routes.mjs';
 export async function startAssistant({ servers, port, providerUrl, sendWebhook }) {
   const client = new TaskdClient({ servers });
   await client.budgets.put(app, 'tokens', { rate: { count: 10_000, perMs: 60_000 } });
-  const worker = new Worker({ servers, app, strictCancel: true, processors: processors({ client, providerUrl, sendWebhook }) });
+  const worker = new Worker({
+    servers,
+    app,
+    strictCancel: true,
+    processors: processors({ client, providerUrl, sendWebhook }),
+  });
   await worker.start();
   const http = createServer(listener(client));
   await once(http.listen(port, '127.0.0.1'), 'listening');

@@ -36,7 +36,10 @@ export class Verdict<A> {
     const parts = partsOf(thrown).filter((each) => this.#handed.has(each));
     const failure = parts.find((each) => this.#isStored(each));
     const slot = this.#handed.get(failure);
-    if (slot?.isCancelled && failure === thrown) return cancelled(thrown as AttemptStopped);
+    // `Promise.any` and some libraries collect the errors of all branches.
+    const members: unknown[] = thrown instanceof AggregateError ? [thrown.errors].flat() : [thrown];
+    if (slot?.isCancelled && members.every((each) => this.#handed.get(each)?.isCancelled))
+      return cancelled(failure as AttemptStopped);
     const { redoSteps, redoIfFailed } = this.#core.toRedo(slot);
     const isRepeated = slot !== undefined && !slot.isCancelled;
     // The next attempt would try a step with an unstored failure again, and may then end differently.

@@ -246,6 +246,17 @@ t.test('a cancelled run compensates', async (t) => {
   t.equal(errors.filter((error) => error instanceof AttemptStopped && error.stopCause === 'cancelled').length, 4);
 });
 
+t.test('an AggregateError ends the run as cancelled only if it has nothing but the cancel', async (t) => {
+  for (const others of [[], [new Error('not undone')]]) {
+    const journal = new FakeJournal();
+    journal.isCancelled = true;
+    const { report } = await journal.run(({ waitFor }) =>
+      Promise.any([waitFor('a'), waitFor('b'), ...others.map((error) => Promise.reject(error))]),
+    );
+    t.equal(report!.outcome, others.length === 0 ? Outcome.OUTCOME_CANCELLED : Outcome.OUTCOME_FAILED);
+  }
+});
+
 t.test("a cancel hits the next step, and not a child's earlier cancel", async (t) => {
   const journal = new FakeJournal();
   const names: string[] = [];
