@@ -226,5 +226,10 @@ export const workerOperations: readonly Operation[] = [
     given: { ...lease, knownEntries: 0 },
     rows: { leaseToken, knownEntries: { testedIn: 'admin/http/http-steps' } },
   },
-  { id: 'wakeRun', ...step, given: { ...lease, busyMs: 1 }, rows: { leaseToken, busyMs: inStories } },
+  {
+    id: 'wakeRun',
+    ...step,
+    given: { ...lease, busyMs: 1 },
+    rows: { leaseToken, busyMs: inStories, warning: { testedIn: 'e2e/python' } },
+  },
 ];
