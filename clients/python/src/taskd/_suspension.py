@@ -65,7 +65,8 @@ class Suspension:
         self._busy_seconds: float = lease.run.get("busyMs", 0) / 1_000
         self._idle_since: float | None = None
         self._began = 0.0
-        self._created = time.monotonic()
+        self._first_asked = math.inf
+        """Not set here, because a run without steps must not use the loop."""
         self._has_stayed = False
         self._limit: asyncio.TimerHandle | None = None
         self._has_woken = False
@@ -81,6 +82,7 @@ class Suspension:
 
     def progressed(self) -> None:
         """The code has asked for something, or has got an outcome. A stay begins anew."""
+        self._first_asked = min(self._first_asked, self._lease.loop.time())
         if not self.has_begun:
             self._has_stayed |= self._idle_since is not None
             self._idle_since = None
@@ -151,7 +153,7 @@ class Suspension:
     def _stay_left(self, least: float, stayed: float) -> float:
         stay = max(least, 2 * self._busy_seconds + _STAY_SECONDS)
         if deadline := time_of(self._lease.run["deadline"]):
-            left, used = deadline.timestamp() - time.time(), time.monotonic() - self._created
+            left, used = deadline.timestamp() - time.time(), self._lease.loop.time() - self._first_asked
             if self._has_stayed and not self._busy_seconds and used > _RENEWAL_SHARE * (used + left):
                 return 0
             stay = min(stay, _DEADLINE_SHARE * (left + stayed))
