@@ -1,6 +1,5 @@
 import { assert } from '../base/errors.js';
 import { noteBytesMax } from '../model/adoption.js';
-import type { taskd } from '../net/wire/generated/messages.js';
 import type { Random } from '../runtime/random.js';
 import type { Attempt } from './attempts/attempt.js';
 import { LeasePhase } from './lease-core.js';
@@ -30,15 +29,6 @@ export interface Adoption {
    * out before this time is over. It must be below `adoptedGraceMs`. Default: 0.
    */
   readonly reportDelayMs?: number;
-}
-
-/** What adoption adds to an attempt. */
-export interface AttemptAdoption {
-  readonly note: Uint8Array;
-  /** Set if an earlier session has begun the attempt: what that one has stored. */
-  readonly earlier?: Pick<taskd.AdoptedLease, 'logPosition' | 'storedSteps'>;
-  /** Another process has reported the attempt. If its signal was aborted before, only this field shows that. */
-  hasEndedElsewhere?: true;
 }
 
 /** What adoption adds to the `LeaseDriver` of one shard. */

@@ -1,7 +1,6 @@
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
-import type { Attempt } from '../../src/worker/attempts/attempt.js';
-import { AttemptContext } from '../../src/worker/attempts/attempt-context.js';
+import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
 import type { StandInDriver } from '../../src/worker/stand-in-driver.js';
 import { Rig } from '../roles/scheduler/rig.js';
 import t from '../support/tap.js';

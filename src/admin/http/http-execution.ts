@@ -1,8 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { elapse, orAfter } from '../../runtime/waiting.js';
-import type { Attempt } from '../../worker/attempts/attempt.js';
-import { AttemptContext } from '../../worker/attempts/attempt-context.js';
+import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';

@@ -5,7 +5,7 @@ import { runArgumentsBytesMax } from '../../base/limits.js';
 import { payloadText } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Environment } from '../../runtime/process.js';
-import { AttemptContext } from '../../worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, ReportedFailure } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';

@@ -9,7 +9,7 @@ import { payloadText } from '../../model/payload.js';
 import { jsonText } from '../../text/json.js';
 import { fieldText } from '../../text/json-numbers.js';
 import { version } from '../../text/version.js';
-import { AttemptContext } from '../../worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../worker/attempts/attempt.js';
 import { detached, ReportedFailure, throttleReport } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';

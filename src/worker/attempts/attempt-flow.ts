@@ -3,15 +3,27 @@ import { invalid } from '../../base/errors.js';
 import { stepsInBatch } from '../../model/batches.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { StepDefaults } from '../processors/processor.js';
+import type { Owner } from '../steps/ask.js';
 import { Execution, tooLate } from '../steps/execution.js';
 import type { JournalLink, JournalStart, RemoteSteps } from '../steps/journal-link.js';
 import type { Steps } from '../steps/step-context.js';
-import type { Attempt } from './attempt.js';
 import type { LogLine } from './attempt-log.js';
+import type { Deferred } from './deferred.js';
+import type { DispatchedLease } from './dispatched-lease.js';
 import { EarlyThrottle, failureReport, type Report } from './report.js';
+import type { AttemptStopped } from './run-error.js';
 
 const repeatedLinesMax = 100;
 const noDefaults: StepDefaults = {};
+
+/** What a flow uses of its `Attempt`. */
+interface FlowOwner extends Owner, Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'ownSlots'> {
+  readonly deferred: Deferred | undefined;
+  readonly stopped: AttemptStopped | undefined;
+  readonly hasEnded: boolean;
+  isHeld?: true;
+  write(line: LogLine): void;
+}
 
 export class AttemptFlow {
   start: JournalStart;
@@ -25,12 +37,12 @@ export class AttemptFlow {
   repeatedLines: LogLine[] | undefined;
   /** The processor's promise never settles after a suspension, so code around it must listen here. */
   readonly onSuspended: (() => void)[] = [];
-  readonly #attempt: Attempt;
+  readonly #attempt: FlowOwner;
   #link: JournalLink | undefined;
   #isCancelFinal = false;
   #warned: Set<string> | undefined;
 
-  constructor(attempt: Attempt, head?: taskd.JournalHead.$Properties) {
+  constructor(attempt: FlowOwner, head?: taskd.JournalHead.$Properties) {
     this.#attempt = attempt;
     this.start = {
       length: head?.length ?? 0,
@@ -82,7 +94,7 @@ export class AttemptFlow {
   }
 
   get #isFirstCancel(): boolean {
-    return this.#attempt.stopCause === 'cancelled' && !this.start.isCancelled && !this.#isCancelFinal;
+    return this.#attempt.stopped?.stopCause === 'cancelled' && !this.start.isCancelled && !this.#isCancelFinal;
   }
 
   /** True if the attempt was cancelled, and must not end yet, because the run would undo work that is still under way. */

@@ -1,16 +1,20 @@
+import { invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { copyable } from '../../base/signal-context.js';
-import { type PayloadCodec, payloadText } from '../../model/payload.js';
+import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
+import { describeThrown } from '../../base/thrown.js';
+import type { Labels } from '../../model/labels.js';
+import { encodePayload, type PayloadCodec, payloadText } from '../../model/payload.js';
+import { logLineBytesMax } from '../../model/run-log-limits.js';
+import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type HandlerScope, inScope } from '../../runtime/node/scope.js';
 import { isTracing, Span } from '../../runtime/node/tracing.js';
-import type { AttemptAdoption } from '../adoption.js';
-import { Emitter } from '../output/emitter.js';
+import { Emitter, tooLateToEmit } from '../output/emitter.js';
 import type { OutputHost } from '../output/output-link.js';
 import { parseJsonArguments } from '../processors/json-arguments.js';
-import type { Processor } from '../processors/processor.js';
+import type { Processor, ProcessorContext, RunContext } from '../processors/processor.js';
 import type { StepHost } from '../steps/journal-link.js';
-import { AttemptContext, contextTraps } from './attempt-context.js';
+import type { StepTry } from '../steps/output-origin.js';
 import { AttemptFlow } from './attempt-flow.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred } from './deferred.js';
@@ -68,8 +72,6 @@ export class Attempt extends DispatchedLease {
   declare span?: Span;
   /** True after `flow.hold`. If the attempt hasn't started, it must not. */
   declare isHeld?: true;
-  /** Only if the worker stands in for one outside the process. */
-  declare adoption?: AttemptAdoption;
 
   /** Copies `dispatch.arguments`, which may point into a reused receive buffer. Without `sink`, log lines are dropped. */
   constructor(dispatch: taskd.Dispatch, shard: number, processor?: Processor, sink?: LogSink, codec?: PayloadCodec) {
@@ -105,6 +107,29 @@ export class Attempt extends DispatchedLease {
 
   openOutput(): Emitter {
     return (this.output ??= new Emitter(this.outputHost!.linkOf(this), this.outputHost!.isSupported));
+  }
+
+  /** See `ProcessorContext.emit`, and with `from`, `StepInfo.emit`. */
+  emit(value: unknown, from?: StepTry): Promise<void> {
+    const { execution } = this.flow;
+    const origin = execution?.tries.origin;
+    // The next execution repeats this code, and emits the value then.
+    if (execution?.isSuspended) return Promise.resolve();
+    if (this.hasEnded || this.report !== undefined) {
+      const problem = 'emit was called after the processor had returned or thrown, so its value is not in the output';
+      const text = `${problem}: await the code that emits`;
+      if (this.stopped === undefined) this.stepHost!.warn?.(this, text);
+      return tooLateToEmit(this.stopped ?? invalid(text));
+    }
+    if (from !== undefined && origin!.current(from) === undefined) {
+      return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
+    }
+    const caller = from ?? origin?.caller();
+    const encode = (): OutputValue => {
+      const bytes = encodePayload(value, 'the emitted values', this.stepHost!.codec, this.processorName);
+      return { value: bytes, ...origin?.next(caller) };
+    };
+    return this.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
   }
 
   /** See `ProcessorContext.defer`. */
@@ -262,4 +287,108 @@ export class Attempt extends DispatchedLease {
     if (processor !== undefined) return processor.run(this.#bytes, context);
     throw new Error(`this worker has no processor "${this.processorName}"`);
   }
+}
+
+const noLabels: Labels = Object.freeze({});
+
+/**
+ * The context passed to a processor. It can be copied and destructured. The functions for steps are getters, so that a
+ * run without steps doesn't create them.
+ */
+export class AttemptContext extends SignalContext implements ProcessorContext {
+  // Without `declare`, each field would first be set to undefined, for every run.
+  declare readonly runId: string;
+  declare readonly job: string;
+  declare readonly attempt: number;
+  declare readonly leaseToken: number;
+  declare readonly dueMs: number;
+  declare readonly createdMs: number;
+  declare readonly processor: string;
+  declare readonly app: string;
+  declare readonly deadline: number | undefined;
+  declare readonly traceparent: string;
+  declare readonly key: RunContext['key'];
+  declare readonly labels: Labels;
+  declare readonly fireMs: RunContext['fireMs'];
+  declare readonly part: RunContext['part'];
+  declare readonly parts: RunContext['parts'];
+  declare readonly caller: RunContext['caller'];
+  declare readonly after: RunContext['after'];
+  declare step: ProcessorContext['step'];
+  declare sleep: ProcessorContext['sleep'];
+  declare waitFor: ProcessorContext['waitFor'];
+  declare call: ProcessorContext['call'];
+  declare patched: ProcessorContext['patched'];
+  declare defer: ProcessorContext['defer'];
+  declare emit: ProcessorContext['emit'];
+  readonly #source: Attempt;
+
+  constructor(source: Attempt) {
+    super(source);
+    const { related } = source;
+    this.#source = source;
+    this.runId = source.runId;
+    this.job = source.job;
+    this.attempt = source.attempt;
+    this.leaseToken = source.token;
+    this.dueMs = source.dueMs;
+    // Schedulers of the first release don't send `createdMs`.
+    this.createdMs = source.createdMs || source.dueMs;
+    this.processor = source.processorName;
+    this.app = source.app;
+    this.deadline = source.deadline;
+    this.traceparent = source.traceparent;
+    this.key = related.key;
+    this.labels = related.labels ?? noLabels;
+    this.fireMs = related.fireMs;
+    this.part = related.part;
+    this.parts = related.parts;
+    this.caller = related.caller;
+    this.after = related.after;
+  }
+
+  /**
+   * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this. It doesn't work on
+   * a copy of a context, and built-in processors always get the original.
+   */
+  static attemptOf(context: RunContext): Attempt {
+    return (context as AttemptContext).taskdAttempt;
+  }
+
+  /** Unlike a private field, a getter can be read through the view that `copyable` returns. */
+  get taskdAttempt(): Attempt {
+    return this.#source;
+  }
+
+  readonly log: RunContext['log'] = (...values) =>
+    this.#source.log({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
+
+  readonly progress: RunContext['progress'] = (done, text = '') => {
+    const progress = Math.min(1, Math.max(0, Number(done) || 0));
+    const note = progress === done ? '' : `(progress must be from 0 to 1, but is ${textOf(done)}) `;
+    this.#source.log({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });
+  };
+}
+
+const functionNames = ['step', 'sleep', 'waitFor', 'call', 'patched', 'defer', 'emit'] as const;
+for (const kind of functionNames) {
+  Object.defineProperty(AttemptContext.prototype, kind, {
+    configurable: true,
+    get(this: AttemptContext) {
+      const attempt = this.taskdAttempt;
+      if (kind === 'defer' || kind === 'emit') return (given: unknown) => attempt[kind](given);
+      return (name: string, second: unknown, third: unknown) => attempt.flow.ask(kind, name, second, third);
+    },
+    // Users' code may assign its own value to the name.
+    set(value: unknown) {
+      Object.defineProperty(this, kind, { value, writable: true, enumerable: true, configurable: true });
+    },
+  });
+}
+
+const contextTraps = copyTraps(AttemptContext.prototype, functionNames);
+
+/** Converts a logged value to text. Processors may log any value, such as an error. */
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : describeThrown(value, logLineBytesMax);
 }

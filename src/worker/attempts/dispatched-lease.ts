@@ -7,6 +7,15 @@ import { Slots } from '../slots.js';
 
 const unrelated: Related = {};
 
+/** What adoption.ts adds to a lease. */
+interface AttemptAdoption {
+  readonly note: Uint8Array;
+  /** Set if an earlier session has begun the attempt: what that one has stored. */
+  readonly earlier?: Pick<taskd.AdoptedLease, 'logPosition' | 'storedSteps'>;
+  /** Another process has reported the attempt. If its signal was aborted before, only this field shows that. */
+  hasEndedElsewhere?: true;
+}
+
 /** A lease, with what its dispatch says about the run. */
 export class DispatchedLease extends HeldLease {
   readonly attempt: number;
@@ -36,6 +45,8 @@ export class DispatchedLease extends HeldLease {
   related: Related = unrelated;
   /** The results in `related.after`, still encoded. Set only for processors that take bytes. */
   afterBytes: Readonly<Record<string, Uint8Array>> | undefined;
+  /** Only if the worker stands in for one outside the process. */
+  declare adoption?: AttemptAdoption;
   /** See `Dispatch.budgets`. */
   declare budgets?: readonly string[];
 

@@ -5,9 +5,8 @@
  * - The execution ends only when its values are stored. See `Attempt.cleanUp`.
  */
 
-import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { retryErrorKey } from '../../base/thrown.js';
-import { encodePayload } from '../../model/payload.js';
 import {
   type OutputValue,
   outputBytes,
@@ -16,10 +15,8 @@ import {
   outputRunBytesMax,
 } from '../../model/run-output.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
-import type { Attempt } from '../attempts/attempt.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Refusal } from '../steps/journal-link.js';
-import type { StepTry } from '../steps/output-origin.js';
 import type { OutputLink } from './output-link.js';
 
 const accepted = Promise.resolve();
@@ -47,29 +44,6 @@ class Rejection extends Promise<never> {
     this.isSeen = true;
     return super.then(fulfilled, rejected);
   }
-}
-
-/** See `ProcessorContext.emit`, and with `from`, `StepInfo.emit`. */
-export function emit(attempt: Attempt, value: unknown, from?: StepTry): Promise<void> {
-  const { execution } = attempt.flow;
-  const origin = execution?.tries.origin;
-  // The next execution repeats this code, and emits the value then.
-  if (execution?.isSuspended) return accepted;
-  if (attempt.hasEnded || attempt.report !== undefined) {
-    const problem = 'emit was called after the processor had returned or thrown, so its value is not in the output';
-    const text = `${problem}: await the code that emits`;
-    if (attempt.stopped === undefined) attempt.stepHost!.warn?.(attempt, text);
-    return tooLateToEmit(attempt.stopped ?? invalid(text));
-  }
-  if (from !== undefined && origin!.current(from) === undefined) {
-    return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
-  }
-  const caller = from ?? origin?.caller();
-  const encode = (): OutputValue => {
-    const bytes = encodePayload(value, 'the emitted values', attempt.stepHost!.codec, attempt.processorName);
-    return { value: bytes, ...origin?.next(caller) };
-  };
-  return attempt.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
 }
 
 export class Emitter {
@@ -167,7 +141,7 @@ export class Emitter {
 }
 
 /** The promise of a call that comes too late. Nothing is left that could fail if no code looks at it. */
-function tooLateToEmit(error: Error): Promise<never> {
+export function tooLateToEmit(error: Error): Promise<never> {
   return Rejection.of(neverUnhandled(error));
 }
 

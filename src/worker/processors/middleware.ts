@@ -2,7 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
-import { AttemptContext } from '../attempts/attempt-context.js';
+import { AttemptContext } from '../attempts/attempt.js';
 import { ReportedFailure, resultReport } from '../attempts/report.js';
 import { Suspended } from '../attempts/run-error.js';
 import { functionProblem, type Processor, type RunContext } from './processor.js';

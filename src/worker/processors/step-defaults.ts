@@ -1,7 +1,7 @@
 /** The options `stepRetry` and `strictCancel` of workers and processors. */
 import { checkBoolean } from '../../base/option-values.js';
 import { checkRetry } from '../../model/job-definition.js';
-import { AttemptContext } from '../attempts/attempt-context.js';
+import { AttemptContext } from '../attempts/attempt.js';
 import type { Processor, ProcessorContext, StepDefaults } from './processor.js';
 
 /** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */

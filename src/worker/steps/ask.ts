@@ -1,8 +1,13 @@
-import type { Attempt } from '../attempts/attempt.js';
+import type { HandlerScope } from '../../runtime/node/scope.js';
+import type { Span } from '../../runtime/node/tracing.js';
+import type { EarlyThrottle, Report } from '../attempts/report.js';
+import type { Emitter } from '../output/emitter.js';
+import type { StepDefaults } from '../processors/processor.js';
 import type { ExecutionCore, Slot, SlotKind } from './execution-core.js';
-import type { JournalLink, Step, StepHost } from './journal-link.js';
+import type { JournalLink, JournalStart, Step, StepHost } from './journal-link.js';
+import type { StepTry } from './output-origin.js';
 import { StepPromise } from './step-promise.js';
-import type { StepSpans } from './step-spans.js';
+import type { StepSpans, TracedRun } from './step-spans.js';
 
 /** One call of `step`, `sleep`, `waitFor` or `call`. */
 export class Ask {
@@ -35,9 +40,32 @@ export class Ask {
   }
 }
 
+/** What an execution uses of its `Attempt`. */
+export interface Owner extends TracedRun {
+  readonly span?: Span;
+  readonly deadline: number | undefined;
+  readonly scope: HandlerScope;
+  readonly stepHost: StepHost<Owner> | undefined;
+  readonly output: Emitter | undefined;
+  readonly flow: {
+    readonly start: JournalStart;
+    readonly link: JournalLink;
+    readonly defaults: StepDefaults;
+    throttle: Report | undefined;
+    repeatedLines: unknown[] | undefined;
+    beginThrottle(thrown: unknown): EarlyThrottle | undefined;
+    warnOnce(subject: string, text: string): void;
+    noteRefusal(kind: string, name: string, isRepeated?: boolean): void;
+  };
+  emit(value: unknown, from: StepTry): Promise<void>;
+  warn(text: string): void;
+  cleanUp(): Promise<void> | undefined;
+  wentOn(busyMs: number, warning?: string): void;
+}
+
 /** What the parts of one execution share. */
-export interface Shared extends Pick<StepHost<Attempt>, 'clock' | 'codec'> {
-  readonly attempt: Attempt;
+export interface Shared extends Pick<StepHost<Owner>, 'clock' | 'codec'> {
+  readonly attempt: Owner;
   readonly core: ExecutionCore<Ask>;
   readonly link: JournalLink;
   /** Undefined if the run isn't traced. */

@@ -5,16 +5,20 @@
  */
 import type { OutputValue } from '../../model/run-output.js';
 import { afterMicrotasks } from '../../runtime/node/microtasks.js';
-import { currentScope, type PartScope, type Scope } from '../../runtime/node/scope.js';
+import { currentScope, type HandlerScope, type PartScope, type Scope } from '../../runtime/node/scope.js';
 import { awaitingPart } from '../../runtime/node/who-awaits.js';
-import type { Attempt } from '../attempts/attempt.js';
 
 export interface StepTry extends PartScope {
   readonly step: string;
 }
 
+interface Owner {
+  readonly scope: HandlerScope;
+  readonly flow: { warnOnce(subject: string, text: string): void };
+}
+
 export class OutputOrigin {
-  readonly #attempt: Attempt;
+  readonly #attempt: Owner;
   /** The number of entries that earlier executions have seen. */
   readonly #seenEntries: number;
   readonly #tries = new Set<StepTry>();
@@ -22,7 +26,7 @@ export class OutputOrigin {
   #isReacting = false;
   #isNew = false;
 
-  constructor(attempt: Attempt, seenEntries: number) {
+  constructor(attempt: Owner, seenEntries: number) {
     this.#attempt = attempt;
     this.#seenEntries = seenEntries;
   }

@@ -9,7 +9,6 @@ import { inScope } from '../../runtime/node/scope.js';
 import { callAsStep, callHandler } from '../../runtime/node/who-awaits.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
 import { NonRetryable } from '../attempts/run-error.js';
-import { emit } from '../output/emitter.js';
 import type { Ask, Shared } from './ask.js';
 import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
@@ -89,7 +88,7 @@ export class StepTries {
       if (this.abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.abortReason);
       return ask.controller.signal;
     };
-    return new LazyStepInfo(key, signal, (value) => emit(this.#shared.attempt, value, begun));
+    return new LazyStepInfo(key, signal, (value) => this.#shared.attempt.emit(value, begun));
   }
 
   #resultStep(name: string, given: unknown, ranMs: number): Step {

@@ -3,7 +3,7 @@ import { HttpWorker } from '../../../src/admin/http/http-worker.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../../src/worker/cluster-link.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { address, onStage, type Stage } from '../../roles/scheduler/policy-world.js';

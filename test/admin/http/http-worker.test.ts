@@ -5,7 +5,7 @@ import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import { returnLeases } from '../../../src/net/wire/methods.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import type { Lookahead } from '../../../src/worker/proxy.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { ManualClock } from '../../support/manual-clock.js';

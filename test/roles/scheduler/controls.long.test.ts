@@ -1,5 +1,5 @@
 import type { TaskdClient } from '../../../src/client/client.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, Peak, range, type Stage } from './policy-world.js';

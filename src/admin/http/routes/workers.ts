@@ -4,7 +4,7 @@ import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { rawPayload } from '../../../text/raw-json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
-import { AttemptContext } from '../../../worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';

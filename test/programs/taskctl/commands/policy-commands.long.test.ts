@@ -10,7 +10,7 @@ import { applyJobs } from '../../../../src/programs/taskctl/apply-jobs.js';
 import { control } from '../../../../src/programs/taskctl/control.js';
 import { parseJobFile } from '../../../../src/programs/taskctl/job-file.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
-import { AttemptContext } from '../../../../src/worker/attempts/attempt-context.js';
+import { AttemptContext } from '../../../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../../../src/worker/cluster-link.js';
 import { NonRetryable } from '../../../../src/worker/worker.js';
 import { WorkerDriver } from '../../../../src/worker/worker-driver.js';
