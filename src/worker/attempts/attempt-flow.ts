@@ -3,7 +3,7 @@ import { invalid } from '../../base/errors.js';
 import { stepsInBatch } from '../../model/batches.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { StepDefaults } from '../processors/processor.js';
-import type { Owner } from '../steps/ask.js';
+import type { ExecutingAttempt } from '../steps/ask.js';
 import { Execution, tooLate } from '../steps/execution.js';
 import type { JournalLink, JournalStart, RemoteSteps } from '../steps/journal-link.js';
 import type { Steps } from '../steps/step-context.js';
@@ -17,7 +17,9 @@ const repeatedLinesMax = 100;
 const noDefaults: StepDefaults = {};
 
 /** What a flow uses of its `Attempt`. */
-interface FlowOwner extends Owner, Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'ownSlots'> {
+interface AttemptOfFlow
+  extends ExecutingAttempt,
+    Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'ownSlots'> {
   readonly deferred: Deferred | undefined;
   readonly stopped: AttemptStopped | undefined;
   readonly hasEnded: boolean;
@@ -37,12 +39,12 @@ export class AttemptFlow {
   repeatedLines: LogLine[] | undefined;
   /** The processor's promise never settles after a suspension, so code around it must listen here. */
   readonly onSuspended: (() => void)[] = [];
-  readonly #attempt: FlowOwner;
+  readonly #attempt: AttemptOfFlow;
   #link: JournalLink | undefined;
   #isCancelFinal = false;
   #warned: Set<string> | undefined;
 
-  constructor(attempt: FlowOwner, head?: taskd.JournalHead.$Properties) {
+  constructor(attempt: AttemptOfFlow, head?: taskd.JournalHead.$Properties) {
     this.#attempt = attempt;
     this.start = {
       length: head?.length ?? 0,

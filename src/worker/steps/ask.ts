@@ -41,11 +41,11 @@ export class Ask {
 }
 
 /** What an execution uses of its `Attempt`. */
-export interface Owner extends TracedRun {
+export interface ExecutingAttempt extends TracedRun {
   readonly span?: Span;
   readonly deadline: number | undefined;
   readonly scope: HandlerScope;
-  readonly stepHost: StepHost<Owner> | undefined;
+  readonly stepHost: StepHost<ExecutingAttempt> | undefined;
   readonly output: Emitter | undefined;
   readonly flow: {
     readonly start: JournalStart;
@@ -64,8 +64,8 @@ export interface Owner extends TracedRun {
 }
 
 /** What the parts of one execution share. */
-export interface Shared extends Pick<StepHost<Owner>, 'clock' | 'codec'> {
-  readonly attempt: Owner;
+export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock' | 'codec'> {
+  readonly attempt: ExecutingAttempt;
   readonly core: ExecutionCore<Ask>;
   readonly link: JournalLink;
   /** Undefined if the run isn't traced. */

@@ -14,7 +14,7 @@ import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
 import { AttemptStopped } from '../attempts/run-error.js';
-import type { Ask, Owner, Shared } from './ask.js';
+import type { Ask, ExecutingAttempt, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
 import { ExecutionCore, type Hand, type Slot } from './execution-core.js';
 import type { Refusal, StoreAnswer } from './journal-link.js';
@@ -54,7 +54,7 @@ export class Execution {
   #isReading = false;
   #onQuiet: (() => void) | undefined;
 
-  constructor(attempt: Owner) {
+  constructor(attempt: ExecutingAttempt) {
     const { link, start, defaults } = attempt.flow;
     const { clock, codec } = attempt.stepHost!;
     const core = (this.#core = new ExecutionCore<Ask>(start, () => this.#mayBegin()));

@@ -12,13 +12,13 @@ export interface StepTry extends PartScope {
   readonly step: string;
 }
 
-interface Owner {
+interface EmittingAttempt {
   readonly scope: HandlerScope;
   readonly flow: { warnOnce(subject: string, text: string): void };
 }
 
 export class OutputOrigin {
-  readonly #attempt: Owner;
+  readonly #attempt: EmittingAttempt;
   /** The number of entries that earlier executions have seen. */
   readonly #seenEntries: number;
   readonly #tries = new Set<StepTry>();
@@ -26,7 +26,7 @@ export class OutputOrigin {
   #isReacting = false;
   #isNew = false;
 
-  constructor(attempt: Owner, seenEntries: number) {
+  constructor(attempt: EmittingAttempt, seenEntries: number) {
     this.#attempt = attempt;
     this.#seenEntries = seenEntries;
   }

@@ -1,3 +1,4 @@
+/** Finds the steps, waits and calls that the functions of steps await, and sees to it that these functions can end. */
 import type { Timer } from '../../runtime/clock.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import type { Ask, Shared } from './ask.js';

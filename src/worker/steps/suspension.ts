@@ -1,3 +1,10 @@
+/**
+ * Lets an idle execution linger, and then suspends its run. JavaScript doesn't show whether code that awaits a wait is also
+ * doing other work. So a branch that goes on or fails after the suspension wakes the run:
+ * - If it goes on, later executions stay for twice the time of that work before they linger.
+ * - If it fails, they stay no longer, or a leftover timer would fail a flow that only waits. The scheduler takes one such
+ *   failure for each length of the journal, and the run's log gets each.
+ */
 import { thrownLine } from '../../base/user-code.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { EarlyThrottle } from '../attempts/report.js';
@@ -60,7 +67,7 @@ export class Suspension {
     this.#reported = attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
   }
 
-  /** The processor has made a request or returned. If a longer stay has not helped, the wakes may never get it further. */
+  /** The processor has made a request or returned. Warns if the run had already stayed longer for such work. */
   wentOn(): void {
     const { attempt, clock } = this.#shared;
     const busyMs = Math.max(1, Math.ceil(clock.monotonicMs() - this.#activeMs));
