@@ -1,6 +1,7 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import { atOnce } from '../../../base/sliced.js';
 import {
   replayRulesBudgets,
   replayRulesCheckpoints,
@@ -537,7 +538,7 @@ export class Replayer {
       const wasFirst = this.#state.rules === replayRulesFirst;
       const getsRecencies = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
       this.#state.rules = message.rules;
-      if (getsRecencies) this.#state.recencies.rulesChanged(rowsById(this.#state.runs));
+      if (getsRecencies) this.#state.recencies.rulesChanged(atOnce(rowsById(this.#state.runs)));
       if (wasFirst) this.runs.rulesChanged();
     }
     ownership.epoch = offset;

@@ -36,8 +36,8 @@ export function idempotencyKeySection(state: ShardState): Section<taskd.SavedIde
       for (const { id, idempotencyKeys } of queues.apps.values()) yield* idempotencyKeys?.saved(id) ?? [];
     },
     restore: (saved: taskd.SavedIdempotencyKeys) => state.idempotencyKeysOf(queues.app(saved.appId)).restore(saved),
-    loaded() {
-      for (const { idempotencyKeys } of queues.apps.values()) idempotencyKeys?.loaded();
+    *loaded() {
+      for (const { idempotencyKeys } of queues.apps.values()) if (idempotencyKeys) yield* idempotencyKeys.loaded();
     },
     weight: () => [...queues.apps.values()].reduce((sum, app) => sum + (app.idempotencyKeys?.size ?? 0), 0),
     partEntriesMax: 1,

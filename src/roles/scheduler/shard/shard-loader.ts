@@ -1,6 +1,8 @@
 /** Reads ranges of a shard's log, and loads the log's latest checkpoint. cleaner.ts writes the checkpoints. */
 
+import { ByteQueue } from '../../../base/byte-queue.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
+import { atOnce } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -90,7 +92,7 @@ export async function loadCheckpoint(
 
 function load(core: ShardCore, bytes: Uint8Array, clock: Clock, onPart?: (share: number) => void): void {
   try {
-    core.checkpoints.load(bytes, clock.monotonicMs(), onPart);
+    atOnce(core.checkpoints.loading(new ByteQueue([bytes]), clock.monotonicMs(), onPart));
   } catch (error) {
     throw unusable(`its checkpoint is malformed (${String(error)})`);
   }

@@ -7,7 +7,9 @@
  * by offset (see `needed`).
  */
 
-import { FieldReader, range, readBytesMax } from '../../../../net/wire/fields.js';
+import { ByteQueue } from '../../../../base/byte-queue.js';
+import { NumberList } from '../../../../base/number-list.js';
+import { atOnce, type Sliced } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { jobSection } from '../jobs/saved-jobs.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
@@ -24,8 +26,8 @@ import {
 import { appSection, idempotencyKeySection } from '../saved-apps.js';
 import type { ShardState } from '../shard-state.js';
 import { journalSection } from '../steps/saved-journals.js';
-import { type LogSpace, sortedSet } from './log-space.js';
-import { inParts, type Loading, type Section, textSection } from './section.js';
+import type { LogSpace } from './log-space.js';
+import { type Loading, type Section, textSection } from './section.js';
 
 /** The state is encoded in parts, to limit memory use. This is the default of `Section.partEntriesMax`. */
 const partEntriesMax = 256;
@@ -104,40 +106,62 @@ export class Checkpoints {
     return weight;
   }
 
-  /** Encodes the state as several byte arrays. Concatenated, they form one `SavedStates` message. */
-  save(): Uint8Array[] {
-    const rows = rowsById(this.#state.runs);
-    const parts: Uint8Array[] = [];
+  /**
+   * Encodes the state, and gives each part to `add`. Concatenated, the parts form one `SavedStates` message. The shard
+   * must neither replay nor decide meanwhile.
+   */
+  *saving(add: (part: Uint8Array) => void): Sliced {
+    const rows = yield* rowsById(this.#state.runs);
     // A new writer for each part would leave up to four times the checkpoint's size as garbage.
     const writer = taskd.SavedStates.encode({});
     for (const [field, section] of this.#sections) {
-      const entries = section.saved(rows);
-      const max = section.partEntriesMax ?? partEntriesMax;
-      for (const value of isWhole(field) ? entries : inParts(entries, max, section.sizeOf)) {
-        parts.push(taskd.SavedStates.encode({ parts: [{ [field]: value }] }, writer.reset()).finish());
+      const sizeMax = isWhole(field) ? 1 : (section.partEntriesMax ?? partEntriesMax);
+      let entries: unknown[] = [];
+      let size = 0;
+      const endPart = (): void => {
+        const part = { [field]: isWhole(field) ? entries[0] : entries };
+        add(taskd.SavedStates.encode({ parts: [part] }, writer.reset()).finish());
+        [entries, size] = [[], 0];
+      };
+      for (const entry of section.saved(rows)) {
+        if (entry !== undefined) {
+          entries.push(entry);
+          size += section.sizeOf?.(entry) ?? 1;
+          if (size < sizeMax) continue;
+          endPart();
+        }
+        yield;
       }
+      if (size > 0) endPart();
     }
-    return parts;
   }
 
   /**
-   * Loads the concatenated output of `save` into an empty state. If this throws, the state is unusable. `onPart` gets
-   * the share that has been loaded.
+   * Loads the output of `saving`, cut at any places, into an empty state. Takes the bytes out of `pieces`, so that their
+   * memory becomes free as the state grows. The state is unusable until the end, and if this throws. `onPart` gets the
+   * share that has been loaded.
    */
-  load(bytes: Uint8Array, monoMs: number, onPart?: (share: number) => void): void {
+  *loading(pieces: ByteQueue, monoMs: number, onPart?: (share: number) => void): Sliced {
     const loading: Loading = { monoMs, indexes: { queue: [0], spec: [0], policy: [0], worker: [0], job: [0] } };
-    const reader = new FieldReader();
-    const part = range();
-    // The whole may be too large for the reader, so it begins anew at each part.
-    for (let rest = bytes; rest.length > 0; rest = rest.subarray(part.end)) {
-      reader.begin(rest, 0, Math.min(rest.length, readBytesMax));
-      reader.number();
-      reader.range(part);
-      if (!reader.hasMore && !reader.isWhole) throw new RangeError('the checkpoint is cut off');
-      this.#restore(taskd.SavedState.decode(rest.subarray(part.start, part.end)), loading);
-      onPart?.((bytes.length - rest.length + part.end) / bytes.length);
+    const { bytes } = pieces;
+    while (pieces.bytes > 0) {
+      this.#restore(taskd.SavedState.decode(takePart(pieces)), loading);
+      onPart?.(1 - pieces.bytes / bytes);
+      yield;
     }
-    for (const section of this.#sections.values()) section.loaded?.(loading);
+    for (const section of this.#sections.values()) if (section.loaded) yield* section.loaded(loading);
+  }
+
+  /** `saving` at once, for a program that serves nobody meanwhile. */
+  save(): Uint8Array[] {
+    const parts: Uint8Array[] = [];
+    atOnce(this.saving((part) => parts.push(part)));
+    return parts;
+  }
+
+  /** `loading` at once. */
+  load(bytes: Uint8Array | readonly Uint8Array[], monoMs: number): void {
+    atOnce(this.loading(new ByteQueue([bytes].flat()), monoMs));
   }
 
   #restore(part: taskd.SavedState, loading: Loading): void {
@@ -148,11 +172,17 @@ export class Checkpoints {
     }
   }
 
-  /** The offsets of the log records that this state refers to, plus those in `more`. Sorted, without duplicates. */
+  /** Adds the offsets of the log records that this state refers to. The shard must not replay meanwhile. */
+  *addNeeded(offsets: NumberList): Sliced {
+    for (const section of this.#sections.values()) if (section.addNeeded) yield* section.addNeeded(offsets);
+  }
+
+  /** `addNeeded` at once, plus the offsets in `more`. Sorted, without duplicates. */
   needed(more: readonly number[]): Float64Array {
-    const offsets = [...more];
-    for (const section of this.#sections.values()) section.addNeeded?.(offsets);
-    return sortedSet(offsets);
+    const offsets = new NumberList();
+    for (const offset of more) offsets.push(offset);
+    atOnce(this.addNeeded(offsets));
+    return atOnce(offsets.takeSortedSet());
   }
 
   /** Describes the runs that a RunsForgotten could evict, among those that ended before the offset `endedBefore`. */
@@ -174,4 +204,16 @@ export class Checkpoints {
     }
     return offsets;
   }
+}
+
+/** Takes the next value of the field `SavedStates.parts`. */
+function takePart(pieces: ByteQueue): Uint8Array {
+  const take = (count: number): Uint8Array => {
+    if (!(count <= pieces.bytes)) throw new RangeError('the checkpoint is cut off');
+    return pieces.take(count);
+  };
+  take(1);
+  let length = 0;
+  for (let factor = 1, byte = 128; byte >= 128; factor *= 128) length += ((byte = take(1)[0]!) & 127) * factor;
+  return take(length);
 }

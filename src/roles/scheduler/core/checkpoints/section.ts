@@ -1,3 +1,5 @@
+import type { NumberList } from '../../../../base/number-list.js';
+import type { Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 
 /**
@@ -5,14 +7,14 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
  * section. If the state is spread over several classes, a file `saved-*.ts` in the feature's folder makes the section.
  */
 export interface Section<Entry> {
-  /** `rows` has the rows of all runs, by ascending id. */
-  saved(rows: Uint32Array): Iterable<Entry>;
+  /** `rows` has the rows of all runs, by ascending id. An entry has a bounded size. Undefined is a break: see base/sliced.ts. */
+  saved(rows: Uint32Array): Iterable<Entry | undefined>;
   /** Gets each entry of `saved`, after all earlier sections are restored. Byte arrays are views into the checkpoint. */
   restore(entry: Entry, loading: Loading): void;
   /** Called when all sections are restored. */
-  loaded?(loading: Loading): void;
+  loaded?(loading: Loading): Sliced;
   /** Adds the offsets of the log records that the state refers to. The cleaner keeps only these. -1 is ignored. */
-  addNeeded?(offsets: number[]): void;
+  addNeeded?(offsets: NumberList): Sliced;
   /** The results of runs, in any shard, that an app's jobs and runs use as inputs. The cleaner keeps them too. */
   inputs?(): Iterable<{ readonly appId: number; readonly inputs: readonly taskd.Input[] }>;
   /** Restoring takes about as long as replaying this many records. Default: 0. */
@@ -54,17 +56,13 @@ export function copyFields<To, Name extends keyof To>(
   return to;
 }
 
-/** Yields the entries in lists of at most `max`. With `sizeOf`, a list ends when its sizes have reached `max`. */
-export function* inParts<T>(entries: Iterable<T>, max: number, sizeOf?: (entry: T) => number): Generator<T[]> {
+/** Yields the entries in lists of at most `max`. */
+export function* inParts<T>(entries: Iterable<T>, max: number): Generator<T[]> {
   let part: T[] = [];
-  let size = 0;
   for (const entry of entries) {
-    part.push(entry);
-    size += sizeOf?.(entry) ?? 1;
-    if (size < max) continue;
+    if (part.push(entry) < max) continue;
     yield part;
     part = [];
-    size = 0;
   }
   if (part.length > 0) yield part;
 }

@@ -7,7 +7,10 @@
  *
  * Whichever scheduler owns the shard finds the remaining work here, so a crash needs no recovery.
  */
+
 import { digestAt, hexOf } from '../../../../base/digest.js';
+import type { NumberList } from '../../../../base/number-list.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { inParts } from '../checkpoints/section.js';
@@ -128,8 +131,8 @@ export class Erasures {
     }
   }
 
-  addNeeded(offsets: number[]): void {
-    for (const { records } of this.unrelayed) for (const offset of records) offsets.push(offset);
+  *addNeeded(offsets: NumberList): Sliced {
+    for (const { records } of this.unrelayed) yield* eachOf(records, (offset) => offsets.push(offset));
   }
 
   *saved(): Generator<taskd.SavedErasures.$Properties> {

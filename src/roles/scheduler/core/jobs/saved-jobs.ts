@@ -1,4 +1,5 @@
 /** Jobs in checkpoints. */
+import { eachOf } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { copyFields, type Loading, type Section } from '../checkpoints/section.js';
 import { Flag, Trait } from '../runs/run-table.js';
@@ -23,19 +24,18 @@ export function jobSection(state: ShardState): Section<taskd.SavedJob.$Propertie
   return {
     *saved() {
       // Deleted jobs come first, because a newer job may have the same name.
-      const deletedFirst = [...jobs.all()].sort((a, b) => Number(b.isDeleted) - Number(a.isDeleted));
-      for (const job of deletedFirst) yield savedJob(state, job);
-    },
-    restore: (saved: taskd.SavedJob, loading) => restoreJob(state, saved, loading),
-    loaded({ indexes }) {
-      for (const index of indexes.job) if (index) jobs.release(jobs.at(index));
-    },
-    addNeeded(offsets) {
-      for (const job of jobs.all()) {
-        if (job.isInForce) offsets.push(job.version, resultAt(job.success), resultAt(job.success?.newer));
-        for (const { offset } of job.proposals) offsets.push(offset);
+      for (const isDeleted of [true, false]) {
+        for (const job of jobs.all()) yield job.isDeleted === isDeleted ? savedJob(state, job) : undefined;
       }
     },
+    restore: (saved: taskd.SavedJob, loading) => restoreJob(state, saved, loading),
+    loaded: ({ indexes }) => eachOf(indexes.job, (index) => index && jobs.release(jobs.at(index))),
+    addNeeded: (offsets) =>
+      eachOf(jobs.all(), ({ isInForce, version, success, proposals }) => {
+        if (isInForce)
+          for (const offset of [version, resultAt(success), resultAt(success?.newer)]) offsets.push(offset);
+        for (const { offset } of proposals) offsets.push(offset);
+      }),
     *inputs() {
       for (const job of jobs.all()) if (!job.isDeleted) yield job;
     },

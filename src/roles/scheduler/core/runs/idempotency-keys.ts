@@ -1,3 +1,4 @@
+import { eachBelow, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
@@ -16,7 +17,7 @@ export const idempotencyKeysMax = 2_000_000;
  */
 const duplicatesMin = 200_000;
 /** Number of keys in one message of a checkpoint. */
-const savedKeysMax = 8_192;
+const savedKeysMax = 2_048;
 
 /**
  * Stores the idempotency keys of all apps of a shard, and knows the key of each run. A key is stored once, for as long
@@ -219,12 +220,16 @@ export class IdempotencyKeys {
     const states = unpackNumbers(saved.states);
     this.#mayHaveHashes ||= saved.keys.some(isKeyHash);
     for (const [i, key] of saved.keys.entries()) this.#set(key, runs[i]!, untilMs[i]!, states[i] ?? 0);
-    for (; this.#passed < saved.passed; this.#passed++) this.#cursor = this.#after(this.#cursor);
+    this.#passed = saved.passed;
   }
 
   /** Call this when the runs are restored too. */
-  loaded(): void {
-    for (let slot = this.#head; slot !== 0; slot = this.#after(slot)) this.#track(slot);
+  *loaded(): Sliced {
+    let slot = 0;
+    yield* eachBelow(this.#size, (index) => {
+      this.#track((slot = this.#after(slot)));
+      if (index < this.#passed) this.#cursor = slot;
+    });
   }
 
   #give(slot: number, run: number, state: number): void {

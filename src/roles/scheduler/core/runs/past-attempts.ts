@@ -1,3 +1,5 @@
+import type { NumberList } from '../../../../base/number-list.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { RunTable } from './run-table.js';
 
@@ -73,8 +75,10 @@ export class PastAttempts {
   }
 
   /** Adds the offsets of the records that have the errors of the attempts. */
-  addNeeded(offsets: number[]): void {
-    for (const attempts of this.#byRow.values()) for (const { cause } of attempts) offsets.push(cause);
+  addNeeded(offsets: NumberList): Sliced {
+    return eachOf(this.#byRow.values(), (attempts) => {
+      for (const { cause } of attempts) offsets.push(cause);
+    });
   }
 
   *saved(): Generator<taskd.SavedAttempts.$Properties> {

@@ -19,6 +19,7 @@
  */
 
 import { flatText } from '../../../../base/flat-text.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
@@ -217,15 +218,15 @@ export class Recencies {
     this.#of(row)[0]!.isLost = !isLastDead;
   }
 
-  *saved(rows: Uint32Array): Generator<taskd.SavedRecency.$Properties> {
+  *saved(rows: Uint32Array): Generator<taskd.SavedRecency.$Properties | undefined> {
     if (!this.#hasRivals || this.#byRow.size === 0) return;
     const holders = new Map<Recency, number[]>();
-    for (const row of rows) {
+    yield* eachOf(rows, (row) => {
       for (const recency of this.#of(row)) {
         if (!holders.has(recency)) holders.set(recency, []);
         holders.get(recency)!.push(this.#state.runs.id.get(row));
       }
-    }
+    });
     for (const [recency, ids] of holders) yield { ...recency, holders: ids };
   }
 
@@ -252,10 +253,10 @@ export class Recencies {
     return false;
   }
 
-  loaded(): void {
+  *loaded(): Sliced {
     const { runs } = this.#state;
     if (this.#byRow.size === 0) return;
-    runs.each((row) => {
+    yield* runs.eachRow((row) => {
       if (runs.isLive(row)) this.#noteScopes(row);
     });
   }

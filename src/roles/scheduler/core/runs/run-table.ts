@@ -1,4 +1,5 @@
 import { ByteInterner } from '../../../../base/byte-interner.js';
+import { eachBelow, type Sliced } from '../../../../base/sliced.js';
 import { type CheckedPolicy, checkedPolicy } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { ByteColumn, chunkRows, DoubleColumn, minusOnes, WordColumn } from './columns.js';
@@ -360,6 +361,13 @@ export class RunTable {
   /** Calls `visit` with each run, in no particular order. */
   each(visit: (row: number) => void): void {
     for (let row = 1; row < this.#used; row++) if (this.id.get(row) >= 0) visit(row);
+  }
+
+  /** Calls `visit` with each run, in no particular order. It may miss runs that are added meanwhile. */
+  eachRow(visit: (row: number) => void): Sliced {
+    return eachBelow(this.#used, (row) => {
+      if (row > 0 && this.id.get(row) >= 0) visit(row);
+    });
   }
 
   /** Visits the runs with `id < before`, highest id first, until the callback returns false. */

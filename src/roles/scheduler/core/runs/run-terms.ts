@@ -6,6 +6,9 @@
  * Labels are stored nowhere else. In a run's policy, a unique label would cost each run a decoded policy of its own. So
  * checkpoints save the labels, and the other terms are added again when their sources are restored.
  */
+
+import { NumberList } from '../../../../base/number-list.js';
+import { isBreak } from '../../../../base/sliced.js';
 import type { LabelList } from '../../../../model/labels.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
@@ -21,7 +24,7 @@ const inheritedKinds = [Kind.LABEL, Kind.CALLER, Kind.ANCESTOR, Kind.ANCESTOR_AP
 
 const linkBytes = 8;
 /** A part of a checkpoint ends with the first run that makes it have this many labels. */
-const partLabelsMax = 32_768;
+const partLabelsMax = 4_096;
 const aboveAll: Position = { createdMs: Number.POSITIVE_INFINITY, run: 0 };
 
 /** What `RunTerms` uses of `RunTable`. */
@@ -177,20 +180,21 @@ export class RunTerms {
   // Checkpoints.
 
   section(): Section<taskd.SavedLabels.$Properties> {
-    /** The term of each label that has been restored, by its number. */
-    let terms = [0];
+    /** The term of each label that has been restored, by its number minus 1. */
+    let terms = new NumberList();
     return {
       partEntriesMax: 1,
       saved: (rows) => this.#saved(rows),
       restore: (saved: taskd.SavedLabels) => this.#restore(saved, terms),
-      loaded() {
-        terms = [0];
+      *loaded() {
+        terms = new NumberList();
+        yield;
       },
       weight: () => this.#table.size,
     };
   }
 
-  *#saved(rows: Uint32Array): Generator<taskd.SavedLabels.$Properties> {
+  *#saved(rows: Uint32Array): Generator<taskd.SavedLabels.$Properties | undefined> {
     if (this.#table.size === 0) return;
     const { id, firstLink } = this.#runs;
     const numbers = new Uint32Array(this.#table.slots + 1);
@@ -198,6 +202,7 @@ export class RunTerms {
     for (let at = 0; at < rows.length; ) {
       const [runs, labels, fresh]: [number[], number[], number[]] = [[], [], []];
       for (; at < rows.length && runs.length < partLabelsMax; at++) {
+        if (isBreak(at)) yield;
         for (let link = firstLink.get(rows[at]!); link !== 0; link = this.#linkNext.get(link)) {
           const term = this.#linkTerm.get(link);
           if (this.#kind.get(term) !== Kind.LABEL) continue;
@@ -214,15 +219,15 @@ export class RunTerms {
     }
   }
 
-  #restore(saved: taskd.SavedLabels, terms: number[]): void {
+  #restore(saved: taskd.SavedLabels, terms: NumberList): void {
     const texts = Buffer.from(saved.texts).toString().split('\n').values();
     const rows = unpackNumbers(saved.runs).map((run) => this.#runs.find(run));
     const labels = unpackNumbers(saved.labels);
     const ofRun: number[] = [];
     rows.forEach((row, i) => {
       if (labels[i] === 0) terms.push(this.#intern(row, Kind.LABEL, texts.next().value!));
-      else this.#table.retain(terms[labels[i]!]!);
-      ofRun.push(terms[labels[i] || terms.length - 1]!);
+      else this.#table.retain(terms.at(labels[i]! - 1));
+      ofRun.push(terms.at((labels[i] || terms.length) - 1));
       if (rows[i + 1] !== row) while (ofRun.length > 0) this.#link(row, ofRun.pop()!);
     });
   }

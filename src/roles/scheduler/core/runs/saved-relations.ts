@@ -1,4 +1,5 @@
 /** `RunRelations` in checkpoints. The fire times are a column of the runs, and the callers are saved with the calls. */
+import { eachOf, isBreak } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { Section } from '../checkpoints/section.js';
@@ -32,9 +33,11 @@ export function runKeySection({ runs, queues, relations: { keys } }: ShardState)
   return {
     *saved(rows) {
       if (keys.table.size === 0) return;
-      for (const row of rows) {
+      for (let i = 0; i < rows.length; i++) {
+        const row = rows[i]!;
         const text = keys.get(row);
         if (text !== undefined) yield { offset: runs.id.get(row), text };
+        else if (isBreak(i)) yield;
       }
     },
     restore({ offset, text }: taskd.SavedText) {
@@ -48,22 +51,26 @@ export function groupSection(state: ShardState): Section<taskd.SavedGroup.$Prope
   return {
     saved: () => savedGroups(state),
     restore: (saved: taskd.SavedGroup) => restoreGroup(state, saved),
-    addNeeded(offsets) {
+    sizeOf: ({ total }) => 1 + (total! >> 4),
+    *addNeeded(offsets) {
       for (const { parts, parent, missing } of new Set(state.relations.groups.values())) {
         // The RunSubmit of a map has the digest of its items.
         if (missing > 0 && state.mayRun(state.runs.find(parent))) offsets.push(parent);
-        for (const part of parts) if (part !== undefined) offsets.push(part.argumentsAt, part.cause);
+        yield* eachOf(parts, (part) => {
+          offsets.push(part?.argumentsAt ?? -1);
+          offsets.push(part?.cause ?? -1);
+        });
       }
     },
   };
 }
 
-function* savedGroups({ runs, relations }: ShardState): Generator<taskd.SavedGroup.$Properties> {
+function* savedGroups({ runs, relations }: ShardState): Generator<taskd.SavedGroup.$Properties | undefined> {
   const found = new Map<PartGroup, { parents: number[]; members: number[] }>();
   const of = (group: PartGroup): { parents: number[]; members: number[] } =>
     found.get(group) ?? found.set(group, { parents: [], members: [] }).get(group)!;
-  for (const [row, group] of relations.groups) of(group).parents.push(runs.id.get(row));
-  for (const [row, part] of relations.parts) of(part.group).members.push(row);
+  yield* eachOf(relations.groups, ([row, group]) => of(group).parents.push(runs.id.get(row)));
+  yield* eachOf(relations.parts, ([row, part]) => of(part.group).members.push(row));
   for (const [group, { parents, members }] of found) {
     const { parent, total, processor, workers, isCancelled, parts, idempotencyKey, isProvisional, repairedAt } = group;
     const present = parts.filter((part) => part !== undefined);

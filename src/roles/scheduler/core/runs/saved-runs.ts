@@ -2,6 +2,9 @@
 
 import type { ByteInterner } from '../../../../base/byte-interner.js';
 import { ErrorCode } from '../../../../base/errors.js';
+import { NumberList } from '../../../../base/number-list.js';
+import { eachBelow, eachOf, isBreak, type Sliced } from '../../../../base/sliced.js';
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { sortedSet } from '../checkpoints/log-space.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
@@ -14,7 +17,7 @@ import type { RunWaiting } from './run-waiting.js';
 const { RunState } = taskd;
 
 /** Maximum number of runs in one part of a checkpoint. */
-const partRunsMax = 32_768;
+const partRunsMax = 8_192;
 
 /** These columns of the run table are saved as they are. */
 // biome-ignore format: a list of columns
@@ -46,9 +49,7 @@ export function tableSection<T>(table: ByteInterner<T>, column: IndexColumn): Se
     restore({ index, bytes, extra }: taskd.SavedKey, { indexes }) {
       indexes[column][index] = table.intern(bytes, 0, bytes.length, extra);
     },
-    loaded({ indexes }) {
-      for (const index of indexes[column]) if (index) table.release(index);
-    },
+    loaded: ({ indexes }) => eachOf(indexes[column], (index) => index && table.release(index)),
   };
 }
 
@@ -59,26 +60,30 @@ export function runSection(state: ShardState): Section<Uint8Array[]> {
       for (let at = 0; at < rows.length; at += partRunsMax) yield savedRuns(state, rows.subarray(at, at + partRunsMax));
     },
     restore: (packed, loading) => restoreRuns(state, packed, loading),
-    addNeeded: (offsets) => runs.each((row) => addRecords(state, row, offsets)),
+    addNeeded: (offsets) => runs.eachRow((row) => addRecords(state, row, offsets)),
     weight: () => runs.size + runs.policies.size,
   };
 }
 
 export function orderSection(state: ShardState, waiting: RunWaiting): Section<taskd.SavedOrder.$Properties> {
+  const orders: taskd.SavedOrder[] = [];
   return {
-    saved: (rows) => [savedOrder(state, rows)],
-    restore: (order: taskd.SavedOrder) => restoreOrder(state, waiting, order),
+    saved: (rows) => savedOrder(state, rows),
+    restore: (order: taskd.SavedOrder) => orders.push(order),
+    loaded: () => restoreOrder(state, waiting, orders.splice(0)),
   };
 }
 
 /** Returns the rows of all runs, by ascending id. */
-export function rowsById(runs: RunTable): Uint32Array {
+export function* rowsById(runs: RunTable): Sliced<Uint32Array> {
   const rows = new Uint32Array(runs.size);
-  let count = rows.length;
-  runs.walkDown(Number.POSITIVE_INFINITY, (row) => {
-    rows[--count] = row;
-    return true;
-  });
+  for (let count = rows.length, before = Number.POSITIVE_INFINITY; count > 0; before = runs.id.get(rows[count]!)) {
+    runs.walkDown(before, (row) => {
+      rows[--count] = row;
+      return count % partRunsMax !== 0;
+    });
+    yield;
+  }
   return rows;
 }
 
@@ -152,57 +157,67 @@ function link(state: ShardState, row: number): void {
  * A run with a concurrency or rate limit needs a permit (see gates.ts). Runs that hold a permit are listed before runs
  * that wait for one, so that the same runs get the permits after a restore.
  */
-function savedOrder(state: ShardState, rows: Uint32Array): taskd.SavedOrder.$Properties {
+function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.SavedOrder.$Properties | undefined> {
   const { runs, deadLetters, ended, journals } = state;
-  const stages: number[][] = [[], [], [], []];
-  for (const head of rows) {
-    if (runs.previous.get(head) !== 0) continue;
+  const heads = Array.from({ length: 4 }, () => new NumberList());
+  yield* eachBelow(rows.length, (i) => {
+    const head = rows[i]!;
+    if (runs.previous.get(head) !== 0) return;
     const isDue = runs.state.get(head) === RunState.READY || runs.hasPlace(head, Place.HELD);
-    if (!isDue && !runs.hasFlag(head, Flag.PARKED)) continue;
+    if (!isDue && !runs.hasFlag(head, Flag.PARKED)) return;
     const stage = runs.hasPlace(head, Place.AT_GATE) ? 3 : runs.hasPlace(head, Place.BEHIND_KEY) ? 2 : 1;
-    const ids = stages[runs.hasMark(head, Mark.OFF_QUEUE) ? 0 : stage]!;
-    for (let row = head; row !== 0; row = runs.next.get(row)) ids.push(runs.id.get(row));
+    heads[runs.hasMark(head, Mark.OFF_QUEUE) ? 0 : stage]!.push(head);
+  });
+  let due: number[] = [];
+  for (const stage of heads) {
+    for (let i = 0; i < stage.length; i++) {
+      for (let row = stage.at(i); row !== 0; row = runs.next.get(row)) {
+        if (isBreak(due.push(runs.id.get(row)))) yield;
+        // Schedulers with earlier rules take only one such entry.
+        if (due.length < partRunsMax || state.rules < replayRulesTogether) continue;
+        yield { due: packNumbers(due) };
+        due = [];
+      }
+    }
   }
   const oldestFirst = (list: { walkBack(visit: (row: number) => boolean): void }): Uint8Array => {
     const ids: number[] = [];
     list.walkBack((row) => ids.push(runs.id.get(row)) > 0);
     return packNumbers(ids.reverse());
   };
-  const due = ([] as number[]).concat(...stages);
   const forgotten = Array.from(journals.forgotten, (row) => runs.id.get(row));
   const forgottenJournals = forgotten.length === 0 ? null : packNumbers(forgotten);
-  return { due: packNumbers(due), dead: oldestFirst(deadLetters), ended: oldestFirst(ended), forgottenJournals };
+  yield { due: packNumbers(due), dead: oldestFirst(deadLetters), ended: oldestFirst(ended), forgottenJournals };
 }
 
-function restoreOrder(state: ShardState, waiting: RunWaiting, order: taskd.SavedOrder): void {
+function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly taskd.SavedOrder[]): Sliced {
   const { runs, queues, relations, wheel } = state;
-  for (const row of runs.policies.size === 0 ? [] : rowsById(runs)) {
+  const eachIn = (ids: Uint8Array, visit: (row: number) => void): Sliced =>
+    eachOf(unpackNumbers(ids), (id) => visit(runs.find(id)));
+  yield* eachOf(runs.policies.size === 0 ? [] : yield* rowsById(runs), (row: number) => {
     if (runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)) state.lines.join(row);
+  });
+  for (const order of orders) {
+    yield* eachIn(order.due, (row) => {
+      if (runs.hasFlag(row, Flag.PARKED)) waiting.turns.park(row);
+      else waiting.startSoon(row, runs.due.get(row));
+    });
+    yield* eachIn(order.dead, (row) => {
+      queues.of(row).app.addDead(runs, row);
+      state.deadLetters.add(row);
+    });
+    yield* eachIn(order.ended, (row) => {
+      state.ended.add(row);
+      state.journals.retire(row);
+    });
+    yield* eachIn(order.forgottenJournals, (row) => state.journals.forgotten.add(row));
   }
-  for (const id of unpackNumbers(order.due)) {
-    const row = runs.find(id);
-    if (runs.hasFlag(row, Flag.PARKED)) waiting.turns.park(row);
-    else waiting.startSoon(row, runs.due.get(row));
-  }
-  for (const id of unpackNumbers(order.dead)) {
-    const row = runs.find(id);
-    queues.of(row).app.addDead(runs, row);
-    state.deadLetters.add(row);
-  }
-  for (const id of unpackNumbers(order.ended)) {
-    const row = runs.find(id);
-    state.ended.add(row);
-    state.journals.retire(row);
-  }
-  if (order.forgottenJournals.length > 0) {
-    for (const id of unpackNumbers(order.forgottenJournals)) state.journals.forgotten.add(runs.find(id));
-  }
-  for (const row of relations.groups.keys()) {
+  yield* eachOf(relations.groups.keys(), (row) => {
     if (runs.hasTrait(row, Trait.PARENT) || relations.awaitsReplay(runs, row)) relations.undecided.add(row);
-  }
+  });
   // Set the timers of runs that wait for a wall-clock time. Skip runs that wait for a submit delay or a retry backoff:
   // they get their timers from `RunWaits.activate`.
-  runs.each((row) => {
+  yield* runs.eachRow((row) => {
     if (runs.state.get(row) !== RunState.SCHEDULED || runs.waitsSince.get(row) !== 0) return;
     if (runs.hasFlag(row, Flag.PARKED | Flag.INVALID) || runs.hasPlace(row, Place.HELD)) return;
     if (state.journals.isSuspended(row)) return;
@@ -211,7 +226,7 @@ function restoreOrder(state: ShardState, waiting: RunWaiting, order: taskd.Saved
 }
 
 /** Adds the offsets of the records that a run refers to. */
-function addRecords(state: ShardState, row: number, offsets: number[]): void {
+function addRecords(state: ShardState, row: number, offsets: Pick<NumberList, 'push'>): void {
   const { runs, journals } = state;
   // The record that has created a replay has only ids, unless it is a call.
   if (runs.hasFlag(row, Flag.IS_REPLAY) && !(runs.isErased(row) && state.relations.callers.has(row))) {

@@ -5,6 +5,8 @@
  */
 
 import { digestOf } from '../../../../base/digest.js';
+import type { NumberList } from '../../../../base/number-list.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesBudgets, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
@@ -201,8 +203,8 @@ export class Calls {
   }
 
   /** Adds the offsets of the records that guests refer to. */
-  addNeeded(offsets: number[]): void {
-    for (const { cause } of this.guests.values()) if (cause !== 0) offsets.push(cause);
+  addNeeded(offsets: NumberList): Sliced {
+    return eachOf(this.guests.values(), ({ cause }) => cause !== 0 && offsets.push(cause));
   }
 
   /** The offsets of the records in this shard that may name an artifact of the app, which remote calls still need. */

@@ -168,7 +168,7 @@ export class Journal {
   }
 
   /** Adds the offsets of the records that the entries and the inbox refer to. */
-  addRecords(offsets: number[]): void {
+  addRecords(offsets: { push(offset: number): void }): void {
     for (let i = 0; i < this.#numbers.length; i += entryNumbers) offsets.push(this.#numbers[i]!);
     if (this.inbox !== undefined) for (const { at } of this.inbox) offsets.push(at);
   }

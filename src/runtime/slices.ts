@@ -1,0 +1,40 @@
+/** Does sliced work (see base/sliced.ts), one *slice* in each turn of the event loop. */
+import type { Sliced } from '../base/sliced.js';
+import type { Clock } from './clock.js';
+
+/** A slice ends at the first break after this time. */
+const sliceMs = 10;
+
+/**
+ * Does the first slice now, so short work is done when this returns. Calls `onDone` or `onError` right after the last
+ * slice. `check` is called before each later slice, and may throw to end the work.
+ */
+export function runSlices<T>(
+  clock: Clock,
+  work: Sliced<T>,
+  onDone: (result: T) => void,
+  onError: (error: unknown) => void,
+  check?: () => void,
+): void {
+  const slice = (before?: () => void): void => {
+    const endMs = clock.monotonicMs() + sliceMs;
+    let step: IteratorResult<undefined, T>;
+    try {
+      before?.();
+      for (step = work.next(); !step.done; step = work.next()) {
+        const breakMs = clock.breakMs?.() ?? 0;
+        if (breakMs > 0) return void clock.timer(breakMs, () => slice(check));
+        if (clock.monotonicMs() >= endMs) return void clock.defer(() => slice(check));
+      }
+    } catch (error) {
+      return void onError(error);
+    }
+    onDone(step.value);
+  };
+  slice();
+}
+
+/** Like `runSlices`. Unless the caller prevents it, the state can change between two slices. */
+export function inSlices<T>(clock: Clock, work: Sliced<T>, check?: () => void): Promise<T> {
+  return new Promise((resolve, reject) => runSlices(clock, work, resolve, reject, check));
+}
