@@ -67,6 +67,18 @@ export class NumberList {
   }
 }
 
+export function* filtered(
+  values: Float64Array,
+  isKept: (value: number, index: number) => boolean,
+): Sliced<Float64Array> {
+  const kept = new Float64Array(values.length);
+  let count = 0;
+  yield* eachBelow(values.length, (i) => {
+    if (isKept(values[i]!, i)) kept[count++] = values[i]!;
+  });
+  return kept.subarray(0, count);
+}
+
 function* merge(a: Float64Array, b: Float64Array, to: Float64Array): Sliced {
   const length = a.length + b.length;
   for (let at = 0, inA = 0; at < length; at += chunkLength) {

@@ -159,6 +159,23 @@ export function taskLogConformance(t: Test, name: string, open: () => Promise<Ta
     await close();
   });
 
+  t.test(`${name}: a held reader falls behind, and then gets every record once`, async (t) => {
+    const { log, close } = await open();
+    const [free, held] = [new Gatherer(log, 0), new Gatherer(log, 0)];
+    await held.until(() => held.looks.length > 0);
+    held.subscription.hold(true);
+    for (let count = 1; count <= 6; count++) {
+      await log.append([{ type: 1, value: value(`${count}`) }], BatchClass.CLIENT);
+      await free.until(() => free.records.length === count);
+    }
+    t.ok(held.records.length < 6);
+    held.subscription.hold(false);
+    await held.until(() => held.records.length >= 6);
+    t.same(held.records.map(text), free.records.map(text));
+    for (const { subscription } of [free, held]) subscription.close();
+    await close();
+  });
+
   t.test(`${name}: a closed reader gets no more records`, async (t) => {
     const { log, close } = await open();
     const open1 = new Gatherer(log, 0);

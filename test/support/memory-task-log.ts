@@ -116,6 +116,7 @@ class MemoryReader implements LogSubscription {
   readonly #closed: () => void;
   #offset: number;
   #isAwake = false;
+  #isHeld = false;
   #isClosed = false;
 
   constructor(
@@ -139,6 +140,11 @@ class MemoryReader implements LogSubscription {
     this.wake();
   }
 
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld;
+    this.wake();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#closed();
@@ -152,6 +158,7 @@ class MemoryReader implements LogSubscription {
 
   #turn(): void {
     this.#isAwake = false;
+    if (this.#isHeld) return;
     if (this.#offset < this.#logStart() && !this.#isClosed) {
       this.close();
       const message = `offset ${this.#offset} is no longer in the log`;

@@ -14,7 +14,7 @@ export function shardHealthOf(drivers: readonly ShardDriver[]): taskd.ShardHealt
   const shards = (test: (driver: ShardDriver) => boolean): number[] => drivers.filter(test).map(({ shard }) => shard);
   return {
     count: drivers.length,
-    owned: shards(({ state, isCurrent }) => state === 'active' && isCurrent),
+    owned: shards(({ state, isHealthy }) => state === 'active' && isHealthy),
     failed: shards(({ isDamaged, isReadOnly }) => isDamaged || isReadOnly),
   };
 }

@@ -106,7 +106,7 @@ export class Scheduler {
    */
   get isReady(): boolean {
     const drivers = this.#drivers();
-    const isUpToDate = (driver: ShardDriver): boolean => driver.isCurrent || driver.isReadOnly;
+    const isUpToDate = (driver: ShardDriver): boolean => driver.isHealthy || driver.isReadOnly;
     return drivers.some(isUpToDate) && drivers.every((each) => isUpToDate(each) || each.isDamaged);
   }
 
@@ -127,7 +127,7 @@ export class Scheduler {
 
   /** `logs` says where the logs are: "the broker" or "Kafka". */
   problems(logs: string): Problem[] {
-    return schedulerProblems(this, this.#drivers(), logs);
+    return [...schedulerProblems(this, this.#drivers(), logs), ...(this.#shardSet?.cleaner.problems() ?? [])];
   }
 
   /** Pass true if another scheduler might have newer state. Calls for apps and shards then fail while `isSilent`. */

@@ -79,6 +79,7 @@ export class ShardSet {
   readonly deadlocks: CallDeadlocks;
   readonly events: EventService;
   readonly erasures: ErasureService;
+  readonly cleaner: Cleaner;
   readonly splits: Splits;
   readonly controls: SharedControls;
   readonly alarms: Alarms | undefined;
@@ -175,6 +176,7 @@ export class ShardSet {
     const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.events = new EventService(runtime, deps, { jobsTopicId, apps, queries: this.queries, history });
     const cleaner = new Cleaner(runtime, drivers, history, jobs, options.cleanerPace ?? cleanerPace);
+    this.cleaner = cleaner;
     const relay = new ErasureRelay(runtime, deps, apps, drivers);
     const expirer = new Expirer(runtime.clock, apps, drivers, history);
     this.erasures = new ErasureService({ apps, queries: this.queries, relay, expirer, cleaner, history });

@@ -39,6 +39,8 @@ export class KafkaLogReader implements LogSubscription {
   #isChecking = false;
   #isPoked = false;
   #isClosed = false;
+  #isHeld = false;
+  #resume: (() => void) | undefined;
 
   constructor(client: KafkaClient, partition: KafkaPartition, offset: number, reader: LogReader, onClose: () => void) {
     this.#client = client;
@@ -74,8 +76,14 @@ export class KafkaLogReader implements LogSubscription {
     if (this.#hasReachedEnd && !this.#isChecking) void this.#checkEnd();
   }
 
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld;
+    if (!isHeld) this.#resume?.();
+  }
+
   close(): void {
     this.#isClosed = true;
+    this.#resume?.();
     this.#client.readers.delete(this);
     this.#onClose();
   }
@@ -85,6 +93,10 @@ export class KafkaLogReader implements LogSubscription {
     const partition = this.#partition;
     const isClosed = (): boolean => this.#isClosed;
     while (!this.#isClosed) {
+      if (this.#isHeld) {
+        await new Promise<void>((resume) => (this.#resume = resume));
+        continue;
+      }
       let fetched: Fetched;
       try {
         if (this.#offset < partition.base) await this.#assertInRange();

@@ -61,11 +61,10 @@ export function needsRepair(error: unknown): error is TaskdError {
 export interface LogSubscription {
   /** Checks the end of the log again. `caughtUp` is called when this check is complete. */
   poke(): void;
-  /**
-   * While `isHeld` is true, no more records are requested. Those that were requested before still arrive. Only a log for
-   * which each request is a call to a broker has this method.
-   */
-  hold?(isHeld: boolean): void;
+  /** While `isHeld` is true, no more records are requested. Those that were requested before still arrive. */
+  hold(isHeld: boolean): void;
+  /** True if each request is a call of its own to a broker. */
+  readonly isRemote?: boolean | undefined;
   close(): void;
 }
 

@@ -23,7 +23,7 @@ function driverOn(
     appendProblem: new TaskdError(ErrorCode.STORAGE_FULL, 'the disk is full'),
     read: (_offset, given) => {
       reader = given;
-      return { poke: () => {}, close: () => {} };
+      return { hold() {}, poke: () => {}, close: () => {} };
     },
     offsetAt: () => Promise.resolve(0),
     trimBefore: () => Promise.resolve(),

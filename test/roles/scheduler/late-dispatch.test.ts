@@ -24,6 +24,7 @@ t.test('a run that is cancelled while its arguments are read from the log never 
       });
       asked();
       return {
+        hold() {},
         poke: () => subscription.poke(),
         close: () => {
           isClosed = true;

@@ -21,6 +21,7 @@ t.test('the apps are not listed before their shards have been read', async (t) =
   log.read = (offset, reader) => {
     const reading = mayRead.then(() => read(offset, reader));
     return {
+      hold() {},
       poke: () => void reading.then((each) => each.poke()),
       close: () => void reading.then((each) => each.close()),
     };

@@ -76,23 +76,22 @@ t.test('a checkpoint keeps the count, and the code of a refusal that is not writ
   t.match([...loaded.facts.refusedSince(0)], [{ run: refused }]);
 });
 
-t.test('a checkpoint of more than 512 MiB is loaded, unless it is cut off', async (t) => {
+t.test('a checkpoint of more than 4 GiB is loaded, unless it is cut off', async (t) => {
   const h = new Harness();
   h.acquire();
   const run = h.client(encode.submit(keyed));
   const state = Buffer.concat(h.core.checkpoints.save());
-  // Two parts of 256 MiB with only the unknown field 2047.
+  // A part of 256 MiB with only the unknown field 2047.
   const header = Buffer.from('0a8780808001fa7f8080808001', 'hex');
-  const partBytes = header.length + 2 ** 28;
-  const bytes = Buffer.alloc(2 * partBytes + state.length);
-  for (const [i, piece] of [header, header, state].entries()) bytes.set(piece, i * partBytes);
-  const load = (length: number): ShardCore => {
+  const filler = Buffer.alloc(header.length + 2 ** 28);
+  filler.set(header);
+  const load = (last: Uint8Array): ShardCore => {
     const core = new ShardCore(h.wallMs, { planner: everyPlanner });
-    core.checkpoints.load(bytes.subarray(0, length), 0);
+    core.checkpoints.load([...Array(17).fill(filler), last], 0);
     return core;
   };
-  t.equal(load(bytes.length).views.runWithKey(appId, 'k'), run);
-  t.throws(() => load(bytes.length - 1), /cut off/);
+  t.equal(load(state).views.runWithKey(appId, 'k'), run);
+  t.throws(() => load(state.subarray(0, -1)), /cut off/);
 });
 
 t.test("a backfill rejects at the job's limit of unfinished runs", async (t) => {

@@ -77,7 +77,7 @@ t.test('the runtime closes when the beginning of its log is lost', async (t) => 
     append: () => new Promise(() => {}),
     read: (_, each) => {
       reader = each;
-      return { poke() {}, close() {} };
+      return { hold() {}, poke() {}, close() {} };
     },
     offsetAt: () => Promise.resolve(0),
     trimBefore: () => Promise.resolve(),

@@ -188,6 +188,7 @@ class TaskLogReader implements LogSubscription {
   #isAwake = false;
   #isReading = false;
   #isClosed = false;
+  #isHeld = false;
   #checkedMs = 0;
   #check: Timer | undefined;
   /** Chunks that were read from the file, to be processed in the next turn. */
@@ -210,6 +211,11 @@ class TaskLogReader implements LogSubscription {
       this.#isAwake = false;
       this.#read();
     });
+  }
+
+  hold(isHeld: boolean): void {
+    this.#isHeld = isHeld;
+    if (!isHeld) this.poke();
   }
 
   close(): void {
@@ -255,7 +261,7 @@ class TaskLogReader implements LogSubscription {
    * turns.
    */
   #advance(): void {
-    if (this.#isReading || this.#isClosed) return;
+    if (this.#isReading || this.#isClosed || this.#isHeld) return;
     const { refusal, logStart } = this.#partition;
     if (!this.#partition.isServing) {
       if (refusal !== undefined) this.#reader.trouble?.(refusal);
@@ -273,7 +279,7 @@ class TaskLogReader implements LogSubscription {
       if (!this.#deliver(chunk)) return;
     }
     while (this.#offset < this.#partition.highWatermark) {
-      if (bytes > turnBytes) {
+      if (bytes > turnBytes || this.#isHeld) {
         this.poke();
         return;
       }

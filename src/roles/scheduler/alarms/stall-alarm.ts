@@ -11,6 +11,7 @@ import { DirectAlarm, type Finding } from './direct-alarm.js';
 
 export type WatchedShard = Pick<ShardDriver, 'isCurrent' | 'isDamaged' | 'isWriting' | 'loadedBatches'> & {
   readonly core: Pick<ShardDriver['core'], 'nextOffset'>;
+  readonly staleGuard?: Pick<ShardDriver['staleGuard'], 'isBehind'>;
 };
 
 export class StallAlarm extends DirectAlarm {
@@ -39,16 +40,19 @@ export class StallAlarm extends DirectAlarm {
     let isStalled = false;
     let isLoading = this.#shards === undefined;
     let loaded = 0;
-    this.#shards?.forEach(({ isCurrent, isDamaged, isWriting, loadedBatches, core: { nextOffset } }, shard) => {
-      const before = this.#offsets[shard];
-      // A shard is stalled if it hasn't advanced since the last check, although it is writing or is not caught up.
-      if (before === nextOffset && !isDamaged && (isWriting || !isCurrent)) isStalled = true;
-      if (isCurrent || before !== undefined) this.#offsets[shard] = nextOffset;
-      else if (!isDamaged) {
-        isLoading = true;
-        loaded += nextOffset + loadedBatches;
-      }
-    });
+    this.#shards?.forEach(
+      ({ isCurrent, isDamaged, isWriting, loadedBatches, staleGuard, core: { nextOffset } }, shard) => {
+        const before = this.#offsets[shard];
+        // A shard is stalled if it hasn't advanced since the last check, although it is writing or is not caught up.
+        const isExcused = isDamaged || staleGuard?.isBehind;
+        if (before === nextOffset && !isExcused && (isWriting || !isCurrent)) isStalled = true;
+        if (isCurrent || before !== undefined) this.#offsets[shard] = nextOffset;
+        else if (!isExcused) {
+          isLoading = true;
+          loaded += nextOffset + loadedBatches;
+        }
+      },
+    );
     // Shards share a connection and a thread while they load. So loading is stalled only if none of them advances.
     if (isLoading && loaded === this.#loaded) isStalled = true;
     this.#loaded = loaded;

@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
+import { eachOf, isBreak, type Sliced } from '../../../base/sliced.js';
 import { calendarProblem, calendarsMax, limitsProblem } from '../../../model/policy-rules.js';
 import { replayRulesResumptions } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -7,6 +8,7 @@ import { isStricter } from './dispatch/control.js';
 import { Pauses, pausedProcessorsMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';
 import type { RunMachine } from './runs/run-machine.js';
+import { newestFirst } from './runs/saved-runs.js';
 import type { ShardState } from './shard-state.js';
 
 /** Applies the records that concern a whole app: AppLimits, AppPause, PauseCopy, CalendarPut and AppDelete. */
@@ -107,19 +109,21 @@ export class AppMachine {
     return this.#state.queues.apps.get(appId)?.outboxKeys?.release(keys, offset) ?? false;
   }
 
-  deleted(appId: number, offset: number, appendMs: number): boolean {
+  *deleted(appId: number, offset: number, appendMs: number): Sliced<boolean> {
     const { runs, queues, jobs, relations } = this.#state;
     const app = queues.app(appId);
-    for (const { name } of jobs.ofApp(appId)) this.#jobs.deleted(appId, name, offset, appendMs);
-    const live: number[] = [];
-    runs.each((row) => {
-      if (runs.isLive(row) && queues.of(row).app === app) live.push(runs.id.get(row));
-    });
-    for (const id of live.sort((a, b) => b - a)) this.#runs.cancelFinally(id, offset, appendMs);
-    while (app.dead.head !== 0) this.#runs.discarded(runs.id.get(app.dead.head), offset, appendMs);
+    yield* eachOf(jobs.ofApp(appId), ({ name }) => this.#jobs.deleted(appId, name, offset, appendMs));
+    const live = yield* newestFirst(runs, (row) => runs.isLive(row) && queues.of(row).app === app);
+    yield* live.each((id) => this.#runs.cancelFinally(id, offset, appendMs));
+    for (let i = 0; app.dead.head !== 0; i++) {
+      this.#runs.discarded(runs.id.get(app.dead.head), offset, appendMs);
+      if (isBreak(i)) yield;
+    }
     // A part can still succeed while it is being cancelled. That must not repeat a summary.
-    for (const [row, group] of relations.groups) if (queues.of(row).app === app) group.isProvisional = false;
-    app.idempotencyKeys?.clear();
+    yield* eachOf(relations.groups, ([row, group]) => {
+      if (queues.of(row).app === app) group.isProvisional = false;
+    });
+    if (app.idempotencyKeys) yield* app.idempotencyKeys.clear();
     app.limits = app.idempotencyKeys = undefined;
     app.limitedAt = 0;
     app.pauses = undefined;

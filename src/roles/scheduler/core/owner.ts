@@ -16,6 +16,7 @@
  * - All sessions end when the shard gets a new owner, or when the same owner acquires it again.
  */
 
+import { eachOf, type Sliced } from '../../../base/sliced.js';
 import { restoreGapMin } from '../../../model/run-id.js';
 import { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -149,15 +150,16 @@ export class Owner implements Observer {
   }
 
   /** Call this when this process has acquired the shard. `appendMs` is the append time of its Acquire. */
-  activate(appendMs: number): void {
+  *activate(appendMs: number): Sliced {
     const { runs, gates, jobs, waits, journals, waitTimers } = this.#state;
-    this.#isActive = true;
     this.#resume(this.#monoMs);
     this.#ends.activate(this.#monoMs);
     const elapsedMs = this.#state.logClock.elapsedAt(this.#monoMs);
     gates.activate(elapsedMs);
-    for (const job of jobs.all()) if (job.isInForce && job.policy.after.length > 0) jobs.woken.add(job);
-    for (const job of jobs.all()) if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
+    yield* eachOf(jobs.all(), (job) => {
+      if (job.isInForce && job.policy.after.length > 0) jobs.woken.add(job);
+      if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
+    });
     waits.activate(elapsedMs, appendMs);
     this.#state.compensations.activate(this.#monoMs, appendMs);
     this.#state.windDowns.activate(this.#monoMs, appendMs);
@@ -165,6 +167,7 @@ export class Owner implements Observer {
     this.#state.throttles.activate(elapsedMs, appendMs);
     waitTimers.activate(elapsedMs, appendMs);
     for (const [row, journal] of journals.byRow) if (runs.isLive(row)) waitTimers.armAll(journal, appendMs);
+    this.#isActive = true;
   }
 
   #resume(monoMs: number): void {
@@ -404,14 +407,7 @@ export class Owner implements Observer {
 
   /** Call this when a log check begun at `beganMs` confirms our ownership. Answers older pings and claims. */
   logChecked(beganMs: number, nowMs: number): void {
-    if (this.#pings.length > 0) {
-      const later: WaitingPing[] = [];
-      for (const ping of this.#pings) {
-        if (ping.arrivedMs > beganMs) later.push(ping);
-        else this.#answer(ping, nowMs);
-      }
-      this.#pings = later;
-    }
+    this.answerPings(beganMs, nowMs);
     if (this.#claims.length === 0) return;
     const later: WaitingClaim[] = [];
     for (const waiting of this.#claims) {
@@ -423,6 +419,16 @@ export class Owner implements Observer {
       else this.#handleClaim(session, claim, nowMs);
     }
     this.#claims = later;
+  }
+
+  answerPings(beganMs: number, nowMs: number): void {
+    if (this.#pings.length === 0) return;
+    const later: WaitingPing[] = [];
+    for (const ping of this.#pings) {
+      if (ping.arrivedMs > beganMs) later.push(ping);
+      else this.#answer(ping, nowMs);
+    }
+    this.#pings = later;
   }
 
   #answer({ session, sentMs }: WaitingPing, nowMs: number): void {

@@ -1,7 +1,7 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { ErrorCode } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
-import { atOnce } from '../../../base/sliced.js';
+import { atOnce, type Sliced } from '../../../base/sliced.js';
 import {
   replayRulesBudgets,
   replayRulesCheckpoints,
@@ -23,7 +23,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { AppMachine } from './app-machine.js';
-import { applyAudited, isAudited } from './audit/audit-recorder.js';
+import { applyAudited, applyingAudited, isAudited } from './audit/audit-recorder.js';
 import { applyBudgetPut } from './budgets/budget-machine.js';
 import { Eraser } from './erasure/eraser.js';
 import { noBytes, tryDecode } from './hot-records.js';
@@ -114,6 +114,19 @@ const writers: Uint8Array = new Uint8Array(128);
 const firstRules: Uint8Array = new Uint8Array(128);
 for (const [type, mask, rules = 0] of recordTypes) [writers[type], firstRules[type]] = [mask, rules];
 
+/** These records can concern all runs of a shard, so they are applied as sliced work. */
+const longTypes = [
+  RecordType.ACQUIRE,
+  RecordType.APP_DELETE,
+  RecordType.BUDGET_PUT,
+  RecordType.RUN_ERASE,
+  RecordType.RUNS_EXPIRED,
+  RecordType.ERASURES_DONE,
+  RecordType.RUNS_FORGOTTEN,
+] as const;
+const isLong: Uint8Array = new Uint8Array(128);
+for (const type of longTypes) isLong[type] = 1;
+
 type Codec<T> = { decode(value: Uint8Array): T };
 
 /**
@@ -155,19 +168,46 @@ export class Replayer {
     this.#eraser = new Eraser(state, this.runs);
   }
 
+  /** True if the time for applying the record can grow with the state. */
+  mayTakeLong({ type }: StoredRecord): boolean {
+    return isLong[type] === 1;
+  }
+
   /** Returns true if the record took effect. */
   apply(record: StoredRecord, batch: CommittedBatch): boolean {
+    if (isLong[record.type] === 1) return atOnce(this.applying(record, batch));
+    if (!this.#begin(record, batch)) return this.#end(record, batch, false);
+    const appendMs = batch.appendTimestampMs;
+    return this.#end(
+      record,
+      batch,
+      this.#isAudited(record) ? this.#applyAudited(record, appendMs) : this.#apply(record, appendMs),
+    );
+  }
+
+  /** `apply` as sliced work. */
+  *applying(record: StoredRecord, batch: CommittedBatch): Sliced<boolean> {
+    if (isLong[record.type] !== 1) return this.apply(record, batch);
+    if (!this.#begin(record, batch)) return this.#end(record, batch, false);
+    const work = this.#applyLong(record, batch.appendTimestampMs);
+    return this.#end(record, batch, yield* this.#isAudited(record) ? applyingAudited(this.#state, record, work) : work);
+  }
+
+  /** Returns false if the record is forbidden or a repetition. */
+  #begin(record: StoredRecord, batch: CommittedBatch): boolean {
     this.target.decidedRun = -1;
     this.target.decidedJob = undefined;
     this.#state.appendMs = batch.appendTimestampMs;
-    let tookEffect = false;
-    if (((writers[record.type] ?? 0) & (1 << batch.batchClass)) === 0) {
-      this.#state.forbiddenRecords++;
-    } else if (isAudited(record) && this.#state.rules >= replayRulesTeam) {
-      tookEffect = !this.#isRepeat(record, batch.batchClass) && this.#applyAudited(record, batch.appendTimestampMs);
-    } else {
-      tookEffect = !this.#isRepeat(record, batch.batchClass) && this.#apply(record, batch.appendTimestampMs);
-    }
+    if (((writers[record.type] ?? 0) & (1 << batch.batchClass)) !== 0) return !this.#isRepeat(record, batch.batchClass);
+    this.#state.forbiddenRecords++;
+    return false;
+  }
+
+  #isAudited(record: StoredRecord): boolean {
+    return isAudited(record) && this.#state.rules >= replayRulesTeam;
+  }
+
+  #end(record: StoredRecord, batch: CommittedBatch, tookEffect: boolean): boolean {
     if (!tookEffect) {
       this.#state.voidRecords++;
       this.#eraser.voided(record, batch.appendTimestampMs);
@@ -373,17 +413,6 @@ export class Replayer {
         const message = this.#command(taskd.CalendarPut, value, offset);
         return message !== undefined && this.#apps.calendarPut(message, offset);
       }
-      case RecordType.BUDGET_PUT: {
-        const message = this.#command(taskd.BudgetPut, value, offset);
-        return message !== undefined && applyBudgetPut(state, message, offset);
-      }
-      case RecordType.APP_DELETE: {
-        const message = this.#command(taskd.AppDelete, value, offset);
-        if (message === undefined) return false;
-        const erases = message.erase && state.rules >= replayRulesErasure;
-        if (erases && !this.#eraser.appErased(message.appId, offset, appendMs)) return false;
-        return this.#apps.deleted(message.appId, offset, appendMs);
-      }
       case RecordType.APP_PAUSE: {
         const message = this.#command(taskd.AppPause, value, offset);
         return message !== undefined && this.#apps.paused(message, offset, appendMs);
@@ -408,34 +437,14 @@ export class Replayer {
         const message = tryDecode(taskd.OutboxRelease, value);
         return message !== undefined && this.#apps.outboxReleased(message, offset);
       }
-      // Erasure and retention.
-      case RecordType.RUN_ERASE: {
-        const message = this.#command(taskd.RunErase, value, offset);
-        return message !== undefined && this.#eraser.erased(message, offset, appendMs);
-      }
       case RecordType.APP_RETENTION: {
         const message = this.#command(taskd.AppRetention, value, offset);
         return message !== undefined && this.#eraser.retained(message, offset, appendMs);
-      }
-      case RecordType.RUNS_EXPIRED: {
-        const message = this.#decision(taskd.RunsExpired, value);
-        if (message !== undefined) this.#eraser.expired(message, offset, appendMs);
-        return message !== undefined;
-      }
-      case RecordType.ERASURES_DONE: {
-        const message = this.#decision(taskd.ErasuresDone, value);
-        if (message === undefined) return false;
-        state.erasures.done(message, appendMs);
-        // Not with the erasure itself, so that a client that was refused just before it still gets its reason.
-        if (state.rules >= replayRulesTogether) state.verdicts.dropMessages(message.relayedBefore);
-        return true;
       }
       // The shard and its log.
       case RecordType.WORKER_ALIVE:
       case RecordType.CHECKPOINT_PIECE:
         return true;
-      case RecordType.ACQUIRE:
-        return this.#acquired(tryDecode(taskd.Acquire, value), offset);
       case RecordType.RELEASE:
         // The shard has no owner until the next Acquire.
         if (this.#decision(taskd.Release, value) === undefined) return false;
@@ -459,13 +468,50 @@ export class Replayer {
         if (message !== undefined) state.firesHeldUntilMs = message.untilMs ?? Number.POSITIVE_INFINITY;
         return message !== undefined;
       }
-      case RecordType.RUNS_FORGOTTEN: {
-        const message = this.#decision(taskd.RunsForgotten, value);
-        if (message !== undefined) this.runs.forgotten(message);
-        return message !== undefined;
-      }
       default:
         return this.#decisionOnLease(type, value, offset, appendMs);
+    }
+  }
+
+  *#applyLong({ type, offset, value = noBytes }: StoredRecord, appendMs: number): Sliced<boolean> {
+    const state = this.#state;
+    if (state.rules < firstRules[type]!) return false;
+    switch (type as (typeof longTypes)[number]) {
+      case RecordType.ACQUIRE:
+        return yield* this.#acquired(tryDecode(taskd.Acquire, value), offset);
+      case RecordType.APP_DELETE: {
+        const message = this.#command(taskd.AppDelete, value, offset);
+        if (message === undefined) return false;
+        const erases = message.erase && state.rules >= replayRulesErasure;
+        if (erases && !(yield* this.#eraser.appErased(message.appId, offset, appendMs))) return false;
+        return yield* this.#apps.deleted(message.appId, offset, appendMs);
+      }
+      case RecordType.BUDGET_PUT: {
+        const message = this.#command(taskd.BudgetPut, value, offset);
+        return message !== undefined && (yield* applyBudgetPut(state, message, offset));
+      }
+      case RecordType.RUN_ERASE: {
+        const message = this.#command(taskd.RunErase, value, offset);
+        return message !== undefined && (yield* this.#eraser.erased(message, offset, appendMs));
+      }
+      case RecordType.RUNS_EXPIRED: {
+        const message = this.#decision(taskd.RunsExpired, value);
+        if (message !== undefined) yield* this.#eraser.expired(message, offset, appendMs);
+        return message !== undefined;
+      }
+      case RecordType.ERASURES_DONE: {
+        const message = this.#decision(taskd.ErasuresDone, value);
+        if (message === undefined) return false;
+        yield* state.erasures.done(message, appendMs);
+        // Not with the erasure itself, so that a client that was refused just before it still gets its reason.
+        if (state.rules >= replayRulesTogether) state.verdicts.dropMessages(message.relayedBefore);
+        return true;
+      }
+      case RecordType.RUNS_FORGOTTEN: {
+        const message = this.#decision(taskd.RunsForgotten, value);
+        if (message !== undefined) yield* this.runs.forgotten(message);
+        return message !== undefined;
+      }
     }
   }
 
@@ -531,14 +577,14 @@ export class Replayer {
    * that another process has acquired the shard in the meantime. A higher number is invalid: if jumps were allowed, one
    * record could jump to the maximum value and leave no generation for the next owner.
    */
-  #acquired(message: taskd.Acquire | undefined, offset: number): boolean {
+  *#acquired(message: taskd.Acquire | undefined, offset: number): Sliced<boolean> {
     const { ownership } = this.#state;
     if (message === undefined || message.generation !== ownership.generation + 1) return false;
     if (message.rules > this.#state.rules) {
       const wasFirst = this.#state.rules === replayRulesFirst;
       const getsRecencies = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
       this.#state.rules = message.rules;
-      if (getsRecencies) this.#state.recencies.rulesChanged(atOnce(rowsById(this.#state.runs)));
+      if (getsRecencies) yield* this.#state.recencies.rulesChanged(yield* rowsById(this.#state.runs));
       if (wasFirst) this.runs.rulesChanged();
     }
     ownership.epoch = offset;

@@ -1,4 +1,5 @@
 import { sameBytes } from '../../../base/bytes.js';
+import { atOnce, type Sliced } from '../../../base/sliced.js';
 import type { LabelList } from '../../../model/labels.js';
 import { releaseFor, uncheckedRelease } from '../../../model/releases.js';
 import type { MemoryLevel } from '../../../model/state-growth.js';
@@ -214,11 +215,36 @@ export class ShardCore {
     return this.#state.deadLetters.droppedTotal;
   }
 
-  /** Applies a batch of the log. `monoMs`: the current time. */
+  /** True if the time for replaying the batch can grow with the state. A server must use `replaying` then. */
+  mayTakeLong({ records }: CommittedBatch): boolean {
+    for (const record of records) if (this.#replayer.mayTakeLong(record)) return true;
+    return false;
+  }
+
+  /** Applies a batch of the log at once. `monoMs`: the current time. */
   replay(batch: CommittedBatch, monoMs: number): void {
+    this.#committed(monoMs);
+    this.#apply(batch, this.#time(monoMs));
+  }
+
+  /**
+   * `replay` as sliced work. Until its end, call neither `decide` nor another method that passes the log. At a break, a
+   * record may have been applied to only some of its runs, and `nextOffset` has not passed it yet.
+   */
+  *replaying(batch: CommittedBatch, monoMs: number): Sliced {
+    this.#committed(monoMs);
+    this.#beginBatch(batch, this.#time(monoMs));
+    for (const record of batch.records) {
+      const tookEffect = yield* this.#replayer.applying(record, batch);
+      if (record.type === RecordType.ACQUIRE) yield* this.#afterAcquire(record, tookEffect, batch.appendTimestampMs);
+      else this.#afterRecord(record, tookEffect, batch);
+    }
+    this.#state.nextOffset = batch.baseOffset + batch.records.length;
+  }
+
+  #committed(monoMs: number): void {
     this.#owner.logRead(this.#time(monoMs));
     this.#state.uncommittedFrom = Number.POSITIVE_INFINITY;
-    this.#apply(batch, this.#time(monoMs));
   }
 
   /**
@@ -243,13 +269,21 @@ export class ShardCore {
   }
 
   #apply(batch: CommittedBatch, monoMs: number): void {
+    this.#beginBatch(batch, monoMs);
+    for (const record of batch.records) {
+      const tookEffect = this.#replayer.apply(record, batch);
+      if (record.type === RecordType.ACQUIRE) atOnce(this.#afterAcquire(record, tookEffect, batch.appendTimestampMs));
+      else this.#afterRecord(record, tookEffect, batch);
+    }
+    this.#state.nextOffset = batch.baseOffset + batch.records.length;
+  }
+
+  #beginBatch(batch: CommittedBatch, monoMs: number): void {
     const { logClock, waits, waitTimers } = this.#state;
     logClock.batchRead(batch.appendTimestampMs, monoMs);
     waits.observeTime(logClock.elapsedMs);
     waitTimers.observeTime(logClock.elapsedMs);
     this.#state.space.count(batch);
-    for (const record of batch.records) this.#replayRecord(record, batch);
-    this.#state.nextOffset = batch.baseOffset + batch.records.length;
   }
 
   /**
@@ -303,6 +337,11 @@ export class ShardCore {
       nextOffset >= state.nextOffset ? Number.POSITIVE_INFINITY : Math.max(nextOffset, state.uncommittedFrom);
     state.nextOffset = Math.max(state.nextOffset, nextOffset);
     if (this.#owner.isActive) this.#owner.logChecked(this.#time(beganMs), this.#time(nowMonoMs));
+  }
+
+  /** Like `caughtUp`, if the check has found records that aren't replayed yet, but no Acquire. Answers only pings. */
+  ownershipChecked(beganMs: number, nowMonoMs: number): void {
+    if (this.#owner.isActive) this.#owner.answerPings(this.#time(beganMs), this.#time(nowMonoMs));
   }
 
   // Workers. Calls with an unknown session id are ignored, because that session has ended.
@@ -603,12 +642,9 @@ export class ShardCore {
     else this.#effects.add({ kind: 'decided', offset });
   }
 
-  #replayRecord(record: StoredRecord, batch: CommittedBatch): void {
+  #afterRecord(record: StoredRecord, tookEffect: boolean, batch: CommittedBatch): void {
     const owner = this.#owner;
-    const tookEffect = this.#replayer.apply(record, batch);
-    if (record.type === RecordType.ACQUIRE) {
-      this.#afterAcquire(record, tookEffect, batch.appendTimestampMs);
-    } else if (record.type === RecordType.RELEASE) {
+    if (record.type === RecordType.RELEASE) {
       if (tookEffect) this.audit.markLogged(tryDecode(taskd.Release, record.value ?? noBytes)?.auditLogged ?? 0);
       if (tookEffect && owner.isActive) this.#depose();
     } else if (owner.isActive) {
@@ -618,12 +654,17 @@ export class ShardCore {
     }
   }
 
-  #afterAcquire(record: StoredRecord, tookEffect: boolean, appendMs: number): void {
+  *#afterAcquire(record: StoredRecord, tookEffect: boolean, appendMs: number): Sliced {
     const nonce = tryDecode(taskd.Acquire, record.value ?? noBytes)?.nonce ?? noBytes;
     if (this.#nonce !== undefined && sameBytes(nonce, this.#nonce)) {
+      const own = this.#nonce;
+      for (const _ of tookEffect ? this.#owner.activate(appendMs) : []) {
+        yield;
+        // `abandon` or `acquire` has dropped what was prepared.
+        if (this.#nonce !== own) return;
+      }
       this.#nonce = undefined;
       if (tookEffect) {
-        this.#owner.activate(appendMs);
         this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax);
         this.#effects.add({ kind: 'active', epoch: record.offset });
       } else {

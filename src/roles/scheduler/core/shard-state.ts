@@ -191,7 +191,7 @@ export class ShardState {
   readonly notes: LeaseNotes = new LeaseNotes(this.runs);
   readonly verdicts: Verdicts = new Verdicts();
   readonly audit: AuditTrail = new AuditTrail();
-  readonly erasures: Erasures = new Erasures();
+  readonly erasures: Erasures = new Erasures(this);
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;
   readonly space: LogSpace = new LogSpace();

@@ -7,18 +7,21 @@
  *
  * After a crash or a takeover, the owner repeats the round. The history ignores repetitions.
  */
+
 import { digestBytes, digestsIn } from '../../../base/digest.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { NumberList } from '../../../base/number-list.js';
+import type { Sliced } from '../../../base/sliced.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import { pageSize } from '../../../runtime/paging.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { inSlices } from '../../../runtime/slices.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { sortedSet } from '../core/checkpoints/log-space.js';
 import { inParts } from '../core/checkpoints/section.js';
 import type { Unrelayed } from '../core/erasure/erasures.js';
 import type { DatedDigest } from '../core/erasure/mentions.js';
@@ -82,6 +85,8 @@ export class ErasureRelay {
   check(driver: ShardDriver): void {
     const { state, core } = driver;
     if (core.erasures.unrelayed.length === 0 || state !== 'active' || this.#busy.has(driver)) return;
+    // Replay may still be filling the last entry.
+    if (driver.standstill.isOn) return;
     if (core.nextOffset > this.#progress.of(driver).writtenAt && this.#apps.isCaughtUp) void this.#try(driver);
   }
 
@@ -124,7 +129,8 @@ export class ErasureRelay {
           part.map((each) => ({ ...about(entry), ...each })),
         );
       }
-      for await (const artifacts of artifactsIn(driver, entry.records)) {
+      const offsets = await inSlices(this.#runtime.clock, sortedCopy(entry.records));
+      for await (const artifacts of artifactsIn(driver, offsets)) {
         await this.#append(driver, [{ ...about(entry), artifacts, artifactsMs: entry.appendMs }]);
       }
     }
@@ -163,10 +169,15 @@ function* byTime(digests: readonly DatedDigest[]): Generator<Pick<Erasure, 'arti
   }
 }
 
+function* sortedCopy(offsets: NumberList): Sliced<Float64Array> {
+  const copy = new NumberList();
+  yield* offsets.each((offset) => copy.push(offset));
+  return yield* copy.takeSortedSet();
+}
+
 /** Yields the digests that the records at these offsets name, joined in parts. */
-async function* artifactsIn({ records }: ShardDriver, offsets: readonly number[]): AsyncGenerator<Uint8Array> {
+async function* artifactsIn({ records }: ShardDriver, sorted: Float64Array): AsyncGenerator<Uint8Array> {
   const found = new Set<string>();
-  const sorted = sortedSet(offsets);
   for (let at = 0; at < sorted.length; at += stepRecords) {
     for (const record of await records.all([...sorted.subarray(at, at + stepRecords)])) {
       if (record?.value !== undefined) for (const hex of digestsIn(record.value)) found.add(hex);

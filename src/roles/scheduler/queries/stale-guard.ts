@@ -25,6 +25,8 @@ const silentMs = 2_000;
  * without waiting. This continues until the log is reachable again, or until `Scheduler.setCutOff` makes all queries
  * fail.
  *
+ * In a standstill (see shard/standstill.ts), queries wait for its end, as long as its lookout reaches the log.
+ *
  * Even while the broker seems down, a query that names a record by its offset waits for a check, for up to
  * `recordWaitMs`. The broker may have just restarted with an older copy of the log, in which that offset refers to a
  * different record.
@@ -36,6 +38,8 @@ export class StaleGuard {
   #checkedMs: number = Number.NEGATIVE_INFINITY;
   #answeredMs: number = Number.POSITIVE_INFINITY;
   #isLogAway = false;
+  /** True from the start of a standstill until the state is fresh again. */
+  #hasFallenBehind = false;
   readonly #waiting = new Map<Timer, () => void>();
   /** The callers of `whenChecked`. */
   readonly #checking = new Map<Timer, { readonly sinceMs: number; answer(isChecked: boolean): void }>();
@@ -58,6 +62,11 @@ export class StaleGuard {
     return this.#clock.monotonicMs() - this.#answeredMs > silentMs;
   }
 
+  /** True if the log is reachable, and the state lacks records only because of a standstill. */
+  get isBehind(): boolean {
+    return this.#hasFallenBehind && Number.isFinite(this.#answeredMs) && !this.isSilent;
+  }
+
   /**
    * Calls `answer` now if the query need not wait. Otherwise calls it after a check of the log, or after a timeout.
    * `namesRecord` is true if the query names a record by its offset.
@@ -67,7 +76,7 @@ export class StaleGuard {
       answer();
       return;
     }
-    const timer = this.#clock.timer(namesRecord ? recordWaitMs : waitMs, () => {
+    const timer = this.#giveUpAfter(namesRecord ? recordWaitMs : waitMs, () => {
       this.#isLogAway = true;
       this.#waiting.delete(timer);
       answer();
@@ -85,7 +94,7 @@ export class StaleGuard {
       answer(false);
       return;
     }
-    const timer = this.#clock.timer(waitMs, () => {
+    const timer = this.#giveUpAfter(waitMs, () => {
       this.#checking.delete(timer);
       answer(false);
     });
@@ -99,13 +108,25 @@ export class StaleGuard {
     this.#answeredMs = this.#clock.monotonicMs();
     if (this.#checking.size > 0) this.#answerChecked(beganMs);
     if (!this.#isFresh()) return;
-    this.#isLogAway = false;
+    this.#isLogAway = this.#hasFallenBehind = false;
     this.release();
   }
 
   /** Call this when a read of the log has failed. Earlier checks no longer count. */
   logFailed(): void {
     this.#checkedMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Call this when a standstill begins. */
+  fallsBehind(): void {
+    this.#checkedMs = Number.NEGATIVE_INFINITY;
+    this.#hasFallenBehind = true;
+  }
+
+  /** Call this when the lookout of a standstill has reached the end of the log. */
+  lookedAhead(): void {
+    this.#answeredMs = this.#clock.monotonicMs();
+    this.#isLogAway = false;
   }
 
   /** Lets all waiting queries continue. */
@@ -117,6 +138,15 @@ export class StaleGuard {
       timer.cancel();
       answer();
     }
+  }
+
+  #giveUpAfter(delayMs: number, giveUp: () => void): Timer {
+    const check = (): void => {
+      if (this.isBehind) timer = this.#clock.timer(waitMs, check);
+      else giveUp();
+    };
+    let timer = this.#clock.timer(delayMs, check);
+    return { cancel: () => timer.cancel() };
   }
 
   #answerChecked(beganMs: number): void {

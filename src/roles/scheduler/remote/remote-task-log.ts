@@ -107,6 +107,7 @@ export class RemoteTaskLog implements TaskLog {
     const fetcher = new Fetcher(this.#runtime, callers, topics, position, events, { skipsGivenUp: true });
     this.#readers.add(fetcher);
     return {
+      isRemote: true,
       poke: () => fetcher.poke(),
       hold: (isHeld) => (isHeld ? fetcher.hold() : fetcher.resume()),
       close: () => {

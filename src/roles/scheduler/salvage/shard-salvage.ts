@@ -11,6 +11,7 @@
  * Schedulers load that log like any trimmed one. Those that are running find their position trimmed, and drop what they
  * have replayed from the lost records. So all agree, and the guesses made here are no part of the replay rules.
  */
+import { ByteQueue } from '../../../base/byte-queue.js';
 import { ErrorCode } from '../../../base/errors.js';
 import { recordBytesMax } from '../../../base/limits.js';
 import { erasedRunsMax } from '../../../model/erasure.js';
@@ -303,7 +304,7 @@ export class ShardSalvage {
     const offsets = new Set(newest.pieces);
     const pieces: Uint8Array[] = [];
     for await (const { offset, value } of this.#ownersRecords()) if (offsets.has(offset)) pieces.push(value!);
-    this.#checkpoints.load(Buffer.concat(pieces), 0);
+    this.#checkpoints.load(pieces, 0);
     return true;
   }
 
@@ -507,13 +508,14 @@ export class ShardSalvage {
     // A new epoch voids the decisions that a running owner has still in flight.
     state.ownership.epoch = start;
     const asOf = (state.nextOffset = offset);
-    const bytes = Buffer.concat(this.#checkpoints.save());
-    const about = { epoch: start, asOf, bytes: bytes.length, weight: this.#checkpoints.weight, logBytes: carriedBytes };
+    const parts = this.#checkpoints.save();
+    const { bytes } = new ByteQueue(parts);
+    const about = { epoch: start, asOf, bytes, weight: this.#checkpoints.weight, logBytes: carriedBytes };
     for (let copy = 0; copy < 2; copy++) {
       const pieces: number[] = [];
-      for (let at = 0; at < bytes.length; at += pieceBytes) {
+      for (const unwritten = new ByteQueue(parts); unwritten.bytes > 0; ) {
         pieces.push(offset);
-        yield batch(RecordType.CHECKPOINT_PIECE, bytes.subarray(at, at + pieceBytes));
+        yield batch(RecordType.CHECKPOINT_PIECE, unwritten.take(pieceBytes));
       }
       yield batch(RecordType.CHECKPOINT, taskd.Checkpoint.encode({ ...about, pieces }).finish());
     }

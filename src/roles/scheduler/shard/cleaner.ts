@@ -4,7 +4,7 @@
  * the next begins.
  *
  * 1. Write a checkpoint: first the state, split into records called *pieces*, then a Checkpoint record that lists the
- *    pieces.
+ *    pieces. The shard stands still while the state is encoded: see standstill.ts.
  * 2. Choose a new start of the log, the *base*. The base is never above the previous checkpoint, so the log always
  *    keeps two checkpoints. If a trim would free too little space, the round ends here.
  * 3. Find the records below the base that the state still refers to, and copy them into Carry records.
@@ -30,6 +30,10 @@
 
 import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { NumberList } from '../../../base/number-list.js';
+import { ampleBytes } from '../../../base/pool-sizes.js';
+import { eachOf, type Sliced } from '../../../base/sliced.js';
+import type { Problem } from '../../../model/problem.js';
 import { replayRulesCheckpoints, replayRulesFullDisk } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
@@ -92,9 +96,13 @@ const postponedMax = 2;
 const burstRecords = 10_000;
 /** The longest backoff after a failed round, as a multiple of `roundMs`. */
 const backoffRoundsMax = 128;
+/** Failures become a problem of the cluster's health when they have gone on for this multiple of `roundMs`. */
+const problemRounds = 3;
+/** The share of the server's memory limit that the unwritten pieces of a checkpoint may take. */
+const bufferShare = 1 / 8;
 /** How often each shard is checked while the disk is short of space. */
 const shortCheckMs = 1_000;
-/** A pass blocks the event loop for up to this long for each unit of the state's weight. Ten times that is left free. */
+/** A pass makes the shard stand still for up to this long for each unit of the state's weight. Ten times that is left free. */
 const passMsPerWeight = 0.001;
 
 /** A sweep begins at most this long after an erasure or an expiry. */
@@ -129,8 +137,15 @@ interface Progress {
   sweepAtMs: number;
   /** A caller waits until the erasures up to this offset are swept. -1 if none has. */
   wantedAt: number;
-  /** Why the last attempt to clean the log has failed, or empty. */
-  problem: string;
+}
+
+/** The failed attempts to clean a shard's log. They outlast an epoch, because the attempts may be what ends the epochs. */
+interface Failures {
+  readonly firstMs: number;
+  readonly lastMs: number;
+  /** The epoch and the cause of the last one. */
+  readonly epoch: number;
+  readonly cause: string;
 }
 
 type History = Pick<HistoryWriter, 'hasAllEvictedRuns' | 'writtenBefore'>;
@@ -142,6 +157,7 @@ export class Cleaner {
   readonly #jobs: Pick<ClusterJobs, 'isErased'>;
   readonly #pace: CleanerPace;
   readonly #progress = new PerEpoch<Progress>((driver) => this.#newProgress(driver));
+  readonly #failures = new Map<ShardDriver, Failures>();
   /** The shards that are in a round or a trim. */
   readonly #busy = new Set<ShardDriver>();
   #timer: Timer | undefined;
@@ -164,7 +180,7 @@ export class Cleaner {
     this.#pace = pace;
   }
 
-  /** Starts the periodic checks. They are staggered, because taking a checkpoint blocks the event loop. */
+  /** Starts the periodic checks. They are staggered, so that checkpoints rarely compete for time and memory. */
   start(): void {
     const checkMs = Math.min(this.#pace.checkMs, this.#drivers.some(isShort) ? shortCheckMs : Number.POSITIVE_INFINITY);
     this.#timer = this.#runtime.clock.timer(aligned(this.#runtime.clock, checkMs / this.#drivers.length), () => {
@@ -186,25 +202,48 @@ export class Cleaner {
     progress.wantedAt = Math.max(progress.wantedAt, offset);
     if (driver.state === 'active' && !this.#busy.has(driver) && this.#isSweepDue(driver, progress))
       void this.#check(driver);
-    if (progress.problem !== '') return `its log could not be cleaned: ${progress.problem}`;
+    const failures = this.#failuresOf(driver);
+    if (failures !== undefined) return `its log could not be cleaned: ${failures.cause}`;
     if (!this.#hasHistory(driver)) return 'the history lacks some of its ended runs';
     const behind = this.#drivers.find(({ isCurrent, isDamaged }) => !isCurrent && !isDamaged);
     return behind === undefined ? 'its log is being cleaned' : `the log of shard ${behind.shard} is being read`;
+  }
+
+  /** For the health of the cluster, and so for its alarm. */
+  problems(): Problem[] {
+    return this.#drivers.flatMap((driver) => {
+      const failures = driver.state === 'active' ? this.#failuresOf(driver) : undefined;
+      if (failures === undefined || failures.lastMs - failures.firstMs < problemRounds * this.#pace.roundMs) return [];
+      const text = `the checkpoints of shard ${driver.shard} keep failing, so its log grows and a start takes longer: ${failures.cause}`;
+      return [{ key: `checkpoint:${driver.shard}`, text, isShared: true }];
+    });
+  }
+
+  /** A checkpoint of a later epoch ends the failures. */
+  #failuresOf(driver: ShardDriver): Failures | undefined {
+    const failures = this.#failures.get(driver);
+    return failures && failures.epoch >= (driver.core.checkpoints.space.checkpoint?.epoch ?? 0) ? failures : undefined;
+  }
+
+  get #bufferBytes(): number {
+    return bufferShare * (this.#runtime.memoryLimitBytes ?? ampleBytes);
   }
 
   async #check(driver: ShardDriver): Promise<void> {
     const progress = this.#progress.of(driver);
     const { base } = driver.core.checkpoints.space;
     if (!isShort(driver)) progress.reclaimer = undefined;
+    // Each epoch begins with a trim, which says nothing about the failures of earlier ones.
+    const isTrim = base > progress.trimmedTo;
     this.#busy.add(driver);
     try {
-      if (base > progress.trimmedTo) await trim(driver, progress);
+      if (isTrim) await trim(driver, progress);
       else if (this.#isSweepDue(driver, progress)) await this.#sweep(driver, progress);
       else if (isShort(driver)) await this.#reclaim(driver, progress);
       else if (this.#isDue(driver, progress)) await this.#round(driver, progress);
       else return;
       progress.failures = 0;
-      progress.problem = '';
+      if (!isTrim || this.#failures.get(driver)?.epoch === progress.rewrite.epoch) this.#failures.delete(driver);
     } catch (error) {
       if (error === interrupted) return;
       if (progress.rewrite.isOwner && progress.failures === 0) {
@@ -213,7 +252,9 @@ export class Cleaner {
       }
       // Back off, because each failed round may add another checkpoint to the log.
       const waitMs = doubledMs(this.#pace.roundMs, backoffRoundsMax * this.#pace.roundMs, progress.failures++);
-      progress.problem = loggedText(error);
+      const lastMs = this.#runtime.clock.monotonicMs();
+      const firstMs = this.#failuresOf(driver)?.firstMs ?? lastMs;
+      this.#failures.set(driver, { firstMs, lastMs, epoch: progress.rewrite.epoch, cause: loggedText(error) });
       progress.sweepAtMs = progress.roundAtMs = this.#runtime.clock.monotonicMs() + waitMs;
       progress.passAtMs = this.#runtime.clock.monotonicMs() + this.#pace.checkMs;
     } finally {
@@ -227,7 +268,7 @@ export class Cleaner {
     const { checkpoint, keptBytes } = driver.core.checkpoints.space;
     const isOwed = checkpoint !== undefined && keptBytes >= this.#pace.gainBytes + startFactor * checkpoint.bytes;
     return {
-      rewrite: new LogRewrite(driver, this.#pace.pieceBytes),
+      rewrite: new LogRewrite(this.#runtime.clock, driver, this.#pace.pieceBytes),
       reclaimer: undefined,
       passAtMs: 0,
       trimmedTo: 0,
@@ -238,7 +279,6 @@ export class Cleaner {
       failures: 0,
       sweepAtMs: 0,
       wantedAt: -1,
-      problem: '',
     };
   }
 
@@ -261,7 +301,7 @@ export class Cleaner {
   #reclaimerOf(driver: ShardDriver, progress: Progress): Reclaimer {
     return (progress.reclaimer ??= new Reclaimer(this.#runtime, driver, progress.rewrite, {
       logBytes: () => this.#drivers.reduce((sum, { core }) => sum + core.checkpoints.space.keptBytes, 0),
-      needed: () => this.#needed(driver),
+      addNeeded: (offsets) => this.#addNeeded(driver, offsets),
       historyEnd: () => this.#history?.writtenBefore(driver) ?? Number.POSITIVE_INFINITY,
       hasHistory: () => this.#history?.hasAllEvictedRuns(driver) ?? true,
     }));
@@ -312,31 +352,34 @@ export class Cleaner {
   async #sweepAtOnce(driver: ShardDriver, progress: Progress): Promise<void> {
     const { clock } = this.#runtime;
     const { rewrite } = progress;
-    const taken = rewrite.takeCheckpoint();
+    const taken = await rewrite.takeCheckpoint(this.#bufferBytes);
     const base = taken.about.asOf;
     await rewrite.writeCheckpoint(taken);
-    await rewrite.replayed(clock);
+    await rewrite.replayed();
     for (let waitedMs = 0; !this.#hasHistory(driver) || !this.#mayRewrite(driver, progress); waitedMs += followMs) {
       if (waitedMs >= this.#pace.checkMs) throw new Error('the history or another shard is behind');
       await elapse(clock, followMs);
     }
     await this.#round(driver, progress, base);
-    await rewrite.replayed(clock);
+    await rewrite.replayed();
     if (driver.core.checkpoints.space.base !== base)
       throw new Error(`the new start ${base} of the log has not taken effect`);
     await elapse(clock, followMs);
     await trim(driver, progress);
   }
 
-  #needed({ shard, core }: ShardDriver): Float64Array {
+  *#addNeeded({ shard, core }: ShardDriver, offsets: NumberList): Sliced {
     const isErased = (input: taskd.Input, appId: number): boolean => this.#jobs.isErased(input, appId);
-    return core.checkpoints.needed(this.#drivers.flatMap((each) => each.core.checkpoints.inputsFrom(shard, isErased)));
+    yield* core.checkpoints.addNeeded(offsets);
+    for (const each of this.#drivers) {
+      yield* eachOf(each.core.checkpoints.inputsFrom(shard, isErased), (offset) => offsets.push(offset));
+    }
   }
 
   #mayRewrite(driver: ShardDriver, { rewrite }: Progress): boolean {
     // Wait until the last round's records are replayed. Otherwise replay might have applied the round's Carry records
     // but not yet its ShardHead. A checkpoint taken at that moment would omit those Carry records.
-    if (driver.core.nextOffset < rewrite.writtenTo) return false;
+    if (driver.core.nextOffset < rewrite.writtenTo || driver.standstill.isOn) return false;
     // Jobs in other shards can use results in this shard's log as inputs, and those results must be kept. Only the
     // other shards know which results they need, so wait until every undamaged shard is up to date.
     return this.#drivers.every((each) => each.isCurrent || each.isDamaged);
@@ -359,37 +402,37 @@ export class Cleaner {
   /** `sweptBase` is the base that a sweep needs. Without it, the round chooses one. */
   async #round(driver: ShardDriver, progress: Progress, sweptBase?: number): Promise<void> {
     const { clock, logger } = this.#runtime;
-    const { checkpoints } = driver.core;
-    const { space, asOf } = checkpoints;
+    const { space } = driver.core.checkpoints;
     const { rewrite } = progress;
     const { gainBytes, freedPerCopied } = this.#pace;
     const beganMs = clock.monotonicMs();
     progress.roundAtMs = beganMs + this.#pace.roundMs;
     progress.postponed = 0;
-    // Capture the state and the offsets that it refers to synchronously, so that they are consistent.
-    const taken = rewrite.takeCheckpoint();
-    const { bytes } = taken.about;
-    const needed = this.#needed(driver);
-    const cut = space.bestCut(needed, space.checkpoint?.asOf ?? 0, freedPerCopied);
-    // Another round is owed only if its trim would gain at least `gainMin` bytes more than this round's trim. `gainMin`
-    // includes the size of two checkpoints. Otherwise the checkpoints that each round writes could be reason enough for
-    // the next round.
-    const gainMin = gainBytes + 2 * bytes;
-    const isWorthwhile = cut.gain >= gainBytes;
-    const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;
-    const pauseMs = Math.round(clock.monotonicMs() - beganMs);
     rewrite.beforeAppend = () => {
       if (isShort(driver)) throw interrupted;
     };
     try {
+      const offsets = new NumberList();
+      const taken = await rewrite.takeCheckpoint(this.#bufferBytes, this.#addNeeded(driver, offsets));
+      const { asOf, bytes } = taken.about;
+      const pauseMs = Math.round(clock.monotonicMs() - beganMs);
+      const previousAsOf = space.checkpoint?.asOf ?? 0;
       await rewrite.writeCheckpoint(taken);
       logger.debug({ shard: driver.shard, asOf, bytes, pauseMs }, 'checkpoint written');
+      const needed = await rewrite.inSlices(offsets.takeSortedSet());
+      const cut = space.bestCut(needed, previousAsOf, freedPerCopied);
+      // Another round is owed only if its trim would gain at least `gainMin` bytes more than this round's trim. `gainMin`
+      // includes the size of two checkpoints. Otherwise the checkpoints that each round writes could be reason enough for
+      // the next round.
+      const gainMin = gainBytes + 2 * bytes;
+      const isWorthwhile = cut.gain >= gainBytes;
+      const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;
       const base = sweptBase ?? (isWorthwhile ? cut.base : undefined);
       if (base !== undefined) await rewrite.moveBase(base, needed.subarray(0, lastAtMost(needed, base - 1) + 1), false);
+      progress.isOwed = isOwed;
     } finally {
       rewrite.beforeAppend = () => {};
     }
-    progress.isOwed = isOwed;
   }
 }
 

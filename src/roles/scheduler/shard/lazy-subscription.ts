@@ -8,7 +8,7 @@ const pauseMs = 40;
  * Reads a busy log in fewer, larger answers while the reader doesn't need each record at once: after it has caught up
  * with new records, it pauses. `poke` ends the pause, and no other begins until that check is complete.
  */
-export class LazySubscription implements LogSubscription {
+export class LazySubscription {
   readonly #clock: Clock;
   readonly #subscription: LogSubscription;
   readonly #mayLag: () => boolean;
@@ -31,7 +31,7 @@ export class LazySubscription implements LogSubscription {
     const hasRead = nextOffset > this.#nextOffset;
     this.#nextOffset = nextOffset;
     if (!hasRead || this.isPaused || beganMs < this.#pokedMs) return;
-    if (this.#subscription.hold === undefined || !this.#mayLag()) return;
+    if (!this.#subscription.isRemote || !this.#mayLag()) return;
     this.#subscription.hold(true);
     this.#pause = this.#clock.timer(pauseMs, () => this.#resume());
   }
@@ -51,6 +51,6 @@ export class LazySubscription implements LogSubscription {
   #resume(): void {
     this.#pause?.cancel();
     this.#pause = undefined;
-    this.#subscription.hold!(false);
+    this.#subscription.hold(false);
   }
 }

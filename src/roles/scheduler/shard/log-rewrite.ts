@@ -1,10 +1,13 @@
 /** Writes the records with which an owner shortens its shard's log. cleaner.ts explains them. */
 
+import { ByteQueue } from '../../../base/byte-queue.js';
 import { recordBytesMax } from '../../../base/limits.js';
+import type { Sliced } from '../../../base/sliced.js';
 import { replayRulesAdmission } from '../../../model/replay-rules.js';
 import { readBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { inSlices } from '../../../runtime/slices.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
@@ -17,8 +20,6 @@ const MIB = 1024 * 1024;
 
 /** Number of pieces or Carry records in one append. Scheduling decisions may have to wait behind such an append. */
 const appendPieces = 16;
-/** A checkpoint is loaded into one array, and Node.js 20 has no larger ones. */
-const checkpointBytesMax = 4_096 * MIB - 1;
 /**
  * Maximum size of a record that fits into a Carry. A larger record is copied without its value. Such a record can only
  * belong to a refused run or a refused job.
@@ -26,11 +27,13 @@ const checkpointBytesMax = 4_096 * MIB - 1;
 export const copyBytesMax: number = recordBytesMax - MIB;
 
 const replayWaitMs = 10;
+const tooLarge = `older releases read checkpoints of at most ${Math.ceil(readBytesMax / MIB)} MiB, and this one is larger: update all servers, and start them without --compatible-with`;
 
 /** A shard's state, ready to be written. */
 export interface TakenCheckpoint {
-  /** The encoded state. Joining the parts would double its memory. `writeCheckpoint` empties this list. */
-  readonly parts: Uint8Array[];
+  /** The offsets of the pieces that are written already, and the bytes of the others. */
+  readonly pieces: number[];
+  readonly unwritten: ByteQueue;
   readonly about: Pick<taskd.Checkpoint, 'asOf' | 'bytes' | 'weight' | 'logBytes'>;
 }
 
@@ -41,10 +44,12 @@ export class LogRewrite {
   writtenTo = 0;
   /** Called before each append. It may throw to end the work. */
   beforeAppend: () => void = () => {};
+  readonly #clock: Clock;
   readonly #driver: ShardDriver;
   readonly #pieceBytes: number;
 
-  constructor(driver: ShardDriver, pieceBytes: number) {
+  constructor(clock: Clock, driver: ShardDriver, pieceBytes: number) {
+    this.#clock = clock;
     this.epoch = driver.core.epoch;
     this.#driver = driver;
     this.#pieceBytes = pieceBytes;
@@ -54,22 +59,39 @@ export class LogRewrite {
     return this.#driver.state === 'active' && this.#driver.core.epoch === this.epoch;
   }
 
-  takeCheckpoint(): TakenCheckpoint {
-    const { checkpoints, rules } = this.#driver.core;
-    const { asOf, weight, space } = checkpoints;
-    const parts = checkpoints.save();
-    return { parts, about: { asOf, bytes: checkedBytes(parts, rules), weight, logBytes: space.bytes } };
+  /** Does sliced work, and rejects as soon as another scheduler has taken the shard. */
+  inSlices<T>(work: Sliced<T>): Promise<T> {
+    return inSlices(this.#clock, work, () => {
+      if (!this.isOwner || this.#driver.standstill.isAcquireAhead) throw this.#driver.notOwner();
+    });
   }
 
-  async writeCheckpoint({ parts, about }: TakenCheckpoint): Promise<void> {
-    const pieces: number[] = [];
-    while (parts.length > 0) {
-      const records: NewRecord[] = [];
-      while (parts.length > 0 && records.length < appendPieces) {
-        records.push({ type: RecordType.CHECKPOINT_PIECE, value: takeBytes(parts, this.#pieceBytes) });
-      }
-      pieces.push(...(await this.append(records)));
-    }
+  /**
+   * Encodes the state in a standstill, and does `alsoStill` in the same one. To keep it short, pieces are written
+   * meanwhile only when they take `bufferBytes` of memory.
+   */
+  takeCheckpoint(bufferBytes: number, alsoStill?: Sliced): Promise<TakenCheckpoint> {
+    return this.#driver.standstill.during(async () => {
+      const { checkpoints, rules } = this.#driver.core;
+      const about = { asOf: checkpoints.asOf, bytes: 0, weight: checkpoints.weight, logBytes: checkpoints.space.bytes };
+      const taken: TakenCheckpoint = { pieces: [], unwritten: new ByteQueue(), about };
+      // Schedulers with earlier rules read a checkpoint as one message.
+      const isLimited = rules < replayRulesAdmission;
+      const saving = checkpoints.saving((part) => {
+        taken.unwritten.add(part);
+        about.bytes += part.length;
+        if (isLimited && about.bytes > readBytesMax) throw new RangeError(tooLarge);
+      });
+      const isFull = (): boolean => !isLimited && taken.unwritten.bytes >= bufferBytes;
+      while (!(await this.inSlices(until(isFull, saving)))) await this.#writePieces(taken);
+      if (alsoStill !== undefined) await this.inSlices(alsoStill);
+      return taken;
+    });
+  }
+
+  async writeCheckpoint(taken: TakenCheckpoint): Promise<void> {
+    await this.#writePieces(taken);
+    const { about, pieces } = taken;
     const value = taskd.Checkpoint.encode({ epoch: this.epoch, ...about, pieces }).finish();
     await this.append([{ type: RecordType.CHECKPOINT, value }]);
   }
@@ -99,11 +121,23 @@ export class LogRewrite {
   }
 
   /** Resolves when the shard's state includes all records that were written. */
-  async replayed(clock: Clock): Promise<void> {
+  async replayed(): Promise<void> {
     while (this.#driver.core.nextOffset < this.writtenTo) {
       if (!this.isOwner) throw this.#driver.notOwner();
-      await elapse(clock, replayWaitMs);
+      await elapse(this.#clock, replayWaitMs);
     }
+  }
+
+  async #writePieces({ pieces, unwritten }: TakenCheckpoint): Promise<void> {
+    while (unwritten.bytes > 0) {
+      const records: NewRecord[] = [];
+      while (unwritten.bytes > 0 && records.length < appendPieces) {
+        records.push({ type: RecordType.CHECKPOINT_PIECE, value: unwritten.take(this.#pieceBytes) });
+      }
+      pieces.push(...(await this.append(records)));
+    }
+    // The shard may have been lost during the last append, and the encoding must not go on then.
+    if (!this.isOwner) throw this.#driver.notOwner();
   }
 
   /**
@@ -143,26 +177,11 @@ export class LogRewrite {
   }
 }
 
-/** Removes the first `count` bytes from `parts`, or all if there are fewer, and returns them. */
-function takeBytes(parts: Uint8Array[], count: number): Uint8Array {
-  const taken: Uint8Array[] = [];
-  for (let left = count; left > 0 && parts.length > 0; ) {
-    const part = parts[0]!;
-    taken.push(part.subarray(0, left));
-    if (part.length > left) parts[0] = part.subarray(left);
-    else parts.shift();
-    left -= part.length;
+/** Goes on with `work` until `isEnough`. Returns true if the work is done. */
+function* until(isEnough: () => boolean, work: Sliced): Sliced<boolean> {
+  while (!work.next().done) {
+    if (isEnough()) return false;
+    yield;
   }
-  return taken.length === 1 ? taken[0]! : Buffer.concat(taken);
-}
-
-function checkedBytes(parts: readonly Uint8Array[], rules: number): number {
-  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  // Schedulers with earlier rules read a checkpoint as one message, and later ones read each part by itself.
-  const isInParts = rules >= replayRulesAdmission && parts.every(({ length }) => length <= readBytesMax);
-  const bytesMax = isInParts ? checkpointBytesMax : readBytesMax;
-  if (bytes <= bytesMax) return bytes;
-  throw new RangeError(
-    `the shard's state has ${bytes} bytes, but a checkpoint holds at most ${Math.ceil(bytesMax / MIB)} MiB: move jobs to other apps, or lower idempotencyMs`,
-  );
+  return true;
 }

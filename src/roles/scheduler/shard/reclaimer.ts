@@ -15,9 +15,12 @@
  */
 
 import type { DiskPressure } from '../../../base/disk-pressure.js';
+import { filtered, NumberList } from '../../../base/number-list.js';
+import { eachOf, type Sliced } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
+import type { Forgettable } from '../core/runs/saved-runs.js';
 import type { LogRewrite } from './log-rewrite.js';
 import { RecordSizes } from './record-sizes.js';
 import type { ShardDriver } from './shard-driver.js';
@@ -35,8 +38,8 @@ const runBytes = 32;
 export interface ReclaimerHost {
   /** The size of the logs of all shards. */
   logBytes(): number;
-  /** See `Checkpoints.needed`. */
-  needed(): Float64Array;
+  /** See `Checkpoints.addNeeded`. */
+  addNeeded(offsets: NumberList): Sliced;
   /** The history has all runs that ended before this offset. */
   historyEnd(): number;
   /** See `HistoryWriter.hasAllEvictedRuns`. */
@@ -63,7 +66,7 @@ export class Reclaimer {
     this.#driver = driver;
     this.#rewrite = rewrite;
     this.#host = host;
-    this.#sizes = new RecordSizes(driver.records);
+    this.#sizes = new RecordSizes(runtime.clock, driver.records);
     this.#mark = { offset: driver.core.nextOffset, atMs: runtime.clock.monotonicMs() };
   }
 
@@ -84,18 +87,33 @@ export class Reclaimer {
     const basis = [core.nextOffset, endedBefore, pressure.wasLow, Math.round(pressure.roomBytes / unitBytes)].join();
     if (space.keptBytes < unitBytes || basis === this.#idleAt) return;
 
-    let needed = this.#host.needed();
+    const needed = await this.#needed();
     await this.#sizes.learn(needed);
-    const garbageBytes = (): number => space.keptBytes - this.#sizes.sum(needed) - (space.checkpoint?.bytes ?? 0);
-    if (await this.#forget(pressure, endedBefore, garbageBytes(), unitBytes)) needed = this.#host.needed();
-    const copiedBytes = this.#sizes.sum(needed);
+    let copiedBytes = await this.#sizes.sum(needed);
+    const garbageBytes = (): number => space.keptBytes - copiedBytes - (space.checkpoint?.bytes ?? 0);
+    if (await this.#forget(pressure, endedBefore, garbageBytes(), unitBytes))
+      copiedBytes = await this.#sizes.sum(await this.#needed());
     // A low disk accepts work again after an eighth of the minimum, so that much is worth any amount of copying.
     const worthBytes = Math.max(unitBytes, Math.min(copiedBytes, pressure.minFreeBytes) / 8);
     // Don't copy much for runs that were deleted a moment ago, and will be forgotten soon.
-    const isEarly = (): boolean =>
-      this.#sizes.sum(core.checkpoints.forgettable(Number.POSITIVE_INFINITY).deleted.offsets) >
+    const isEarly = async (): Promise<boolean> =>
+      (await this.#sizes.sum((await this.#forgettable(Number.POSITIVE_INFINITY)).deleted.offsets)) >
       Math.max(copiedBytes / 2, garbageBytes());
-    if (garbageBytes() < worthBytes || isEarly() || !(await this.sweep(pressure))) this.#idleAt = basis;
+    if (garbageBytes() < worthBytes || (await isEarly()) || !(await this.sweep(pressure))) this.#idleAt = basis;
+  }
+
+  async #needed(): Promise<Float64Array> {
+    const offsets = new NumberList();
+    await this.#whileStill(this.#host.addNeeded(offsets));
+    return this.#rewrite.inSlices(offsets.takeSortedSet());
+  }
+
+  #forgettable(endedBefore: number): Promise<Forgettable> {
+    return this.#whileStill(this.#driver.core.checkpoints.forgettable(endedBefore));
+  }
+
+  #whileStill<T>(work: Sliced<T>): Promise<T> {
+    return this.#driver.standstill.during(() => this.#rewrite.inSlices(work));
   }
 
   /** Resolves with true if runs were forgotten. */
@@ -105,15 +123,17 @@ export class Reclaimer {
     garbageBytes: number,
     unitBytes: number,
   ): Promise<boolean> {
-    const { core, shard } = this.#driver;
+    const { shard } = this.#driver;
     const { wasLow, minFreeBytes, missingBytes } = pressure;
-    const { deleted, others, halfAt } = core.checkpoints.forgettable(endedBefore);
-    const bytesOf = ({ count, offsets }: typeof deleted): number => count * runBytes + this.#sizes.sum(offsets);
-    const deletedBytes = bytesOf(deleted);
+    const { deleted, others, halfAt } = await this.#forgettable(endedBefore);
+    const bytesOf = async ({ count, offsets }: typeof deleted): Promise<number> =>
+      count * runBytes + (await this.#sizes.sum(offsets));
+    const deletedBytes = await bytesOf(deleted);
+    const otherBytes = await bytesOf(others);
     // Results are given up only if they are a real part of the trouble. Other programs may have filled the disk.
     const isLarge = wasLow
-      ? bytesOf(others) >= 2 * unitBytes && this.#host.logBytes() >= minFreeBytes
-      : bytesOf(others) >= minFreeBytes / 2;
+      ? otherBytes >= 2 * unitBytes && this.#host.logBytes() >= minFreeBytes
+      : otherBytes >= minFreeBytes / 2;
     const before = isLarge && garbageBytes + deletedBytes < missingBytes ? halfAt : 0;
     if (before === 0 && deletedBytes < unitBytes) return false;
     const value = taskd.RunsForgotten.encode({
@@ -122,7 +142,7 @@ export class Reclaimer {
       deletedBefore: endedBefore,
     }).finish();
     await this.#rewrite.append([{ type: taskd.RecordType.RUNS_FORGOTTEN, value }]);
-    await this.#rewrite.replayed(this.#runtime.clock);
+    await this.#rewrite.replayed();
     const isInHistory = Math.max(before, deleted.count > 0 ? endedBefore : 0) <= this.#host.historyEnd();
     const text = 'the disk is short of space: a shard has forgotten ended runs';
     if (isInHistory) this.#runtime.logger.info({ shard }, text);
@@ -135,10 +155,11 @@ export class Reclaimer {
     this.#room ??= pressure;
     // Moving up to the checkpoint that the log already has may make room for the new one.
     if (!(await this.#moveToCheckpoint())) return false;
-    const taken = this.#rewrite.takeCheckpoint();
+    // Nothing may be written before the size is known.
+    const taken = await this.#rewrite.takeCheckpoint(Number.POSITIVE_INFINITY);
     if (taken.about.bytes > this.#usableBytes) return false;
     await this.#rewrite.writeCheckpoint(taken);
-    await this.#rewrite.replayed(this.#runtime.clock);
+    await this.#rewrite.replayed();
     return this.#moveToCheckpoint();
   }
 
@@ -147,15 +168,15 @@ export class Reclaimer {
     const { space } = core.checkpoints;
     const asOf = space.checkpoint?.asOf ?? 0;
     if (space.base >= asOf) return true;
-    const needed = this.#host.needed();
+    const needed = await this.#needed();
     await this.#sizes.learn(needed);
     while (space.base < asOf) {
-      const base = this.#nextBase(needed, space.basesUpTo(asOf));
+      const base = await this.#rewrite.inSlices(this.#nextBase(needed, space.basesUpTo(asOf)));
       if (base === undefined) return false;
-      const moved = needed.filter((offset) => space.placeOf(offset) < base);
+      const moved = await this.#rewrite.inSlices(filtered(needed, (offset) => space.placeOf(offset) < base));
       // A later sweep must move each batch in one step, perhaps with nothing but the kept room.
       await this.#rewrite.moveBase(base, moved, true, this.#room!.keptBytes / 4);
-      await this.#rewrite.replayed(this.#runtime.clock);
+      await this.#rewrite.replayed();
       if (space.base !== base) throw new Error(`the new start ${base} of the log has not taken effect`);
       await log.trimBefore(base);
     }
@@ -163,11 +184,13 @@ export class Reclaimer {
   }
 
   /** Returns the highest of the sorted `bases` whose copies fit into a step, or undefined if none fits on the disk. */
-  #nextBase(needed: Float64Array, bases: readonly number[]): number | undefined {
+  *#nextBase(needed: Float64Array, bases: readonly number[]): Sliced<number | undefined> {
     const { space } = this.#driver.core.checkpoints;
     /** For each base, the bytes between it and the base before it. */
     const bytes = new Float64Array(bases.length + 1);
-    for (const offset of needed) bytes[lastAtMost(bases, space.placeOf(offset)) + 1]! += this.#sizes.of(offset);
+    yield* eachOf(needed, (offset) => {
+      bytes[lastAtMost(bases, space.placeOf(offset)) + 1]! += this.#sizes.of(offset);
+    });
     const usableBytes = this.#usableBytes;
     let sum = bytes[0]!;
     if (sum > usableBytes) return undefined;

@@ -1,3 +1,7 @@
+import { filtered } from '../../../base/number-list.js';
+import { eachOf } from '../../../base/sliced.js';
+import type { Clock } from '../../../runtime/clock.js';
+import { inSlices } from '../../../runtime/slices.js';
 import { lastAtMost } from '../core/checkpoints/log-space.js';
 import type { RecordReader } from './record-reader.js';
 
@@ -10,18 +14,23 @@ const readBytes = 1024 * 1024;
  * each record once.
  */
 export class RecordSizes {
+  readonly #clock: Clock;
   readonly #records: Pick<RecordReader, 'copies'>;
   #offsets: Float64Array = new Float64Array(0);
   #sizes = new Uint32Array(0);
 
-  constructor(records: Pick<RecordReader, 'copies'>) {
+  constructor(clock: Clock, records: Pick<RecordReader, 'copies'>) {
+    this.#clock = clock;
     this.#records = records;
   }
 
   /** Learns the sizes of the records at these sorted offsets, and forgets all others. */
   async learn(offsets: Float64Array): Promise<void> {
-    const sizes = Uint32Array.from(offsets, (offset) => this.of(offset));
-    const unknown = offsets.filter((_, i) => sizes[i] === 0);
+    const sizes = new Uint32Array(offsets.length);
+    const unknown = await inSlices(
+      this.#clock,
+      filtered(offsets, (offset, i) => (sizes[i] = this.of(offset)) === 0),
+    );
     for (let next = 0; next < unknown.length; ) {
       for (const record of await this.#records.copies(unknown.subarray(next), readBytes)) {
         sizes[lastAtMost(offsets, unknown[next++]!)] = copyOverheadBytes + (record?.value?.length ?? 0);
@@ -37,7 +46,12 @@ export class RecordSizes {
     return this.#offsets[i] === offset ? this.#sizes[i]! : 0;
   }
 
-  sum(offsets: Float64Array): number {
-    return offsets.reduce((sum, offset) => sum + this.of(offset), 0);
+  async sum(offsets: Float64Array): Promise<number> {
+    let sum = 0;
+    await inSlices(
+      this.#clock,
+      eachOf(offsets, (offset) => (sum += this.of(offset))),
+    );
+    return sum;
   }
 }

@@ -14,6 +14,8 @@
  * 3. Perform the effects that the decisions caused.
  * 4. Send the collected messages of each session.
  *
+ * In a standstill (see standstill.ts), the core gets no records and makes no decisions. The other steps go on.
+ *
  * A run is sent to a worker only after its lease record has been written to the log and read back.
  */
 
@@ -30,6 +32,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Timer } from '../../../runtime/clock.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { runSlices } from '../../../runtime/slices.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -56,6 +59,7 @@ import { LazySubscription } from './lazy-subscription.js';
 import { RecordReader } from './record-reader.js';
 import { loadCheckpoint } from './shard-loader.js';
 import { ShardWarnings } from './shard-warnings.js';
+import { Standstill } from './standstill.js';
 import { WriteBlock } from './write-block.js';
 
 /** Maximum number of appends in flight. At the limit, further decisions wait and are batched into one append. */
@@ -126,6 +130,7 @@ export class ShardDriver {
   readonly steps: StepStore;
   readonly waiters: Waiters = new Waiters();
   readonly staleGuard: StaleGuard;
+  readonly standstill: Standstill;
   /** Reads records that the core no longer keeps. */
   readonly records: RecordReader;
   /** On a small server, long pages of journals take turns here. */
@@ -161,7 +166,7 @@ export class ShardDriver {
   /** Counters for metrics. */
   dispatchesTotal = 0;
   decisionsTotal = 0;
-  /** Number of batches read while loading a checkpoint. These batches don't advance `core.nextOffset`. */
+  /** Number of batches and parts read while loading a checkpoint. They don't advance `core.nextOffset`. */
   loadedBatches = 0;
   /** How much of the checkpoint has been loaded, from 0 to 1. */
   checkpointShare = 0;
@@ -176,6 +181,12 @@ export class ShardDriver {
     this.shard = shard;
     this.log = log;
     this.staleGuard = new StaleGuard(runtime.clock, () => this.#subscription?.poke());
+    this.standstill = new Standstill(runtime.clock, log, {
+      nextOffset: () => this.core.nextOffset,
+      began: () => this.staleGuard.fallsBehind(),
+      lookedAhead: (beganMs) => this.#lookedAhead(beganMs),
+      ended: () => this.#planTurn(),
+    });
     this.#scheduler = owner;
     this.#warnings = new ShardWarnings(runtime, shard);
     this.#release = owner.release ?? ownRelease;
@@ -235,6 +246,11 @@ export class ShardDriver {
     return this.isFollowing && this.#runtime.clock.monotonicMs() - this.#logReadMs < silentMs;
   }
 
+  /** True if `isCurrent` is true, or only a standstill prevents that. */
+  get isHealthy(): boolean {
+    return this.isCurrent || (this.isFollowing && this.staleGuard.isBehind);
+  }
+
   /** True until the driver has read the log to its end for the first time, unless damage prevents that. */
   get isLoading(): boolean {
     return !Number.isFinite(this.checkedMs) && !this.isDamaged;
@@ -272,7 +288,7 @@ export class ShardDriver {
   }
 
   start(): void {
-    const subscription = this.log.read(this.core.nextOffset, this.#reader());
+    const subscription = this.standstill.read(this.core.nextOffset, this.#reader());
     // While the disk is short of space, the owner trims the log without waiting for other readers.
     const mayLag = (): boolean =>
       this.#state === 'following' && this.log.pressure === undefined && this.#scheduler.mayLag();
@@ -365,7 +381,7 @@ export class ShardDriver {
 
   // ---- the log
 
-  #reader(): LogReader {
+  #reader(): Required<LogReader> {
     return {
       isSlow: true,
       batch: (batch) => {
@@ -373,10 +389,9 @@ export class ShardDriver {
         this.sessions.lastRead.offset = batch.baseOffset;
         this.sessions.lastRead.appendMs = batch.appendTimestampMs;
         this.#observeSuspensions();
+        if (this.core.mayTakeLong(batch)) return this.#replayInSlices(batch);
         this.core.replay(batch, this.#runtime.clock.monotonicMs());
-        this.#scheduler.memory?.replayed(batch.records);
-        if (this.waiters.count > 0) this.records.keepReplayed(batch);
-        this.#planTurn();
+        this.#replayed(batch);
       },
       preview: (batch) => {
         this.#observeSuspensions();
@@ -422,15 +437,58 @@ export class ShardDriver {
     };
   }
 
+  /** Begins a standstill unless the first slice is enough. */
+  #replayInSlices(batch: CommittedBatch): void {
+    const { clock } = this.#runtime;
+    let [isDone, isStill] = [false, false];
+    const onDone = (): void => {
+      isDone = true;
+      this.#replayed(batch);
+      if (isStill) this.standstill.end();
+    };
+    const onError = (error: unknown): void => {
+      if (this.#state !== 'stopped') throw error;
+    };
+    runSlices(clock, this.core.replaying(batch, clock.monotonicMs()), onDone, onError, () => {
+      this.#assertRunning();
+      this.#planTurn();
+    });
+    isStill = !isDone;
+    if (isStill) this.standstill.begin();
+  }
+
+  #assertRunning(): void {
+    if (this.#state === 'stopped') throw this.notOwner();
+  }
+
+  #replayed(batch: CommittedBatch): void {
+    this.#scheduler.memory?.replayed(batch.records);
+    if (this.waiters.count > 0) this.records.keepReplayed(batch);
+    this.#planTurn();
+  }
+
+  #lookedAhead(beganMs: number): void {
+    this.staleGuard.lookedAhead();
+    if (this.standstill.isAcquireAhead) return;
+    this.core.ownershipChecked(beganMs, this.#runtime.clock.monotonicMs());
+    this.#planTurn();
+  }
+
   /** Loads the latest checkpoint, and resumes reading from there. Used when the start of the log has been trimmed. */
   async #load(): Promise<void> {
     this.#observeSuspensions();
     const onPart = (share: number): void => {
       this.checkpointShare = share;
+      this.loadedBatches++;
       this.#scheduler.memory?.check();
     };
-    const loaded = loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++, onPart);
+    const loaded = loadCheckpoint(this.log, this.core, this.#runtime.clock, {
+      onBatch: () => this.loadedBatches++,
+      onPart,
+      check: () => this.#assertRunning(),
+    });
     const error = await loaded.catch((cause: unknown) => cause);
+    if (this.state === 'stopped') return;
     // The rules are loaded first. If they are newer, the rest may have seemed malformed.
     if (!this.#knows({ name: '', rules: this.core.rules })) return this.#stopReading();
     if (isTaskdError(error, ErrorCode.DATA_LOSS)) return this.#damaged(error);
@@ -574,11 +632,13 @@ export class ShardDriver {
     this.steps.answerReplayed();
     const { clock } = this.#runtime;
     this.#scheduler.memory?.check();
-    this.core.releaseForApps(!this.#scheduler.memory?.isShort);
+    const mayDecide = !this.standstill.isOn;
+    if (mayDecide) this.core.releaseForApps(!this.#scheduler.memory?.isShort);
     const shortage = this.#scheduler.shortage(this);
     if (this.#appendsInFlight < appendsMax) {
       const records = this.#takeReports();
-      for (const record of this.core.decide(clock.wallMs(), clock.monotonicMs(), shortage)) records.push(record);
+      if (mayDecide)
+        for (const record of this.core.decide(clock.wallMs(), clock.monotonicMs(), shortage)) records.push(record);
       if (records.length > 0) this.#append(records);
       this.core.drain(this.#perform);
     }
@@ -588,7 +648,7 @@ export class ShardDriver {
     this.waiters.applied(this.core.nextOffset);
     this.records.forgetReplayed();
     if (this.#state === 'active') this.#warnings.check(this.core);
-    this.#arm();
+    if (mayDecide) this.#arm();
   };
 
   /**

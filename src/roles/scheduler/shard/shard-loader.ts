@@ -2,9 +2,9 @@
 
 import { ByteQueue } from '../../../base/byte-queue.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
-import { atOnce } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { inSlices } from '../../../runtime/slices.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { CommittedBatch, TaskLog } from '../../../storage/state-machine/task-log.js';
 import { tryDecode } from '../core/hot-records.js';
@@ -47,10 +47,18 @@ export function readLog(
   });
 }
 
+interface LoadWatcher {
+  /** Called for each batch that is read. */
+  readonly onBatch?: () => void;
+  /** See `Checkpoints.loading`. */
+  readonly onPart?: (share: number) => void;
+  /** See `runSlices`. */
+  readonly check?: () => void;
+}
+
 /**
  * Loads the latest complete checkpoint into `core`, which must be empty. The caller must then replay the log from
- * `core.nextOffset`. Does nothing if the log has never been trimmed. `onBatch` is called for each batch that is read.
- * For `onPart`, see `Checkpoints.load`.
+ * `core.nextOffset`. Does nothing if the log has never been trimmed.
  *
  * Rejects with DATA_LOSS if there is no usable checkpoint. After any other error, the core is still empty, and the call
  * can be repeated.
@@ -59,14 +67,13 @@ export async function loadCheckpoint(
   log: TaskLog,
   core: ShardCore,
   clock: Clock,
-  onBatch: () => void = () => {},
-  onPart?: (share: number) => void,
+  { onBatch, onPart, check }: LoadWatcher = {},
 ): Promise<void> {
   const start = await log.offsetAt(0);
   if (start === 0) return;
   const read: Read = (from, to, each) =>
     readLog(log, from, to, (batch) => {
-      onBatch();
+      onBatch?.();
       each(batch);
     });
   try {
@@ -79,8 +86,13 @@ export async function loadCheckpoint(
         // A checkpoint holds the state up to the offset `asOf`, and the records from there on must be replayed. Skip
         // the checkpoint if some of those records have been trimmed. This can happen if a previous owner's checkpoint
         // reached the log late.
-        const bytes = checkpoint.asOf < start ? undefined : await joinedPieces(read, checkpoint);
-        if (bytes !== undefined) return load(core, bytes, clock, onPart);
+        const pieces = checkpoint.asOf < start ? undefined : await piecesOf(read, checkpoint);
+        if (pieces === undefined) continue;
+        return await inSlices(clock, core.checkpoints.loading(pieces, clock.monotonicMs(), onPart), check).catch(
+          (error: unknown) => {
+            throw unusable(`its checkpoint is malformed (${String(error)})`);
+          },
+        );
       }
     }
   } catch (error) {
@@ -88,14 +100,6 @@ export async function loadCheckpoint(
     throw new TaskdError(ErrorCode.NOT_READY, 'the log was trimmed while it was read', { retry: Retry.AFTER });
   }
   throw unusable(`its log begins at offset ${start}, and has no complete checkpoint`);
-}
-
-function load(core: ShardCore, bytes: Uint8Array, clock: Clock, onPart?: (share: number) => void): void {
-  try {
-    atOnce(core.checkpoints.loading(new ByteQueue([bytes]), clock.monotonicMs(), onPart));
-  } catch (error) {
-    throw unusable(`its checkpoint is malformed (${String(error)})`);
-  }
 }
 
 function unusable(why: string): TaskdError {
@@ -116,19 +120,18 @@ async function checkpointsIn(read: Read, from: number, to: number): Promise<task
   return isEmpty ? undefined : values.flatMap((value) => tryDecode(taskd.Checkpoint, value) ?? []);
 }
 
-/** Reads and concatenates the pieces of a checkpoint. Returns undefined if a piece is missing. */
-async function joinedPieces(read: Read, { pieces, bytes }: taskd.Checkpoint): Promise<Uint8Array | undefined> {
+/** Reads the pieces of a checkpoint. Returns undefined if one is missing. */
+async function piecesOf(read: Read, { pieces, bytes }: taskd.Checkpoint): Promise<ByteQueue | undefined> {
   if (pieces.length === 0) return undefined;
-  const joined = new Uint8Array(bytes);
+  const found = new ByteQueue();
   let next = 0;
-  let at = 0;
   await read(pieces[0]!, pieces.at(-1)! + 1, ({ records }) => {
     for (const { offset, type, value } of records) {
       if (offset !== pieces[next] || type !== RecordType.CHECKPOINT_PIECE || value === undefined) continue;
-      if (at + value.length <= bytes) joined.set(value, at);
-      at += value.length;
+      // A copy, because the value keeps everything in memory that was read with it.
+      found.add(new Uint8Array(value));
       next++;
     }
   });
-  return at === bytes ? joined : undefined;
+  return found.bytes === bytes ? found : undefined;
 }

@@ -7,7 +7,7 @@ function started(): { apps: AppDirectory; reader: LogReader } {
   let reader!: LogReader;
   const read: TaskLog['read'] = (_offset, given) => {
     reader = given;
-    return { poke() {}, close() {} };
+    return { hold() {}, poke() {}, close() {} };
   };
   const apps = new AppDirectory({ read } as TaskLog, 2);
   apps.start();

@@ -126,7 +126,7 @@ t.test('an incomplete checkpoint is passed over', async (t) => {
   });
 });
 
-t.test('a round that always fails is repeated less and less often', async (t) => {
+t.test('a round that always fails is repeated less and less often, and is a problem until one succeeds', async (t) => {
   const rig = new Rig();
   rig.cleanerPace = { ...eager, checkMs: 4, roundMs: 10 };
   const timesMs: number[] = [];
@@ -140,5 +140,37 @@ t.test('a round that always fails is repeated less and less often', async (t) =>
   await rig.startScheduler('node-1');
   await poll(() => timesMs.length === 7);
   t.ok(timesMs[6]! - timesMs[5]! >= 320);
+  t.match(rig.scheduler!.problems('the broker'), [{ key: 'checkpoint:0', text: /shard 0 keep failing.*refused/ }]);
+  log!.append = append;
+  await poll(() => rig.scheduler!.problems('the broker').length === 0);
+  await rig.close();
+});
+
+t.test('a checkpoint that is larger than its share of the memory is written while it is encoded', async (t) => {
+  const rig = new Rig();
+  await rig.startScheduler('node-1');
+  const client = rig.client();
+  const submit = (n: number) => client.runs.submit('shop', { processor: 'p', idempotencyKey: `order ${n}` });
+  const ids: string[] = [];
+  for (let n = 0; n < 50; n++) ids.push((await submit(n)).id);
+  await rig.stopScheduler();
+  rig.cleanerPace = eager;
+  await rig.startScheduler('node-2');
+  Object.assign(rig.runtime, { memoryLimitBytes: 2_048 });
+  const { shard } = parseRunId(ids[0]!);
+  const log = rig.logs.jobs[shard]!;
+  const { standstill } = rig.scheduler!.shardSet!.drivers[shard]!;
+  const append = log.append.bind(log);
+  let early = 0;
+  log.append = (records, batchClass) => {
+    if (records[0]?.type === RecordType.CHECKPOINT_PIECE && standstill.isOn) early++;
+    return append(records, batchClass);
+  };
+  await trimmed(log);
+  t.ok(early > 1);
+  await rig.stopScheduler();
+  Object.assign(rig.runtime, { memoryLimitBytes: undefined });
+  await rig.startScheduler('node-3');
+  for (const [n, id] of ids.entries()) t.equal((await submit(n)).id, id);
   await rig.close();
 });

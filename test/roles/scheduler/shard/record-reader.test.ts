@@ -105,7 +105,7 @@ t.test('a request for a trimmed record must be repeated until the state says whe
           reader.caughtUp(offset + 1, 0);
         }
       });
-      return { poke: () => {}, close: () => {} };
+      return { hold() {}, poke: () => {}, close: () => {} };
     },
   } as unknown as TaskLog;
   const space = { base: 0, placeOf: (offset: number) => (offset < space.base ? -1 : offset) };
@@ -172,7 +172,7 @@ t.test('undamagedAt tells a damaged record from one that does not exist', async 
     ...log,
     read: (_offset, reader) => {
       clock.defer(() => reader.lost(0, new TaskdError(ErrorCode.DATA_LOSS, 'a wrong CRC')));
-      return { poke() {}, close() {} };
+      return { hold() {}, poke() {}, close() {} };
     },
   };
   const rejection = t.rejects(new RecordReader(damaged, clock, new LogSpace()).undamagedAt(1), {

@@ -3,7 +3,9 @@
  * a command that is refused, repeated or changes nothing leaves no entry. The entry comes from the same record as the
  * change, so no crash can keep one without the other.
  */
+
 import { digestOf } from '../../../../base/digest.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { authorIn } from '../../../../model/audit.js';
 import type { AuditAction } from '../../../../model/audit-actions.js';
 import { replayRulesErasure } from '../../../../model/replay-rules.js';
@@ -44,6 +46,20 @@ export function applyAudited(state: ShardState, record: StoredRecord, apply: () 
   if (!apply()) return false;
   const author = authorIn(record.headers) ?? null;
   for (const change of changes?.() ?? []) state.audit.add({ author, ...change, timeMs: state.appendMs });
+  return true;
+}
+
+/** `applyAudited` for a record that is applied as sliced work. */
+export function* applyingAudited(state: ShardState, record: StoredRecord, applying: Sliced<boolean>): Sliced<boolean> {
+  const deletion =
+    record.type === RecordType.APP_DELETE ? tryDecode(taskd.AppDelete, record.value ?? noBytes) : undefined;
+  const ofJobs = deletion === undefined ? [] : yield* jobDeletions(state, deletion);
+  const changes = watchers.get(record.type)!(state, record);
+  if (!(yield* applying)) return false;
+  const author = authorIn(record.headers) ?? null;
+  yield* eachOf(ofJobs.concat(changes?.() ?? []), (change) =>
+    state.audit.add({ author, ...change, timeMs: state.appendMs }),
+  );
   return true;
 }
 
@@ -175,19 +191,27 @@ function retained({ queues }: ShardState, { appId }: taskd.AppRetention): Change
   return compared(read, () => ({ action: 'app.retention', appId }));
 }
 
-/** Each job, calendar, budget and limit of the app gets its own entry, which has its last value. Erased jobs have none. */
+/** Each job of a deleted app gets its own entry, which has its last value unless it is erased. */
+function* jobDeletions(state: ShardState, { appId, erase }: taskd.AppDelete): Sliced<Change[]> {
+  if (state.queues.apps.get(appId)?.isDeleted) return [];
+  const dropped = erase && state.rules >= replayRulesErasure ? { before: null, valuesDropped: true } : {};
+  const changes: Change[] = [];
+  const jobs = state.jobs.ofApp(appId).sort((a, b) => a.generation - b.generation);
+  yield* eachOf(jobs, (job) => {
+    for (const change of deletionOf(job)) changes.push({ ...change, ...dropped });
+  });
+  return changes;
+}
+
+/** So does each of its calendars, budgets and limits. */
 function appDeleted(state: ShardState, { appId, erase }: taskd.AppDelete): Changes {
   const app = state.queues.apps.get(appId);
   const erasure: Change[] = erase && state.rules >= replayRulesErasure ? [{ action: 'app.erase', appId }] : [];
   if (app?.isDeleted) return () => erasure;
-  const jobs = state.jobs.ofApp(appId).sort((a, b) => a.generation - b.generation);
-  const deletions = jobs
-    .flatMap(deletionOf)
-    .map((each) => (erasure.length > 0 ? { ...each, before: null, valuesDropped: true } : each));
   const calendars = [...(app?.calendars.keys() ?? [])].map((name) => calendarChanged(state, appId, name));
   const budgets = [...(app?.budgets.keys() ?? [])].map((name) => budgetChanged(state, { appId, name }));
   const others = [...calendars, ...budgets, limited(state, { appId })];
-  return () => [...deletions, ...others.flatMap((changes) => changes()), { action: 'app.delete', appId }, ...erasure];
+  return () => [...others.flatMap((changes) => changes()), { action: 'app.delete', appId }, ...erasure];
 }
 
 // Runs.

@@ -1,5 +1,7 @@
 /** Applies a BudgetPut. */
+
 import { ErrorCode } from '../../../../base/errors.js';
+import type { Sliced } from '../../../../base/sliced.js';
 import { budgetNameProblem, budgetsMax } from '../../../../model/budget-rules.js';
 import { budgetLimitsProblem } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
@@ -8,12 +10,12 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { ShardState } from '../shard-state.js';
 import { Budget } from './budget.js';
 
-export function applyBudgetPut(state: ShardState, put: taskd.BudgetPut, offset: number): boolean {
+export function* applyBudgetPut(state: ShardState, put: taskd.BudgetPut, offset: number): Sliced<boolean> {
   const { appId, name, limits, remove } = put;
   const problem = budgetNameProblem(name) || (remove ? '' : budgetLimitsProblem(limits));
   if (problem !== '') return state.refuse(offset, ErrorCode.INVALID, problem);
   const app = state.queues.app(appId);
-  if (remove) return removeBudget(state, app, name, offset);
+  if (remove) return yield* removeBudget(state, app, name, offset);
   let budget = app.budgets.get(name);
   if (budget === undefined && app.budgets.size >= budgetsMax) {
     return state.refuse(offset, ErrorCode.QUOTA, `an app can have at most ${budgetsMax} budgets: remove one first`);
@@ -30,7 +32,7 @@ export function applyBudgetPut(state: ShardState, put: taskd.BudgetPut, offset: 
   return true;
 }
 
-function removeBudget(state: ShardState, app: App, name: string, offset: number): boolean {
+function* removeBudget(state: ShardState, app: App, name: string, offset: number): Sliced<boolean> {
   if (!app.budgets.has(name)) return state.refuse(offset, ErrorCode.NOT_FOUND, `there is no budget ${name}`);
   const isUser = (policy: taskd.RunPolicy.$Properties | null | undefined): boolean =>
     policy?.uses?.some((use) => use.name === name) === true;
@@ -46,7 +48,7 @@ function removeBudget(state: ShardState, app: App, name: string, offset: number)
     );
   }
   let users = 0;
-  runs.each((row) => {
+  yield* runs.eachRow((row) => {
     if (runs.isLive(row) && isUser(runs.policyOf(row)) && queues.of(row).app === app) users++;
   });
   if (users > 0) {

@@ -186,7 +186,7 @@ export class Checkpoints {
   }
 
   /** Describes the runs that a RunsForgotten could evict, among those that ended before the offset `endedBefore`. */
-  forgettable(endedBefore: number): Forgettable {
+  forgettable(endedBefore: number): Sliced<Forgettable> {
     return forgettable(this.#state, endedBefore);
   }
 

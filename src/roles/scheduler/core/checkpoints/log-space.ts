@@ -200,14 +200,6 @@ export function copiesIn(carry: StoredRecord): (offset: number) => StoredRecord 
   };
 }
 
-/** Sorts the offsets, and removes repeats and negative numbers. */
-export function sortedSet(offsets: readonly number[]): Float64Array {
-  const sorted = new Float64Array(offsets).sort();
-  let count = 0;
-  for (let i = 0, last = -1; i < sorted.length; i++) if (sorted[i]! > last) sorted[count++] = last = sorted[i]!;
-  return sorted.subarray(0, count);
-}
-
 /** Returns the index of the last number that is at most `value`, or -1. */
 export function lastAtMost(sorted: ArrayLike<number>, value: number): number {
   let low = 0;

@@ -6,7 +6,10 @@
  * - In state that outlasts the row, such as idempotency keys, part groups and the audit trail. Schedulers differ in which
  *   ended runs they remember, so this state is searched by the runs' ids, and never through their rows.
  */
+
 import { ErrorCode } from '../../../../base/errors.js';
+import type { NumberList } from '../../../../base/number-list.js';
+import { eachBelow, eachOf, type Sliced } from '../../../../base/sliced.js';
 import { erasedRunsMax, retentionProblem } from '../../../../model/erasure.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
@@ -15,6 +18,7 @@ import { noBytes, tryDecode } from '../hot-records.js';
 import type { Success } from '../jobs/success.js';
 import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
+import { newestFirst } from '../runs/saved-runs.js';
 import type { ShardState } from '../shard-state.js';
 import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
 import { dropJobEntries, eraseRemovedJobs } from './removed-jobs.js';
@@ -40,7 +44,7 @@ export class Eraser {
   }
 
   /** RunErase. */
-  erased({ appId, runs: given, removedJobs }: taskd.RunErase, offset: number, appendMs: number): boolean {
+  *erased({ appId, runs: given, removedJobs }: taskd.RunErase, offset: number, appendMs: number): Sliced<boolean> {
     const { erasures } = this.#state;
     if (given.length > erasedRunsMax) {
       const text = `the record erases ${given.length} runs, and at most ${erasedRunsMax} are allowed: write several`;
@@ -53,34 +57,32 @@ export class Eraser {
     const entry = erasures.entry(appId, offset, appendMs);
     entry.runs = [...ids].sort((a, b) => a - b);
     for (const run of entry.runs) erasures.coverRun(appId, run, offset);
-    this.#erase(entry, entry.runs, among(ids));
+    yield* this.#erase(entry, entry.runs.toReversed(), among(ids));
     if (removedJobs != null) eraseRemovedJobs(this.#state, entry, removedJobs);
     this.#state.accept(offset);
     return true;
   }
 
   /** What `AppDelete.erase` does before the app is deleted. Returns false if the record is refused. */
-  appErased(appId: number, offset: number, appendMs: number): boolean {
+  *appErased(appId: number, offset: number, appendMs: number): Sliced<boolean> {
     const { runs, queues, jobs, erasures } = this.#state;
     if (!this.#admits(offset)) return false;
     const entry = erasures.entry(appId, offset, appendMs);
     entry.isWholeApp = true;
     erasures.coverApp(appId, offset);
-    const ids: number[] = [];
-    runs.each((row) => {
-      if (queues.of(row).app.id === appId) ids.push(runs.id.get(row));
-    });
+    const ids = yield* newestFirst(runs, (row) => queues.of(row).app.id === appId);
     for (const job of jobs.ofApp(appId)) entry.records.push(job.version);
-    ids.sort((a, b) => a - b);
-    this.#erase(entry, ids, (run) => run < offset);
+    // The deletion drops the keys, so hashing them would be wasted.
+    yield* queues.app(appId).idempotencyKeys?.clear() ?? [];
+    yield* this.#erase(entry, ids, (run) => run < offset);
     // The arguments and labels of a job are those of its runs. A deleted job stays as long as the shard has one of them.
-    for (const job of jobs.all()) if (job.appId === appId) jobs.dropValues(job, this.#state.rules);
+    yield* eachOf(jobs.all(), (job) => job.appId === appId && jobs.dropValues(job, this.#state.rules));
     dropJobEntries(this.#state, entry, ({ action }) => action.startsWith('job.'));
     return true;
   }
 
   /** RunsExpired: like an erasure, but nothing is cancelled, the history isn't told, and the shard forgets the runs. */
-  expired({ appId, runs: given, audited }: taskd.RunsExpired, offset: number, appendMs: number): void {
+  *expired({ appId, runs: given, audited }: taskd.RunsExpired, offset: number, appendMs: number): Sliced {
     const { runs, queues, relations, erasures } = this.#state;
     const isSpared = (row: number): boolean => row !== 0 && (runs.isLive(row) || relations.mayRepeat(runs, row));
     const ids = new Set(given.filter((run) => !isSpared(runs.find(run))));
@@ -89,17 +91,18 @@ export class Eraser {
     if (given.length + audited.length === 0) {
       app.hasForgotten = false;
       // A hash holds like its key, so it doesn't matter that schedulers choose different keys here.
-      app.idempotencyKeys?.hash((run) => runs.find(run) === 0);
+      yield* app.idempotencyKeys?.hash((run) => runs.find(run) === 0) ?? [];
     }
     const forgotten = new Set(audited);
     if (forgotten.size > 0) this.#dropAudited(app, (run) => forgotten.has(run));
     if (ids.size === 0) return;
     const isChosen = among(ids);
-    for (const run of ids) this.#eraseRow(entry, run);
-    this.#dropValues(app, entry, isChosen);
+    yield* eachOf(ids, (run) => this.#eraseRow(entry, run));
+    yield* this.#dropValues(app, entry, isChosen);
     // A replay of their parent may have begun since the owner chose the runs.
-    for (const group of this.#groupsOf(app)) if (!this.#isOpen(group)) this.#dropParts(group, entry, isChosen);
-    this.#runs.forget((row) => runs.isErased(row) && ids.has(runs.id.get(row)) && queues.of(row).app === app);
+    for (const group of yield* this.#groupsOf(app))
+      if (!this.#isOpen(group)) yield* this.#dropParts(group, entry, isChosen);
+    yield* this.#runs.forget((row) => runs.isErased(row) && ids.has(runs.id.get(row)) && queues.of(row).app === app);
   }
 
   /** AppRetention. The owner of each of the app's shards reads it from the home shard. */
@@ -149,16 +152,16 @@ export class Eraser {
     return group.parts.flatMap((part) => (part !== undefined && part.run >= 0 ? [part.run] : []));
   }
 
-  /** `ids` is sorted, and includes all runs in memory that `isChosen` selects. */
-  #erase(entry: Unrelayed, ids: readonly number[], isChosen: IsChosen): void {
+  /** `ids` has all runs in memory that `isChosen` selects, highest first. */
+  *#erase(entry: Unrelayed, ids: readonly number[] | NumberList, isChosen: IsChosen): Sliced {
     const { queues, journals, calls, verdicts, ended } = this.#state;
     const app = queues.app(entry.appId);
     // Before the runs end, so that no guest refers to a late report.
     calls.erase(app.id, isChosen);
     // Newest first, so that a parent doesn't make its parts compensate, and a cancel doesn't start the next run.
-    for (const run of ids.toReversed()) this.#eraseRow(entry, run);
-    this.#dropValues(app, entry, isChosen);
-    for (const group of this.#groupsOf(app)) this.#dropParts(group, entry, isChosen);
+    yield* eachBelow(ids.length, (i) => this.#eraseRow(entry, ids.at(i)!));
+    yield* this.#dropValues(app, entry, isChosen);
+    for (const group of yield* this.#groupsOf(app)) yield* this.#dropParts(group, entry, isChosen);
     journals.dropFormerRuns((run, row) => isChosen(run) && queues.of(row).app === app);
     verdicts.dropKeys();
     ended.payloads.take(Number.POSITIVE_INFINITY);
@@ -181,10 +184,10 @@ export class Eraser {
   }
 
   /** Clears the app's state that outlasts the rows of runs. */
-  #dropValues(app: App, { records, digests }: Unrelayed, isChosen: IsChosen): void {
+  *#dropValues(app: App, { records, digests }: Unrelayed, isChosen: IsChosen): Sliced {
     const { jobs, erasures } = this.#state;
     erasures.mentions.take(app.id, isChosen, digests);
-    app.idempotencyKeys?.hash(isChosen);
+    yield* app.idempotencyKeys?.hash(isChosen) ?? [];
     app.outboxKeys?.dropRefusals(isChosen);
     this.#dropAudited(app, isChosen);
     const without = (success: Success): Success => {
@@ -192,19 +195,18 @@ export class Eraser {
       if (isNew) records.push(success.cause);
       return { ...success, isErased: success.isErased || isNew, newer: success.newer && without(success.newer) };
     };
-    for (const job of jobs.ofApp(app.id)) if (job.success !== undefined) job.success = without(job.success);
+    yield* eachOf(jobs.ofApp(app.id), (job) => (job.success &&= without(job.success)));
   }
 
   #dropAudited(app: App, isChosen: IsChosen): void {
     this.#state.audit.dropValues(app.id, ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run));
   }
 
-  #groupsOf(app: App): Set<PartGroup> {
+  *#groupsOf(app: App): Sliced<Set<PartGroup>> {
     const { queues, relations } = this.#state;
     const groups = new Set<PartGroup>();
-    for (const [row, group] of relations.groups) if (queues.of(row).app === app) groups.add(group);
-    for (const [row, { group }] of relations.parts)
-      if (!groups.has(group) && queues.of(row).app === app) groups.add(group);
+    yield* eachOf(relations.groups, ([row, group]) => queues.of(row).app === app && groups.add(group));
+    yield* eachOf(relations.parts, ([row, { group }]) => queues.of(row).app === app && groups.add(group));
     return groups;
   }
 
@@ -213,7 +215,7 @@ export class Eraser {
     return this.#state.mayRun(this.#state.runs.find(group.parent));
   }
 
-  #dropParts(group: PartGroup, { records }: Unrelayed, isChosen: IsChosen): void {
+  *#dropParts(group: PartGroup, { records }: Unrelayed, isChosen: IsChosen): Sliced {
     const { runs } = this.#state;
     const isWhole = isChosen(group.parent);
     if (isWhole) {
@@ -221,12 +223,13 @@ export class Eraser {
       group.isProvisional = false;
     }
     const awaitsSummary = !isWhole && this.#isOpen(group) && runs.policyOf(runs.find(group.parent))!.summary !== '';
-    for (const part of group.parts) {
-      if (part === undefined || !(isWhole || (part.run >= 0 && isChosen(part.run)))) continue;
-      records.push(part.argumentsAt, part.cause);
+    yield* eachOf(group.parts, (part) => {
+      if (part === undefined || !(isWhole || (part.run >= 0 && isChosen(part.run)))) return;
+      records.push(part.argumentsAt);
+      records.push(part.cause);
       part.argumentsAt = part.cause = -1;
       if (part.state !== 0) withoutOutcome(part, { awaitsSummary });
-    }
+    });
   }
 }
 

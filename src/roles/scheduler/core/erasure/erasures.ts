@@ -9,8 +9,9 @@
  */
 
 import { digestAt, hexOf } from '../../../../base/digest.js';
-import type { NumberList } from '../../../../base/number-list.js';
+import { NumberList } from '../../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { inParts } from '../checkpoints/section.js';
@@ -35,7 +36,7 @@ export interface Unrelayed {
   isWholeApp: boolean;
   retention: taskd.Retention.$Properties | null;
   /** The offsets of the records that had the runs' values. The relay looks for artifacts in them. */
-  readonly records: number[];
+  readonly records: NumberList;
   /** The artifacts that other records of the runs, or of removed jobs, have named. */
   readonly digests: DatedDigest[];
   /** True for a duplicate of an erased run. Schedulers can differ in these entries, so no refusal may depend on them. */
@@ -65,6 +66,11 @@ export class Erasures {
   readonly #unswept = new Map<number, Unswept>();
   #unsweptRuns = 0;
   #lateEntries = 0;
+  readonly #state: { readonly rules: number };
+
+  constructor(state: { readonly rules: number }) {
+    this.#state = state;
+  }
 
   get needsSweep(): boolean {
     return this.lastAt >= this.sweptBefore;
@@ -119,20 +125,22 @@ export class Erasures {
   }
 
   /** Applies an ErasuresDone. */
-  done({ relayedBefore, sweptBefore }: taskd.ErasuresDone, appendMs: number): void {
+  *done({ relayedBefore, sweptBefore }: taskd.ErasuresDone, appendMs: number): Sliced {
     this.unrelayed = this.unrelayed.filter(({ cause }) => cause >= relayedBefore);
     this.#lateEntries = this.unrelayed.filter(({ isLate }) => isLate).length;
     if (sweptBefore <= this.sweptBefore) return;
     this.sweptBefore = sweptBefore;
     this.unsweptSinceMs = appendMs;
     for (const [appId, { before, runs }] of this.#unswept) {
-      for (const [run, cause] of runs) if (cause < sweptBefore && runs.delete(run)) this.#unsweptRuns--;
+      yield* eachOf(runs, ([run, cause]) => {
+        if (cause < sweptBefore && runs.delete(run)) this.#unsweptRuns--;
+      });
       if (runs.size === 0 && before < sweptBefore) this.#unswept.delete(appId);
     }
   }
 
   *addNeeded(offsets: NumberList): Sliced {
-    for (const { records } of this.unrelayed) yield* eachOf(records, (offset) => offsets.push(offset));
+    for (const { records } of this.unrelayed) yield* records.each((offset) => offsets.push(offset));
   }
 
   *saved(): Generator<taskd.SavedErasures.$Properties> {
@@ -140,14 +148,19 @@ export class Erasures {
     for (const mention of this.mentions.saved()) yield { mention };
     if (lastAt < 0) return;
     yield { progress: { lastAt, sweptBefore, unsweptSinceMs } };
+    // Schedulers with earlier rules don't join the parts of an entry.
+    const recordsMax = this.#state.rules < replayRulesTogether ? Number.POSITIVE_INFINITY : partRunsMax;
     for (const { runs, records, digests, ...same } of this.unrelayed) {
       const packed = {
         runs: packNumbers(runs),
-        records: packNumbers(records),
+        records: packNumbers(records.slice(0, recordsMax)),
         digests: Buffer.from(digests.map(({ hex }) => hex).join(''), 'hex'),
         digestsMs: packNumbers(digests.map(({ appendMs }) => appendMs)),
       };
       yield { unrelayed: { ...same, ...packed } };
+      for (let at = recordsMax; at < records.length; at += recordsMax) {
+        yield { unrelayed: { ...same, records: packNumbers(records.slice(at, at + recordsMax)) } };
+      }
     }
     for (const [appId, { before, runs }] of this.#unswept) {
       for (const part of runs.size === 0 ? [[]] : inParts(runs, partRunsMax)) {
@@ -155,6 +168,10 @@ export class Erasures {
         yield { unswept: { appId, before, runs: ids!, causes: causes! } };
       }
     }
+  }
+
+  sizeOf({ unrelayed, unswept }: taskd.SavedErasures.$Properties): number {
+    return unrelayed || unswept ? 128 : 1;
   }
 
   restore({ progress, unrelayed, unswept, mention }: taskd.SavedErasures): void {
@@ -173,7 +190,12 @@ export class Erasures {
         retention = null,
         ...packed
       } = unrelayed as taskd.SavedUnrelayed;
-      const [runs, records] = [[...unpackNumbers(packed.runs)], [...unpackNumbers(packed.records)]];
+      const last = this.unrelayed.at(-1);
+      const isLaterPart = last?.cause === cause && last.appId === appId && !last.isLate && !isLate;
+      const records = isLaterPart ? last.records : new NumberList();
+      for (const offset of unpackNumbers(packed.records)) records.push(offset);
+      if (isLaterPart) return;
+      const runs = [...unpackNumbers(packed.runs)];
       const digests = [...unpackNumbers(packed.digestsMs)].map((ms, i) => ({
         hex: hexOf(digestAt(packed.digests, i)),
         appendMs: ms,
@@ -190,7 +212,14 @@ export class Erasures {
 
   #add(about: Pick<Unrelayed, 'appId' | 'cause' | 'appendMs' | 'isLate'>): Unrelayed {
     this.sweepLater(about.cause, about.appendMs);
-    const entry: Unrelayed = { ...about, runs: [], isWholeApp: false, retention: null, records: [], digests: [] };
+    const entry: Unrelayed = {
+      ...about,
+      runs: [],
+      isWholeApp: false,
+      retention: null,
+      records: new NumberList(),
+      digests: [],
+    };
     this.#push(entry);
     return entry;
   }

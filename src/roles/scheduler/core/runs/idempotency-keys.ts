@@ -173,13 +173,18 @@ export class IdempotencyKeys {
   }
 
   /** Replaces the keys of the chosen runs by their hashes. Such a key still holds, and keeps its place in the list. */
-  hash(isChosen: (run: number) => boolean): void {
+  *hash(isChosen: (run: number) => boolean): Sliced {
     const { table, run, untilMs, state } = this.#store;
-    for (let before = 0, slot = this.#head; slot !== 0; before = this.#after(before), slot = this.#after(before)) {
+    let before = 0;
+    yield* eachBelow(this.#size, (index) => {
+      if (index > 0) before = this.#after(before);
+      const slot = this.#after(before);
       const key = isChosen(run.get(slot)) ? table.text(slot) : undefined;
+      if (key === undefined || isKeyHash(key)) return;
+      const hash = keyHash(key);
       // A client may have used the hash itself as a key.
-      if (key === undefined || isKeyHash(key) || this.#slotOf(keyHash(key)) !== 0) continue;
-      const hashed = table.intern(this.#scope, keyHash(key));
+      if (this.#slotOf(hash) !== 0) return;
+      const hashed = table.intern(this.#scope, hash);
       this.#give(hashed, run.get(slot), state.get(slot));
       untilMs.set(hashed, untilMs.get(slot));
       this.#link(hashed, this.#after(slot));
@@ -188,13 +193,13 @@ export class IdempotencyKeys {
       run.set(slot, -1);
       table.release(slot);
       this.#mayHaveHashes = true;
-    }
+    });
   }
 
   /** Call this before dropping the list. Otherwise its keys stay in the store. */
-  clear(): void {
+  *clear(): Sliced {
     this.#cursor = this.#passed = 0;
-    while (this.#head !== 0) this.#removeAfter(0);
+    yield* eachBelow(this.#size, () => this.#removeAfter(0));
   }
 
   *saved(appId: number): Generator<taskd.SavedIdempotencyKeys.$Properties> {

@@ -190,17 +190,18 @@ export class Recencies {
   }
 
   /** Call this when the shard gets `replayRulesTogether`, with the rows of all runs by ascending id. */
-  rulesChanged(rows: Uint32Array): void {
+  rulesChanged(rows: Uint32Array): Sliced {
     const { runs, relations } = this.#state;
     const isKept = (row: number): boolean => row !== 0 && (runs.isLive(row) || runs.isDeadLetter(row));
-    for (const row of rows.filter(isKept)) {
+    return eachOf(rows, (row) => {
+      if (!isKept(row)) return;
       const caller = relations.callers.get(row);
       const above = relations.parts.get(row)?.group.parent ?? (caller?.shard == null ? caller?.run : undefined);
       if (above !== undefined && isKept(runs.find(above))) this.share(runs.find(above), row);
       if (runs.isDeadLetter(row)) this.ended(row);
       else if (this.#cancelsPrevious(row) || runs.isCancelled(row)) this.#ensure(row);
       this.#noteStray(row);
-    }
+    });
   }
 
   /** Earlier rules have only the recencies of debounced dead letters, and save them as `SavedDebounce.is_last_dead`. */

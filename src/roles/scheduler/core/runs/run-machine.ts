@@ -27,6 +27,7 @@
  * leaves a final state.
  */
 
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import {
   replayRulesBudgets,
@@ -824,14 +825,16 @@ export class RunMachine {
   }
 
   /** RunsForgotten: evicts ended runs early, even if the history lacks them. */
-  forgotten({ before, deletedBefore }: taskd.RunsForgotten): void {
+  forgotten({ before, deletedBefore }: taskd.RunsForgotten): Sliced {
     const { runs } = this.#state;
-    this.forget((row) => runs.cause.get(row) < (this.#state.isDeleted(row) ? Math.max(before, deletedBefore) : before));
+    return this.forget(
+      (row) => runs.cause.get(row) < (this.#state.isDeleted(row) ? Math.max(before, deletedBefore) : before),
+    );
   }
 
   /** Evicts the ended runs whose rows `isForgotten` selects. Dead letters stay. */
-  forget(isForgotten: (row: number) => boolean): void {
-    for (const row of this.#state.ended.takeAll(isForgotten)) this.#evict(row);
+  *forget(isForgotten: (row: number) => boolean): Sliced {
+    yield* eachOf(this.#state.ended.takeAll(isForgotten), (row) => this.#evict(row));
   }
 
   #rememberEnded(row: number): void {

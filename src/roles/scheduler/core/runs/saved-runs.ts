@@ -6,7 +6,6 @@ import { NumberList } from '../../../../base/number-list.js';
 import { eachBelow, eachOf, isBreak, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { sortedSet } from '../checkpoints/log-space.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { IndexColumn, Loading, Section } from '../checkpoints/section.js';
 import { linkJob } from '../jobs/saved-jobs.js';
@@ -85,6 +84,17 @@ export function* rowsById(runs: RunTable): Sliced<Uint32Array> {
     yield;
   }
   return rows;
+}
+
+/** Returns the ids of the chosen runs, highest first. */
+export function* newestFirst(runs: RunTable, isChosen: (row: number) => boolean): Sliced<NumberList> {
+  const rows = yield* rowsById(runs);
+  const ids = new NumberList();
+  yield* eachBelow(rows.length, (i) => {
+    const row = rows[rows.length - 1 - i]!;
+    if (isChosen(row)) ids.push(runs.id.get(row));
+  });
+  return ids;
 }
 
 function savedRuns({ runs, relations }: ShardState, rows: Uint32Array): Uint8Array[] {
@@ -226,7 +236,7 @@ function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly 
 }
 
 /** Adds the offsets of the records that a run refers to. */
-function addRecords(state: ShardState, row: number, offsets: Pick<NumberList, 'push'>): void {
+function addRecords(state: ShardState, row: number, offsets: NumberList): void {
   const { runs, journals } = state;
   // The record that has created a replay has only ids, unless it is a call.
   if (runs.hasFlag(row, Flag.IS_REPLAY) && !(runs.isErased(row) && state.relations.callers.has(row))) {
@@ -259,7 +269,7 @@ export interface Forgettable {
 }
 
 /** See `Checkpoints.forgettable`. */
-export function forgettable(state: ShardState, endedBefore: number): Forgettable {
+export function* forgettable(state: ShardState, endedBefore: number): Sliced<Forgettable> {
   const { runs, ended, relations } = state;
   const deleted: number[] = [];
   const others: number[] = [];
@@ -268,13 +278,13 @@ export function forgettable(state: ShardState, endedBefore: number): Forgettable
     if (mayGo) (state.isDeleted(row) ? deleted : others).push(row);
     return true;
   });
-  const recordsOf = (rows: readonly number[]): RunRecords => {
-    const offsets: number[] = [];
-    for (const row of rows) addRecords(state, row, offsets);
-    return { count: rows.length, offsets: sortedSet(offsets) };
-  };
+  function* recordsOf(rows: readonly number[]): Sliced<RunRecords> {
+    const offsets = new NumberList();
+    yield* eachOf(rows, (row) => addRecords(state, row, offsets));
+    return { count: rows.length, offsets: yield* offsets.takeSortedSet() };
+  }
   const halfAt = others.length === 0 ? 0 : runs.cause.get(others[others.length >> 1]!) + 1;
-  return { deleted: recordsOf(deleted), others: recordsOf(others), halfAt };
+  return { deleted: yield* recordsOf(deleted), others: yield* recordsOf(others), halfAt };
 }
 
 /** The invalid runs that the owner has yet to refuse. */

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { usedBytes } from '../../../../../scripts/bench/used-bytes.js';
+import { atOnce } from '../../../../../src/base/sliced.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { unpackNumbers } from '../../../../../src/roles/scheduler/core/checkpoints/packed-numbers.js';
 import { IdempotencyKeys, IdempotencyStore } from '../../../../../src/roles/scheduler/core/runs/idempotency-keys.js';
@@ -101,13 +102,14 @@ function firstDifference(seed: number): string | undefined {
     } else {
       if (!isSavedLike(app.keys, app.model)) return `the checkpoint in step ${step}`;
       const parts = savedOf(app.keys);
-      app.keys.clear();
+      atOnce(app.keys.clear());
       app.keys = new IdempotencyKeys(runs, store, app.id);
       if (choice === 199) app.model = new Model(live);
       else for (const part of parts) app.keys.restore(new taskd.SavedIdempotencyKeys(part));
+      atOnce(app.keys.loaded());
     }
   }
-  for (const { keys } of apps) keys.clear();
+  for (const { keys } of apps) atOnce(keys.clear());
   for (const row of keysByRow.keys()) store.delete(row);
   return store.table.size === 0 ? undefined : 'keys are left over';
 }
@@ -121,6 +123,7 @@ t.test('a checkpoint of several messages restores the position of the sweep', as
   const model = new Model(new Set());
   for (let n = 0; n < 2 * 8_192; n++) for (const each of [keys!, model]) each.add(uuid(n), n, 0, 1 + (n % 2));
   for (const part of savedOf(keys!)) loaded!.restore(new taskd.SavedIdempotencyKeys(part));
+  atOnce(loaded!.loaded());
   for (let n = 0; n < 1_000; n++) for (const each of [loaded!, model]) each.add(`new ${n}`, n, 1, 5);
   t.ok(isSavedLike(loaded!, model));
 });

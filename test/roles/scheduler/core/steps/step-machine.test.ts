@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
 import { runArgumentsBytesMax } from '../../../../../src/base/limits.js';
+import { atOnce } from '../../../../../src/base/sliced.js';
 import { replayRulesFullDisk } from '../../../../../src/model/replay-rules.js';
 import { openWaitsMax, stepsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
@@ -305,7 +306,7 @@ t.test(
     let newest = 0;
     for (let size = 0; size <= retiredSizeMax; size += runArgumentsBytesMax / 1_024) newest = succeed(large);
     t.same([dead!, oldest, newest].map(isNeeded), [true, false, true]);
-    t.ok(shard.core.checkpoints.forgettable(shard.nextOffset).others.offsets.includes(newest));
+    t.ok(atOnce(shard.core.checkpoints.forgettable(shard.nextOffset)).others.offsets.includes(newest));
     const value = taskd.RunsForgotten.encode({ epoch: shard.core.epoch, before: shard.nextOffset }).finish();
     shard.append([{ type: RecordType.RUNS_FORGOTTEN, value }], BatchClass.OWNER);
     t.same([dead!, newest].map(isNeeded), [true, false]);

@@ -1,0 +1,156 @@
+/**
+ * In a *standstill*, a shard's log is kept from its reader, so that sliced work has the state to itself: a checkpoint that
+ * is being encoded, or a record that concerns many runs. The reader then gets everything in the log's order.
+ *
+ * A standstill can last longer than a lease, and a ping may be answered only if no other scheduler has taken the shard.
+ * So a second subscription, the *lookout*, reads ahead and keeps nothing. It ends when the reader has caught up again.
+ */
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { Clock, Timer } from '../../../runtime/clock.js';
+import { BatchClass } from '../../../storage/batch/header.js';
+import type { LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
+
+/** A shorter standstill needs no lookout. */
+const lookoutAfterMs = 250;
+
+export interface StandstillHost {
+  /** The offset after the last record that is completely replayed. */
+  nextOffset(): number;
+  began(): void;
+  /** Like `LogReader.caughtUp`, for the lookout. */
+  lookedAhead(beganMs: number): void;
+  ended(): void;
+}
+
+export class Standstill {
+  readonly #clock: Clock;
+  readonly #log: TaskLog;
+  readonly #host: StandstillHost;
+  #subscription: LogSubscription | undefined;
+  #isOn = false;
+  #isHeldByReader = false;
+  /** What has arrived in spite of the hold, and the work that waits for a standstill of its own. */
+  #waiting: (() => void)[] = [];
+  #endedMs = 0;
+  /** Set until the lookout has ended. */
+  #lookoutTimer: Timer | undefined;
+  #lookout: LogSubscription | undefined;
+  /** The offset of the last Acquire that a lookout has seen. */
+  #acquireAt = -1;
+
+  constructor(clock: Clock, log: TaskLog, host: StandstillHost) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#host = host;
+  }
+
+  get isOn(): boolean {
+    return this.#isOn;
+  }
+
+  /** True if the lookout has seen an Acquire that is not replayed yet. */
+  get isAcquireAhead(): boolean {
+    return this.#acquireAt >= this.#host.nextOffset();
+  }
+
+  /** Like `TaskLog.read`. Only one such subscription may be open. */
+  read(offset: number, reader: Required<LogReader>): LogSubscription {
+    let isClosed = false;
+    const pass = (event: () => void): void => {
+      if (this.#isOn) this.#waiting.push(() => isClosed || event());
+      else event();
+    };
+    const subscription = this.#log.read(offset, {
+      ...reader,
+      batch: (batch) => pass(() => reader.batch(batch)),
+      preview: (batch) => !this.#isOn && this.#waiting.length === 0 && reader.preview(batch),
+      caughtUp: (nextOffset, beganMs) =>
+        pass(() => {
+          if (beganMs >= this.#endedMs) this.#endLookout();
+          reader.caughtUp(nextOffset, beganMs);
+        }),
+      lost: (logStart, error) => pass(() => reader.lost(logStart, error)),
+    });
+    this.#subscription = subscription;
+    this.#isHeldByReader = false;
+    return {
+      isRemote: subscription.isRemote,
+      poke: () => {
+        this.#lookout?.poke();
+        if (!this.#isOn) subscription.poke();
+      },
+      hold: (isHeld) => {
+        this.#isHeldByReader = isHeld;
+        if (!this.#isOn) subscription.hold(isHeld);
+      },
+      close: () => {
+        isClosed = true;
+        this.#subscription = undefined;
+        this.#endLookout();
+        subscription.close();
+      },
+    };
+  }
+
+  /** Calls `work` in a standstill that lasts until its promise has settled. It begins now, unless another one is on. */
+  during<T>(work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve) => {
+      const run = async (): Promise<T> => {
+        this.begin();
+        try {
+          return await work();
+        } finally {
+          // Replay goes on there, and its errors must not pass for those of the work.
+          await new Promise<void>((done) =>
+            this.#clock.defer(() => {
+              done();
+              this.end();
+            }),
+          );
+        }
+      };
+      if (this.#isOn) this.#waiting.push(() => resolve(run()));
+      else resolve(run());
+    });
+  }
+
+  /** No standstill may be on. None is while the reader gets a batch. */
+  begin(): void {
+    this.#isOn = true;
+    this.#host.began();
+    if (this.#subscription === undefined) return;
+    this.#subscription.hold(true);
+    this.#lookoutTimer ??= this.#clock.timer(lookoutAfterMs, () => this.#lookAhead());
+  }
+
+  end(): void {
+    this.#isOn = false;
+    this.#endedMs = this.#clock.monotonicMs();
+    let passed = 0;
+    while (!this.#isOn && passed < this.#waiting.length) this.#waiting[passed++]!();
+    this.#waiting = this.#waiting.slice(passed);
+    this.#host.ended();
+    if (this.#isOn) return;
+    this.#subscription?.hold(this.#isHeldByReader);
+    this.#subscription?.poke();
+  }
+
+  #lookAhead(): void {
+    this.#lookout = this.#log.read(this.#host.nextOffset(), {
+      batch: ({ batchClass, records }) => {
+        if (batchClass !== BatchClass.OWNER) return;
+        for (const { type, offset } of records) if (type === taskd.RecordType.ACQUIRE) this.#acquireAt = offset;
+      },
+      caughtUp: (_nextOffset, beganMs) => this.#host.lookedAhead(beganMs),
+      // The reader will meet the same problem.
+      lost: () => {},
+    });
+    this.#lookout.poke();
+  }
+
+  #endLookout(): void {
+    this.#lookoutTimer?.cancel();
+    this.#lookout?.close();
+    this.#lookoutTimer = this.#lookout = undefined;
+  }
+}
