@@ -218,6 +218,14 @@ export class Journals {
     this.#willLose = willLose;
   }
 
+  get size(): number {
+    return this.byRow.size;
+  }
+
+  memoryBytesOf(row: number): number {
+    return this.of(row)?.memoryBytes ?? 0;
+  }
+
   of(row: number): Journal | undefined {
     return this.byRow.size === 0 ? undefined : this.byRow.get(row);
   }
