@@ -560,6 +560,7 @@ export class ShardCore {
    */
   decide(wallMs: number, monoMs: number, shortage?: Shortage): NewRecord[] {
     this.#owner.observeTime(this.#time(monoMs));
+    this.evictDropped();
     return this.#decider.decide(wallMs, this.#time(monoMs), shortage);
   }
 
@@ -568,7 +569,13 @@ export class ShardCore {
    * That call may still find nothing due. Returns undefined if the driver can wait for new input.
    */
   nextWakeMs(wallMs: number, monoMs: number): number | undefined {
+    if (this.#state.ended.hasDropped) return 0;
     return this.#decider.nextWakeMs(wallMs, this.#time(monoMs));
+  }
+
+  /** See `RunMachine.evictDropped`. `decide` does this too. */
+  evictDropped(): boolean {
+    return this.#replayer.runs.evictDropped();
   }
 
   /** Converts a monotonic time of the process to one of the core. They differ only on a test server. */

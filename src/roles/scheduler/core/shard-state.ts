@@ -247,7 +247,7 @@ export class ShardState {
   constructor(wallMs: number, endedRunsMax: number, deadLettersMax: number, argumentsBytesMax: number) {
     this.relations = new RunRelations(new IdempotencyStore(wallMs));
     this.deadLetters = new DeadLetters(this.runs, deadLettersMax);
-    this.ended = new EndedRuns(this.runs, this.deadLetters, this.relations, endedRunsMax);
+    this.ended = new EndedRuns(this, endedRunsMax);
     this.arguments = new ArgumentsCache(argumentsBytesMax);
     this.wheel = new TimingWheel(wallMs);
   }

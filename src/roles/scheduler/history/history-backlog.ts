@@ -1,4 +1,7 @@
+import type { Sliced } from '../../../base/sliced.js';
 import type { Clock } from '../../../runtime/clock.js';
+import { inSlices } from '../../../runtime/slices.js';
+import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { planJob } from '../core/jobs/job-planner.js';
 import type { EndPosition } from '../core/runs/ended-runs.js';
 import { ShardCore } from '../core/shard-core.js';
@@ -7,6 +10,8 @@ import { loadCheckpoint, readLog } from '../shard/shard-loader.js';
 
 /** Number of records to replay before checking for ended runs again. */
 const stepRecords = 12_000;
+/** A step ends early at this size, because its records are in memory together. */
+const stepBytes = 4 * 1024 * 1024;
 
 /**
  * Finds ended runs that a shard evicted from memory before they were written to the history. Such runs exist after an
@@ -16,6 +21,8 @@ const stepRecords = 12_000;
  */
 export class HistoryBacklog {
   readonly core: ShardCore;
+  /** Grows while `next` is at work, which takes long on a large shard. */
+  progress = 0;
   readonly #driver: ShardDriver;
   readonly #clock: Clock;
 
@@ -27,20 +34,46 @@ export class HistoryBacklog {
   }
 
   /**
-   * Replays about `stepRecords` more records. `written` is the position of the last run that the history writer has
-   * already taken. Resolves with the ids of the runs that ended after that run, in the order in which they ended.
-   * Resolves with undefined if there are no such runs and the replay has reached the end of the log.
+   * Resolves with the ids of up to `idsMax` runs that ended after `written`, in the order in which they ended. If the
+   * core has none, it first replays about `stepRecords` more records. Resolves with undefined if there are no such runs
+   * and the replay has reached the end of the log. `check` may throw to end the work.
    */
-  async next(written: EndPosition): Promise<number[] | undefined> {
+  async next(written: EndPosition, idsMax: number, check: () => void): Promise<number[] | undefined> {
     const { core } = this;
     const { log } = this.#driver;
-    core.unwritten.keepAfter(written.cause);
-    if (core.nextOffset === 0) await loadCheckpoint(log, core, this.#clock);
+    const advance = (): void => void this.progress++;
+    core.unwritten.keepAfter(written.cause, written.run);
+    if (core.nextOffset === 0) await loadCheckpoint(log, core, this.#clock, advance, advance);
     const from = core.nextOffset;
-    const hasMore = await readLog(log, from, from + stepRecords, (batch) =>
-      core.replay(batch, this.#clock.monotonicMs()),
-    );
-    const ids = core.unwritten.after(written);
+    const batches: CommittedBatch[] = [];
+    let bytes = 0;
+    const hasMore =
+      core.unwritten.after(written, 0).count > 0 ||
+      (await readLog(
+        log,
+        from,
+        from + stepRecords,
+        (batch) => {
+          batches.push(batch);
+          for (const { value } of batch.records) bytes += value?.length ?? 0;
+        },
+        () => bytes >= stepBytes,
+      ));
+    await inSlices(this.#clock, this.#replaying(batches), () => {
+      check();
+      advance();
+    });
+    const { ids } = core.unwritten.after(written, idsMax);
     return hasMore || ids.length > 0 ? ids : undefined;
+  }
+
+  *#replaying(batches: readonly CommittedBatch[]): Sliced {
+    const { core } = this;
+    while (core.evictDropped()) yield;
+    for (const batch of batches) {
+      yield* core.replaying(batch, this.#clock.monotonicMs());
+      yield;
+    }
+    yield* core.unwritten.sorting();
   }
 }

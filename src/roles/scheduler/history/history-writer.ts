@@ -17,7 +17,8 @@ import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import { elapse, failAfter } from '../../../runtime/waiting.js';
+import { inSlices } from '../../../runtime/slices.js';
+import { elapse, orAfter } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
@@ -39,6 +40,8 @@ const appendBytes = 256 * 1024;
 const earlyBatchMin = 256;
 /** From this many unwritten runs on, the writer is far behind a shard. */
 const farBehindRuns = 20_000;
+/** How many runs of a shard are listed at a time. */
+const queueRunsMax = 20_000;
 /** Maximum wait for all shards to load at startup. After that, writing begins with the shards that are ready. */
 const startMsMax = 60_000;
 const beforeAll: EndPosition = { cause: -1, run: -1 };
@@ -103,7 +106,9 @@ export class HistoryWriter {
   /** True if the history has every run and every timeline that this shard has removed from its state. */
   hasAllEvictedRuns(driver: ShardDriver): boolean {
     const queue = this.#queues.get(driver);
-    return queue !== undefined && !isAfter(driver.core.unwritten.incomplete, queue.written);
+    const { hasDropped, incomplete } = driver.core.unwritten;
+    // No checkpoint should save a burst that is about to be evicted.
+    return queue !== undefined && !hasDropped && !isAfter(incomplete, queue.written);
   }
 
   /** True if the writer is far behind this shard, and is working on it. A failure or a low disk stops the writer. */
@@ -122,7 +127,7 @@ export class HistoryWriter {
   writtenBefore(driver: ShardDriver): number {
     const written = this.#queues.get(driver)?.written;
     if (written === undefined) return 0;
-    const isComplete = this.hasAllEvictedRuns(driver) && driver.core.unwritten.after(written).length === 0;
+    const isComplete = this.hasAllEvictedRuns(driver) && driver.core.unwritten.after(written, 0).count === 0;
     return isComplete ? driver.core.nextOffset : Math.max(0, written.cause);
   }
 
@@ -184,12 +189,17 @@ export class HistoryWriter {
       }
     }
     const active = this.#drivers.filter(({ state }) => state === 'active');
+    // A low disk takes no history, and the records of a removed app must be free to go.
+    if (active.some(({ log }) => log.pressure?.wasLow)) for (const { core } of active) core.unwritten.dropBursts();
+    for (const { core } of active) {
+      if (!core.unwritten.isSorted) await inSlices(this.#runtime.clock, core.unwritten.sorting());
+    }
     if (active.length === 0 || !this.#mayStart()) return false;
     if (active.some((driver) => !this.#queues.has(driver))) await this.#findEnds(active);
     if (active.some(({ log }) => log.pressure?.wasLow)) return false;
     this.#deps.indexHistory?.();
     for (let behind = this.#behind(active); behind !== undefined; behind = this.#behind(active)) {
-      await this.#withReadTimeout(this.#readBacklog(behind));
+      await this.#readBacklog(behind);
       if (this.#isStopped) return false;
     }
     const batch = this.#take(active);
@@ -205,10 +215,14 @@ export class HistoryWriter {
     const moved = [...this.#queues.values()].filter(({ taken, written }) => taken !== written);
     for (const queue of this.#queues.values()) {
       queue.written = queue.taken;
-      queue.driver.core.unwritten.keepAfter(queue.taken.cause);
+      queue.driver.core.unwritten.keepAfter(queue.taken.cause, queue.taken.run);
     }
     if (this.#unreadBytes >= unreadBytesMax) await this.#awaitReader(moved);
-    return batch.isFull || active.some((driver) => this.#queues.get(driver)?.backlog !== undefined);
+    return (
+      batch.isFull ||
+      moved.some(({ ids }) => ids.length === queueRunsMax) ||
+      active.some((driver) => this.#queues.get(driver)?.backlog !== undefined)
+    );
   }
 
   /** If the batch exceeds `room`, rejects before it appends anything. */
@@ -282,7 +296,11 @@ export class HistoryWriter {
 
   async #readBacklog(queue: Queue): Promise<void> {
     const { evicted } = queue.driver.core.unwritten;
-    const ids = await queue.backlog!.next(queue.taken);
+    const backlog = queue.backlog!;
+    const check = (): void => {
+      if (this.#isStopped) throw new TaskdError(ErrorCode.CANCELLED, 'the scheduler has stopped');
+    };
+    const ids = await this.#withReadTimeout(backlog.next(queue.taken, queueRunsMax, check), () => backlog.progress);
     queue.ids = ids ?? [];
     queue.next = 0;
     // If the evicted runs are no longer in the log, they can't be recovered, so treat them as written. That happens if
@@ -295,7 +313,7 @@ export class HistoryWriter {
     const queues = active.flatMap((driver) => this.#queues.get(driver) ?? []);
     for (const queue of queues) {
       if (!isEmpty(queue)) continue;
-      queue.ids = queue.driver.core.unwritten.after(queue.taken);
+      queue.ids = queue.driver.core.unwritten.after(queue.taken, queueRunsMax).ids;
       queue.next = 0;
     }
     const waiting = queues.filter((queue) => !isEmpty(queue));
@@ -315,9 +333,9 @@ export class HistoryWriter {
       batch.add(first.driver, coreOf(first), run);
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
-      // This queue must be refilled from its backlog, so end the batch. Continuing with the other shards could break
-      // the order of end times, because the backlog's next runs may have ended before the next runs of those shards.
-      if (first.backlog !== undefined && isEmpty(first)) break;
+      // This queue must be refilled, so end the batch. Continuing with the other shards could break the order of end
+      // times, because its next runs may have ended before the next runs of those shards.
+      if ((first.backlog !== undefined || first.ids.length === queueRunsMax) && isEmpty(first)) break;
     }
     for (const queue of waiting) {
       if (queue.head !== undefined) queue.next--;
@@ -327,12 +345,16 @@ export class HistoryWriter {
   }
 
   /**
-   * Rejects if the promise takes longer than `readMsMax`. An unavailable shard would otherwise block this round
+   * Rejects after `readMsMax` without `progress`. An unavailable shard would otherwise block this round
    * forever. The next round skips the shard if it is no longer active.
    */
-  #withReadTimeout<T>(reading: Promise<T>): Promise<T> {
-    const late = (): Error => new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard');
-    return failAfter(this.#runtime.clock, readMsMax, reading, late);
+  #withReadTimeout<T>(reading: Promise<T>, progress: () => number = () => 0): Promise<T> {
+    const before = progress();
+    return orAfter(this.#runtime.clock, readMsMax, reading, () =>
+      progress() === before
+        ? Promise.reject(new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard'))
+        : this.#withReadTimeout(reading, progress),
+    );
   }
 
   async #needTopic(): Promise<number> {

@@ -78,6 +78,7 @@ export class EventService {
     if (core.rules < replayRulesTiming) {
       throw notReady('events need newer schedulers, but one from an older release is still running: update it', 500);
     }
+    if (!core.unwritten.isSorted) throw notReady('many runs have just ended, and are being sorted: try again', 250);
     const { offset, appendMs } = driver.sessions.lastRead;
     const extraShards = this.#sources.queries.extraShards(appId);
     const reply = (answer: Answer): void =>

@@ -21,13 +21,14 @@ type Read = (from: number, to: number, each: (batch: CommittedBatch) => void) =>
 /**
  * Calls `each` with every batch from offset `from` up to offset `to` (exclusive). The last batch can extend beyond
  * `to`. Resolves with false if the log ends before `to`. Rejects if the log can't be read now, or no longer has these
- * records.
+ * records. `isEnough` can end the reading after any batch.
  */
 export function readLog(
   log: TaskLog,
   from: number,
   to: number,
   each: (batch: CommittedBatch) => void,
+  isEnough?: () => boolean,
 ): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const end = (outcome: boolean | TaskdError): void => {
@@ -38,7 +39,7 @@ export function readLog(
     const subscription = log.read(from, {
       batch(batch) {
         each(batch);
-        if (batch.baseOffset + batch.records.length >= to) end(true);
+        if (batch.baseOffset + batch.records.length >= to || isEnough?.()) end(true);
       },
       caughtUp: () => end(false),
       lost: (_logStart, error) => end(error),

@@ -29,18 +29,11 @@ export class AppEnds {
 
   /** Adds the count to a position. It is too high if runs after the position were evicted. */
   counted(appId: number, { cause, run }: EndPosition): EventPosition {
-    return { cause, run, count: this.total(appId) - this.#idsFrom(appId, cause, run).length };
+    return { cause, run, count: this.total(appId) - this.#state.ended.after({ cause, run: run - 1 }, 0, appId).count };
   }
 
   page(appId: number, from: EventPosition, countMax: number): EndsPage {
-    const { runs, committedEnd } = this.#state;
-    const all = this.#idsFrom(appId, from.cause, from.run);
-    const ids = all.slice(0, countMax).filter((id) => runs.cause.get(runs.find(id)) < committedEnd);
-    return { ids, missing: this.total(appId) - from.count - all.length };
-  }
-
-  #idsFrom(appId: number, cause: number, run: number): number[] {
-    const { ended, queues } = this.#state;
-    return ended.after({ cause, run: run - 1 }, (row) => queues.of(row).app.id === appId);
+    const { ids, count } = this.#state.ended.after({ cause: from.cause, run: from.run - 1 }, countMax, appId);
+    return { ids, missing: this.total(appId) - from.count - count };
   }
 }

@@ -849,6 +849,16 @@ export class RunMachine {
     }
   }
 
+  /** Evicts some runs of dropped bursts: see ended-runs.ts. Returns true if more are left. */
+  evictDropped(): boolean {
+    const { ended } = this.#state;
+    for (let i = 0; i < 1_000 && ended.hasDropped; i++) {
+      const row = ended.takeDropped();
+      if (row !== 0) this.#evict(row);
+    }
+    return ended.hasDropped;
+  }
+
   #evict(row: number): void {
     const { runs, queues, specs, workers, jobs, relations } = this.#state;
     if (!runs.hasFlag(row, Flag.UNLISTED)) queues.of(row).app.counts[runs.state.get(row)]!--;

@@ -8,8 +8,10 @@ import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { IndexColumn, Loading, Section } from '../checkpoints/section.js';
+import { inParts } from '../checkpoints/section.js';
 import { linkJob } from '../jobs/saved-jobs.js';
 import { runPayload, type ShardState } from '../shard-state.js';
+import { chunkRows } from './columns.js';
 import { Flag, Mark, Place, type RunTable, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
@@ -195,6 +197,7 @@ function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.Save
     list.walkBack((row) => ids.push(runs.id.get(row)) > 0);
     return packNumbers(ids.reverse());
   };
+  for (const ids of inParts(ended.inBursts(), chunkRows)) yield { ended: packNumbers(ids) };
   const forgotten = Array.from(journals.forgotten, (row) => runs.id.get(row));
   const forgottenJournals = forgotten.length === 0 ? null : packNumbers(forgotten);
   yield { due: packNumbers(due), dead: oldestFirst(deadLetters), ended: oldestFirst(ended), forgottenJournals };
