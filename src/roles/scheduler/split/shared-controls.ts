@@ -101,14 +101,15 @@ export class SharedControls {
   /** The same for limits. */
   #hasLimits(home: ShardDriver, extra: ShardDriver, appId: number, offset: number): boolean {
     if (!this.#apps.extraShards(appId).includes(extra.shard)) return true;
-    return home.core.nextOffset > offset && this.#limits.hasCopy(home, extra.shard, appId);
+    return !home.isLoading && home.core.nextOffset > offset && this.#limits.hasCopy(home, extra.shard, appId);
   }
 
   #copy(home: ShardDriver, extra: ShardDriver, appId: number): void {
     const key = `${extra.shard}/${appId}`;
     const homeEnd = home.core.nextOffset;
     if (extra.state !== 'active' || extra.core.rules < replayRulesTiming || this.#copying.has(key)) return;
-    if (homeEnd < (extra.core.views.app(appId)?.pauses?.homeEnd ?? 0)) return;
+    // Half of a checkpoint has the offset without the pauses, so its copy would resume the app.
+    if (home.isLoading || homeEnd < (extra.core.views.app(appId)?.pauses?.homeEnd ?? 0)) return;
     if (!this.#apps.extraShards(appId).includes(extra.shard)) return;
     this.#copying.add(key);
     const state = { ...home.core.views.app(appId)?.pauses?.saved(), homeEnd };
