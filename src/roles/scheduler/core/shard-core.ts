@@ -569,7 +569,7 @@ export class ShardCore {
    * That call may still find nothing due. Returns undefined if the driver can wait for new input.
    */
   nextWakeMs(wallMs: number, monoMs: number): number | undefined {
-    if (this.#state.ended.hasDropped) return 0;
+    if (this.#state.ended.hasDropped || this.#owner.heldRuns.isCounting) return 0;
     return this.#decider.nextWakeMs(wallMs, this.#time(monoMs));
   }
 

@@ -5,6 +5,7 @@ import type { ShardState } from './shard-state.js';
 import { oldestWaitFor } from './steps/signals.js';
 
 const { RecordType, RunState } = taskd;
+const liveStates = [RunState.SCHEDULED, RunState.READY, RunState.RETRY_WAIT, RunState.RUNNING, RunState.CANCELLING];
 
 /** About the size of a row of the run table whose run has ended. */
 const rowBytes = 100;
@@ -14,18 +15,16 @@ const endedRunsMin = 256;
 const fewPauses = 8;
 
 /**
- * Calls `visit` with the memory that unfinished runs and dead letters have taken by being executed, perhaps twice for
- * one run. It leaves out the runs that are ready for a new start, because holding starts back would hold them too.
+ * A smaller backlog is not what fills the memory. Refusing runs would free nothing, and so would never end. When the
+ * memory is full, they are refused whatever the cause.
  */
-export function eachStartedRun(state: ShardState, visit: (row: number, bytes: number) => void): void {
-  const { runs, journals, outputs } = state;
-  const add = (row: number, bytes: number): void => {
-    if (runs.state.get(row) === RunState.READY && !journals.hasEntries(row)) return;
-    if (runs.isLive(row) || runs.isDeadLetter(row)) visit(row, bytes);
-  };
-  for (const [row, journal] of journals.byRow) if (journal.length > 0) add(row, journal.memoryBytes);
-  outputs.eachSize(add);
-}
+export const backlogMin = 1_000;
+/** How many idempotency keys `tidy` checks. The error of its estimate is below 1 % of all keys. */
+const sampledKeysMax = 32_768;
+/** More than the ended runs that a shard keeps, without bursts. */
+const weighedRunsMax = 250_000;
+/** Its multiples spread evenly, and follow no period that keys might have. */
+const goldenRatio = (Math.sqrt(5) - 1) / 2;
 
 /** What a shard keeps in memory, and what it can give up. */
 export class ShardMemory {
@@ -43,26 +42,29 @@ export class ShardMemory {
   /**
    * Frees unused parts of the run table. `backlog` counts unfinished runs, dead letters, held keys, jobs and settings.
    * `spareBytes` is the room that new ones can use again. `copiedBytes` is the size of the jobs' arguments, which unlike
-   * other state are as large in a checkpoint as in memory. This visits each run, key and job.
+   * other state are as large in a checkpoint as in memory. `backlog` is exact only below `backlogMin`.
    */
   tidy(wallMs: number): { backlog: number; unfinished: number; spareBytes: number; copiedBytes: number } {
     const { runs, queues, relations, jobs, journals } = this.#state;
     const { slots, bytes } = relations.keys.table;
-    let keys = 0;
-    for (const app of queues.apps.values()) keys += app.idempotencyKeys?.heldCount(wallMs) ?? 0;
+    const keys = this.#heldKeys(wallMs);
     // Only new keys remove expired ones, so these count as spare room.
     const spareKeyBytes = slots === 0 ? 0 : bytes * (1 - keys / slots);
     let [unfinished, dead] = [0, 0];
-    runs.each((row) => {
-      if (runs.isLive(row)) unfinished++;
-      else if (runs.isDeadLetter(row)) dead++;
-    });
+    for (const app of queues.apps.values()) {
+      for (const state of liveStates) unfinished += app.counts[state]!;
+      dead += app.counts[RunState.DEAD]! + app.counts[RunState.TIMED_OUT]!;
+    }
     let copiedBytes = 0;
     for (const job of jobs.all()) copiedBytes += job.argumentsBytes;
     // What is large counts once more for each KiB.
     let units = jobs.size + Math.floor(copiedBytes / 1_024);
-    for (const [row, { memoryBytes }] of journals.byRow) {
-      if (runs.isLive(row) || runs.isDeadLetter(row)) units += memoryBytes >> 10;
+    if (runs.size > weighedRunsMax) units += backlogMin;
+    else if (unfinished + dead < backlogMin && journals.size > 0) {
+      runs.walkDown(Number.POSITIVE_INFINITY, (row) => {
+        if (runs.isLive(row) || runs.isDeadLetter(row)) units += journals.memoryBytesOf(row) >> 10;
+        return true;
+      });
     }
     for (const { budgets, calendars, pauses } of queues.apps.values()) {
       units += budgets.size + (pauses?.names.size ?? 0);
@@ -74,6 +76,20 @@ export class ShardMemory {
       copiedBytes,
       spareBytes: runs.shrink() * rowBytes + spareKeyBytes + runs.terms.spareBytes,
     };
+  }
+
+  /** The number of idempotency keys that runs hold. Time alone frees a key, so replay can't count them. */
+  #heldKeys(wallMs: number): number {
+    const { runs, relations } = this.#state;
+    const { table, run, untilMs } = relations.keys;
+    const count = Math.min(table.slots, sampledKeysMax);
+    let held = 0;
+    for (let i = 0; i < count; i++) {
+      const slot = 1 + (count === table.slots ? i : Math.floor(((i * goldenRatio) % 1) * table.slots));
+      const id = run.get(slot);
+      if (id >= 0 && (wallMs < untilMs.get(slot) || (runs.find(id) !== 0 && runs.isLive(runs.find(id))))) held++;
+    }
+    return held && Math.round((held * table.slots) / count);
   }
 
   /** True if a client's addition removes something, or takes the place of something that is as large. */
@@ -121,7 +137,7 @@ export class ShardMemory {
     ended.walkBack((row) => {
       if (runs.cause.get(row) >= endedBefore || relations.mayRepeat(runs, row)) return true;
       causes.push(runs.cause.get(row));
-      weight += 1 + ((journals.of(row)?.memoryBytes ?? 0) >> 10);
+      weight += 1 + (journals.memoryBytesOf(row) >> 10);
       return true;
     });
     return weight < endedRunsMin ? 0 : Float64Array.from(causes).sort()[causes.length >> 1]! + 1;

@@ -30,6 +30,7 @@ import {
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { MemoryGauge } from '../../../runtime/memory.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { backlogMin } from '../core/shard-memory.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { LoadProgress } from './load-progress.js';
 import { appRefusal, describeFill, memoryRefusal, memoryRemedy, tooLargeText } from './memory-texts.js';
@@ -48,12 +49,6 @@ const stepShare = 0.04;
 const loadingShare = 0.25;
 /** The alarm and the refusals end this far below where they began. */
 const hysteresis = 0.05;
-/**
- * A smaller backlog is not what fills the memory. Refusing runs would free nothing, and so would never end. Above
- * `fullShare`, they are refused whatever the cause.
- */
-const backlogMin = 1_000;
-
 const readingMs = 20;
 const limitsMs = 10_000;
 /** A record that is not in its log this long after its admission has probably failed to be stored. */

@@ -11,11 +11,12 @@
  * end and free memory. So one run of each processor is its *leader*, which is treated as at the level below until it
  * ends. A run deeper in a chain of calls leads too, because the leader may be waiting for it.
  */
+
+import { atOnce, eachOf, type Sliced } from '../../../../base/sliced.js';
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { beginsWait } from '../../../../model/step-kinds.js';
-import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Mark, Trait } from '../runs/run-table.js';
-import { eachStartedRun } from '../shard-memory.js';
 import type { ShardState } from '../shard-state.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 
@@ -32,9 +33,12 @@ const fewWaits = 4;
 const fewSteps = 16;
 /** At FULL, once this many runs of a processor have failed to finish, the others don't try. Each try stores something. */
 const heldMax = 256;
-/** Counting visits every journal, so the pause between two counts grows with their number. */
+/** Counting visits every run, so the pause between two counts grows with their number. */
 const pauseMsMin = 100;
 const journalsPerPauseMs = 500;
+const runsPerPauseMs = 5_000;
+/** One review passes this many breaks of a count, which is about 30,000 runs. */
+const reviewBreaks = 256;
 
 interface Processor {
   startedBytes: number;
@@ -53,6 +57,7 @@ export class HeldRuns {
   readonly #awaitingApp = new Set<number>();
   #level: MemoryLevel = ENOUGH;
   #countMs = Number.NEGATIVE_INFINITY;
+  #counting: Sliced | undefined;
 
   constructor(state: ShardState) {
     this.#state = state;
@@ -62,10 +67,16 @@ export class HeldRuns {
     return this.#level === ENOUGH && this.#processors.size === 0 && this.#awaitingApp.size === 0;
   }
 
+  /** True if `review` must be called again at once. No run starts meanwhile, as if the count took a single turn. */
+  get isCounting(): boolean {
+    return this.#counting !== undefined;
+  }
+
   /** True if the queue's runs must not start. */
   covers(queue: ReadyQueue): boolean {
     const bytesMax = this.#level === FULL ? fullStartedBytesMax : startedBytesMax;
     if (this.#level === ENOUGH || queue.route?.steps !== undefined) return false;
+    if (this.isCounting) return true;
     // Each throttled key is a started run's too. Its processor isn't known, but the throttle ends by itself.
     if (this.#level >= CRITICAL && (queue.app.throttles?.size ?? 0) >= throttlesMax) return true;
     return (this.#find(queue)?.startedBytes ?? 0) >= bytesMax;
@@ -150,34 +161,54 @@ export class HeldRuns {
   /** Call this before granting leases, and with ENOUGH when this process no longer owns the shard. */
   review(level: MemoryLevel, monoMs: number): void {
     this.#level = level;
-    if (level === ENOUGH ? this.isEmpty : monoMs < this.#countMs) return;
-    const { journals } = this.#state;
+    if (level === ENOUGH) {
+      this.#counting = undefined;
+      if (this.isEmpty) return;
+      atOnce(this.#releasing());
+      this.#processors.clear();
+      this.#countMs = monoMs;
+      return;
+    }
+    if (monoMs < this.#countMs) return;
+    const counting = (this.#counting ??= this.#count());
+    for (let breaks = 0; !counting.next().done; ) if (++breaks === reviewBreaks) return;
+    const { runs, journals } = this.#state;
+    this.#counting = undefined;
+    this.#countMs = monoMs + Math.max(pauseMsMin, journals.size / journalsPerPauseMs, runs.size / runsPerPauseMs);
+  }
+
+  *#releasing(): Sliced {
     for (const ofApp of this.#processors.values()) {
       for (const processor of ofApp.values()) {
         processor.startedBytes = 0;
         processor.leaders = processor.leaders.filter((run) => this.#liveRow(run) !== 0);
-        for (const [run, from] of processor.held) {
+        yield* eachOf(processor.held, ([run, from]) => {
           const row = this.#liveRow(run);
-          if (row !== 0 && !this.#judge(row, from)) continue;
+          if (row !== 0 && !this.#judge(row, from)) return;
           processor.held.delete(run);
           this.#requeue(row);
-        }
+        });
       }
     }
-    if (level === ENOUGH) this.#processors.clear();
-    else this.#count();
-    this.#countMs = level === ENOUGH ? monoMs : monoMs + Math.max(pauseMsMin, journals.byRow.size / journalsPerPauseMs);
   }
 
-  #count(): void {
-    const { runs, relations } = this.#state;
-    eachStartedRun(this.#state, (row, bytes) => {
+  /** Sums up the memory that runs have taken by being executed. */
+  *#count(): Sliced {
+    const { runs, relations, journals, outputs } = this.#state;
+    const called = new Set<Processor>();
+    yield* this.#releasing();
+    yield* runs.eachRow((row) => {
       // Only a person removes dead letters, so they hold runs back as late as possible.
-      if (runs.isLive(row) || this.#level === FULL) this.#of(row).startedBytes += bytes;
+      if (!runs.isLive(row) && !(this.#level === FULL && runs.isDeadLetter(row))) return;
+      if (runs.isLive(row) && relations.callers.has(row)) called.add(this.#of(row));
+      const hasEntries = journals.hasEntries(row);
+      // Holding starts back would hold this run too.
+      if (!hasEntries && runs.state.get(row) === taskd.RunState.READY) return;
+      const bytes = (hasEntries ? journals.memoryBytesOf(row) : 0) + outputs.memoryBytesOf(row);
+      if (bytes > 0) this.#of(row).startedBytes += bytes;
     });
-    if (this.#level === FULL) return;
     // Callers can't end without their children, which may have the callers' own processor.
-    for (const row of relations.callers.keys()) if (runs.isLive(row)) this.#of(row).startedBytes = 0;
+    if (this.#level !== FULL) for (const processor of called) processor.startedBytes = 0;
   }
 
   /** Returns true if the run may do what is stopped at the level `from`. Otherwise the run is held. */

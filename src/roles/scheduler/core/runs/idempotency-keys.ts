@@ -131,13 +131,6 @@ export class IdempotencyKeys {
     return this.#slotOf(key) === 0 && this.#listed(key) !== 0;
   }
 
-  /** The number of keys that runs hold at `atMs`. */
-  heldCount(atMs: number): number {
-    let count = 0;
-    for (let slot = this.#head; slot !== 0; slot = this.#after(slot)) if (this.#isHeld(slot, atMs)) count++;
-    return count;
-  }
-
   /** Returns the id of the unfinished run that holds the key. */
   findLive(key: string): number | undefined {
     return this.find(key, Number.POSITIVE_INFINITY);

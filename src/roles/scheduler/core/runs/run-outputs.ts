@@ -52,9 +52,10 @@ export class RunOutputs {
     this.#runs = state.runs;
   }
 
-  /** Calls `visit` for each run with output, with about the memory that this takes. */
-  eachSize(visit: (row: number, bytes: number) => void): void {
-    for (const [row, { leases }] of this.#byRow) visit(row, 750 + 64 * leases.length);
+  /** About how much memory the run's output takes. */
+  memoryBytesOf(row: number): number {
+    const leases = this.leasesOf(row);
+    return leases === undefined ? 0 : 750 + 64 * leases.length;
   }
 
   /** Oldest first. Undefined if the run has no output. */

@@ -178,8 +178,10 @@ export class RunTable {
   #used = 1;
   /** Free rows, linked by `next`. */
   #free = 0;
-  /** The chunks that `shrink` has freed, highest first. Their rows are not in the free list. */
-  #cleared: number[] = [];
+  /** The chunks whose free rows `shrink` has taken out of the free list. The last one is used first. */
+  #unlisted: number[] = [];
+  /** The number of rows in use, by chunk. Row 0 counts. */
+  readonly #counts: number[] = [];
 
   /** Number of runs in the table, including ended ones. */
   get size(): number {
@@ -193,7 +195,7 @@ export class RunTable {
 
   /** Returns a cleared row for a new run. Ids must be added in ascending order. */
   add(id: number): number {
-    if (this.#free === 0 && this.#cleared.length > 0) this.#listFree(this.#cleared.pop()!);
+    while (this.#free === 0 && this.#unlisted.length > 0) this.#listFree(this.#unlisted.pop()!);
     let row = this.#free;
     if (row !== 0) {
       this.#free = this.next.get(row);
@@ -201,6 +203,7 @@ export class RunTable {
       row = this.#used++;
       if (row >= this.#rows) this.#grow();
     }
+    this.#counts[(row / chunkRows) | 0]!++;
     this.id.set(row, id);
     this.lease.set(row, -1);
     this.started.set(row, 0);
@@ -232,6 +235,7 @@ export class RunTable {
     if (this.firstLink.get(row) !== 0) this.terms.remove(row);
     this.zones.remove(this.id.get(row));
     this.#index.delete(this.id.get(row));
+    this.#counts[(row / chunkRows) | 0]!--;
     this.id.set(row, -1);
     this.state.set(row, 0);
     this.next.set(row, this.#free);
@@ -378,20 +382,21 @@ export class RunTable {
   /** Frees the chunks that have no runs, and makes `add` use the lowest rows first. Returns how many free rows remain. */
   shrink(): number {
     this.#free = 0;
-    this.#cleared = [];
+    const columns = this.#columns();
+    const cleared: number[] = [];
+    const partial: number[] = [];
     let freeRows = 0;
     for (let chunk = this.#rows / chunkRows - 1; chunk >= 0; chunk--) {
-      let count = 0;
-      const end = Math.min(this.#used, (chunk + 1) * chunkRows);
-      for (let row = chunk * chunkRows; row < end; row++) if (this.id.get(row) < 0) count++;
+      const count = Math.min(this.#used - chunk * chunkRows, chunkRows) - this.#counts[chunk]!;
       if (count === chunkRows) {
-        for (const column of this.#columns()) column.clear(chunk);
-        this.#cleared.push(chunk);
+        for (const column of columns) column.clear(chunk);
+        cleared.push(chunk);
       } else if (count > 0) {
-        this.#listFree(chunk);
+        partial.push(chunk);
         freeRows += count;
       }
     }
+    this.#unlisted = [...cleared, ...partial];
     return freeRows;
   }
 
@@ -413,6 +418,7 @@ export class RunTable {
     for (const column of this.#columns()) column.grow();
     // Row 0 means "no run", so it is never free.
     this.id.set(0, 0);
+    this.#counts.push(this.#rows === 0 ? 1 : 0);
     this.#rows += chunkRows;
   }
 }
