@@ -1,4 +1,5 @@
 import { inEnglish } from '../../../base/reason-sentences.js';
+import { atOnce } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
 import type { Owner } from './owner.js';
@@ -76,9 +77,11 @@ export class TimeSkips {
   #find(matches: (row: number) => boolean): NamedRun | undefined {
     const { runs, queues } = this.#state;
     let found = 0;
-    runs.each((row) => {
-      if (found === 0 && matches(row)) found = row;
-    });
+    atOnce(
+      runs.eachRow((row) => {
+        if (found === 0 && matches(row)) found = row;
+      }),
+    );
     if (found === 0) return undefined;
     const { app, processor } = queues.of(found);
     const waitsFor = inEnglish(waitReason(this.#state, this.#owner, found));

@@ -1,5 +1,6 @@
 import { controlFrameBytesMax } from '../../../base/limits.js';
 import { searchText } from '../../../base/search-text.js';
+import type { Sliced } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { pageSize } from '../../../runtime/paging.js';
 import type { Job } from '../core/jobs/job-table.js';
@@ -7,6 +8,8 @@ import type { ShardDriver } from '../shard/shard-driver.js';
 import { jobView } from './run-view.js';
 
 const jobsMax = 500;
+/** How many jobs are checked between two breaks. */
+const stepJobs = 1_000;
 /** Size limit for the encoded jobs of a page, so that the page fits into a control frame. */
 const bytesMax = controlFrameBytesMax / 2;
 
@@ -33,16 +36,21 @@ export class JobPage {
   }
 
   /** Adds the app's matching jobs with `name > after`, as far as they fit. */
-  add(appId: number, app: string, after: string): void {
+  *add(appId: number, app: string, after: string): Sliced {
     const { answer } = this;
-    if (answer.more) return;
     const { core, shard } = this.#driver;
-    for (const job of core.views.jobs(appId, after, this.#countMax - answer.jobs.length + 1, this.#matches)) {
-      const view = jobView(shard, app, job, this.#withArguments);
-      this.#bytes += taskd.JobView.encode(view).len;
-      answer.more = answer.jobs.length === this.#countMax || (this.#bytes > bytesMax && answer.jobs.length > 0);
-      if (answer.more) return;
-      answer.jobs.push(view);
+    while (!answer.more) {
+      const jobs = core.views.jobsAfter(appId, after, pageSize(this.#driver, stepJobs));
+      if (jobs.length === 0) return;
+      for (const { name } of jobs.filter(this.#matches)) {
+        const view = jobView(shard, app, core.views.job(appId, name)!, this.#withArguments);
+        this.#bytes += taskd.JobView.encode(view).len;
+        answer.more = answer.jobs.length === this.#countMax || (this.#bytes > bytesMax && answer.jobs.length > 0);
+        if (answer.more) return;
+        answer.jobs.push(view);
+      }
+      after = jobs.at(-1)!.name;
+      yield;
     }
   }
 }

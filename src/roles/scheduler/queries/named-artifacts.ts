@@ -7,18 +7,22 @@
 
 import { digestAt, digestBytes, digestsIn, hexOf } from '../../../base/digest.js';
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
+import type { NumberList } from '../../../base/number-list.js';
+import type { Sliced } from '../../../base/sliced.js';
 import { namedArtifactsMax } from '../../../model/artifact-limits.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
+import type { Clock } from '../../../runtime/clock.js';
+import { inSlices } from '../../../runtime/slices.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
-import type { QueryService } from './query-service.js';
+import { checkAwaited, type QueryService } from './query-service.js';
 
 /** Number of records to read at a time. Each record may keep its whole batch in memory. */
 const stepRecords = 1_000;
 
 export function answerNamedArtifacts(
   driver: ShardDriver,
-  { appId, endedSinceMs }: taskd.NamedArtifactsRequest,
+  request: taskd.NamedArtifactsRequest,
   call: ServerCall<taskd.INamedArtifactsResponse>,
   { queries, drivers }: { readonly queries: QueryService; readonly drivers: readonly ShardDriver[] },
   inHistory: () => Promise<readonly Uint8Array[]> | undefined,
@@ -29,39 +33,63 @@ export function answerNamedArtifacts(
   }
   const digests = new Uint8Array(call.payload);
   queries.whenApplied(driver, undefined, call, () => {
-    const unread = drivers.find(({ checkedMs, isDamaged }) => checkedMs === Number.NEGATIVE_INFINITY && !isDamaged);
+    const unread = drivers.find(({ isLoading }) => isLoading);
     if (unread !== undefined) throw notReady(`this scheduler is still reading the log of shard ${unread.shard}`, 100);
-    const extraShards = queries.extraShards(appId);
-    // Collect all offsets in one synchronous step. If the state could change in between, we could miss a digest that
-    // passes from a job to one of its runs, or from a dead letter to the run that replays it.
-    const sources = [
-      { driver, offsets: driver.core.views.payloadOffsets(appId, endedSinceMs) },
-      // A caller in any shard may hold the arguments or the result of a child in this app.
-      ...drivers.map((each) => ({
-        driver: each,
-        offsets: Float64Array.from(each.core.calls.payloadOffsets(appId)).sort(),
-      })),
-    ];
-    namedIn(sources, inHistory).then(
-      (found) => {
-        const named = new Uint8Array(count);
-        for (let i = 0; i < count && found.size > 0; i++) named[i] = found.has(hexOf(digestAt(digests, i))) ? 1 : 0;
-        call.reply({ named, extraShards });
-      },
-      (error: unknown) => call.fail(error),
-    );
+    const extraShards = queries.extraShards(request.appId);
+    const check = (): void => checkAwaited(call);
+    sourcesOf(queries.clock, driver, drivers, request, check)
+      .then((sources) => namedIn(sources, inHistory, check))
+      .then(
+        (found) => {
+          const named = new Uint8Array(count);
+          for (let i = 0; i < count && found.size > 0; i++) named[i] = found.has(hexOf(digestAt(digests, i))) ? 1 : 0;
+          call.reply({ named, extraShards });
+        },
+        (error: unknown) => call.fail(error),
+      );
   });
 }
 
+interface Source {
+  readonly driver: ShardDriver;
+  readonly offsets: Float64Array;
+}
+
+/**
+ * Finds the records to read. A caller in any shard may hold the arguments or the result of a child in this app. Arguments
+ * pass from a call to its child, and the result passes back, so calls are scanned both before and after the runs.
+ */
+async function sourcesOf(
+  clock: Clock,
+  own: ShardDriver,
+  drivers: readonly ShardDriver[],
+  { appId, endedSinceMs }: taskd.NamedArtifactsRequest,
+  check: () => void,
+): Promise<Source[]> {
+  const sources: Source[] = [];
+  const add = async (driver: ShardDriver, scan: Sliced<NumberList>): Promise<void> => {
+    const list = await inSlices(clock, scan, check);
+    sources.push({ driver, offsets: await inSlices(clock, list.takeSortedSet(), check) });
+  };
+  const addCalls = (driver: ShardDriver): Promise<void> => add(driver, driver.core.calls.payloadOffsets(appId));
+  for (const driver of drivers) await addCalls(driver);
+  await add(own, own.core.views.payloadOffsets(appId, endedSinceMs));
+  // A result passes through a guest of this shard before it reaches its caller.
+  for (const driver of new Set([own, ...drivers])) await addCalls(driver);
+  return sources;
+}
+
 async function namedIn(
-  sources: readonly { readonly driver: ShardDriver; readonly offsets: Float64Array }[],
+  sources: readonly Source[],
   inHistory: () => Promise<readonly Uint8Array[]> | undefined,
+  check: () => void,
 ): Promise<Set<string>> {
   const found = new Set<string>();
   for (const { driver, offsets } of sources) {
     const { records, shard } = driver;
     for (let at = 0; at < offsets.length; at += stepRecords) {
-      for (const record of await records.all([...new Set(offsets.subarray(at, at + stepRecords))])) {
+      check();
+      for (const record of await records.all([...offsets.subarray(at, at + stepRecords)])) {
         if (record === undefined)
           throw new TaskdError(
             ErrorCode.DATA_LOSS,

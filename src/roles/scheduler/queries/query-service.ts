@@ -1,5 +1,6 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
+import type { Sliced } from '../../../base/sliced.js';
 import { listsLength } from '../../../model/labels.js';
 import { endedParts, isFinal } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
@@ -7,6 +8,7 @@ import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { pageSize } from '../../../runtime/paging.js';
+import { inSlices } from '../../../runtime/slices.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { Verdict } from '../core/queries/snapshots.js';
@@ -76,8 +78,7 @@ export class QueryService {
     this.whenApplied(driver, undefined, call, () => {
       const { appId, after, countMax, withArguments } = request;
       const page = new JobPage(driver, countMax, withArguments);
-      page.add(appId, this.#apps.nameOf(appId), after);
-      call.reply(page.answer);
+      this.afterScan(page.add(appId, this.#apps.nameOf(appId), after), call, () => call.reply(page.answer));
     });
   }
 
@@ -86,11 +87,14 @@ export class QueryService {
     if (app !== '') checkMayViewApp(app, call.peer);
     this.whenApplied(driver, undefined, call, () => {
       const page = new JobPage(driver, countMax, true, request);
-      for (const { name, appId, shard } of app === '' ? this.#apps.list() : [this.#apps.find(app) ?? []].flat()) {
-        if (shard !== driver.shard || name < afterApp || !mayViewApp(name, call.peer)) continue;
-        page.add(appId, name, name === afterApp ? after : '');
+      const apps = app === '' ? this.#apps.list() : [this.#apps.find(app) ?? []].flat();
+      function* scan(): Sliced {
+        for (const { name, appId, shard } of apps) {
+          if (shard !== driver.shard || name < afterApp || !mayViewApp(name, call.peer)) continue;
+          yield* page.add(appId, name, name === afterApp ? after : '');
+        }
       }
-      call.reply(page.answer);
+      this.afterScan(scan(), call, () => call.reply(page.answer));
     });
   }
 
@@ -129,19 +133,21 @@ export class QueryService {
   #hasSupersededCaller({ state, links }: taskd.IRunView): boolean {
     if (links?.caller == null || (state !== taskd.RunState.DEAD && state !== taskd.RunState.TIMED_OUT)) return false;
     const callers = [...(links.ancestors ?? []), { shard: links.callerShard, run: links.caller }];
-    return callers.some(({ shard, run }) => shard != null && this.#drivers[shard]?.core.views.isSuperseded(run!));
+    return callers.some(({ shard, run }) => {
+      const driver = this.#drivers[shard ?? -1];
+      return driver?.isLoading === false && driver.core.views.isSuperseded(run!);
+    });
   }
 
   listRuns(driver: ShardDriver, request: taskd.ListRunsRequest, call: ServerCall<taskd.IListRunsResponse>): void {
     this.checkMayView(request.appId, call.peer);
-    this.whenApplied(driver, undefined, call, () => {
-      const { beforeMs } = request;
+    const answer = (before: number | undefined): void => {
       const { runs, nextBefore } = driver.core.views.runs({
         appId: request.appId,
         states: request.states,
         job: request.job,
         failure: request.failure || undefined,
-        before: request.before ?? (beforeMs == null ? undefined : driver.core.views.offsetAt(beforeMs)),
+        before,
         max: Math.min(request.countMax || pageMax, pageSize(driver, pageMax)),
       });
       const app = this.#apps.nameOf(request.appId);
@@ -159,6 +165,11 @@ export class QueryService {
       Promise.all(runs.map((run) => listedRunView(driver.shard, app, run, read))).then(reply, (error: unknown) =>
         call.fail(error),
       );
+    };
+    this.whenApplied(driver, undefined, call, () => {
+      const { before, beforeMs } = request;
+      if (before != null || beforeMs == null) answer(before ?? undefined);
+      else this.afterScan(driver.core.views.offsetAt(beforeMs), call, answer);
     });
   }
 
@@ -296,6 +307,13 @@ export class QueryService {
   }
 
   // ---- waiting
+
+  /** Does `scan` in slices, and passes its result to `then`. Stops if the caller gives up. */
+  afterScan<A, T>(scan: Sliced<T>, call: ServerCall<A>, then: (result: T) => void): void {
+    inSlices(this.clock, scan, () => checkAwaited(call))
+      .then(then)
+      .catch((error: unknown) => call.fail(error));
+  }
 
   /**
    * Runs the callback `then` once the record at offset `atLeast` has been applied. Even without `atLeast`, the callback
@@ -456,6 +474,11 @@ export function forgetOnCancel<A>(call: ServerCall<A>, forget: () => void): void
     forget();
     call.fail(new TaskdError(ErrorCode.CANCELLED, 'the caller gave up'));
   });
+}
+
+/** Throws if nobody waits for the call's answer any more. */
+export function checkAwaited<A>(call: ServerCall<A>): void {
+  if (call.isCancelled) throw new TaskdError(ErrorCode.CANCELLED, 'the caller gave up');
 }
 
 export function waiterOf<A>(call: ServerCall<A>, then: () => void): { done(error: TaskdError | undefined): void } {

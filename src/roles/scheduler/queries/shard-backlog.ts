@@ -25,9 +25,9 @@ export function answerShardBacklog(
     return (app === '' || name === app) && mayViewApp(name, call.peer);
   };
   queries.whenApplied(driver, undefined, call, () => {
-    driver.core.views.eachWait(isWanted, job, (fromMs, untilMs) => {
+    const waits = driver.core.views.eachWait(isWanted, job, (fromMs, untilMs) => {
       if (fromMs <= nowMs) backlog.add(fromMs, untilMs);
     });
-    call.reply({ backlog: backlog.toMessage(), isHistoryOff });
+    queries.afterScan(waits, call, () => call.reply({ backlog: backlog.toMessage(), isHistoryOff }));
   });
 }

@@ -14,6 +14,7 @@
 import { ByteQueue } from '../../../base/byte-queue.js';
 import { ErrorCode } from '../../../base/errors.js';
 import { recordBytesMax } from '../../../base/limits.js';
+import { atOnce } from '../../../base/sliced.js';
 import { erasedRunsMax } from '../../../model/erasure.js';
 import { formatRunId } from '../../../model/run-id.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -194,9 +195,11 @@ export class ShardSalvage {
         apply(RecordType.APP_RETENTION, taskd.AppRetention.encode({ appId, retention }));
       const ids = [...named];
       if (isWholeApp) {
-        runs.each((row) => {
-          if (queues.of(row).app.id === appId && runs.id.get(row) < cause) ids.push(runs.id.get(row));
-        });
+        atOnce(
+          runs.eachRow((row) => {
+            if (queues.of(row).app.id === appId && runs.id.get(row) < cause) ids.push(runs.id.get(row));
+          }),
+        );
       }
       for (const part of inParts(ids, erasedRunsMax))
         apply(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId, runs: part }));
@@ -262,9 +265,11 @@ export class ShardSalvage {
       }
     };
     for (const job of jobs.all()) if (job.isInForce) check(job.appId, job.put!.policy);
-    runs.each((row) => {
-      if (runs.isLive(row)) check(queues.of(row).app.id, runs.policyOf(row));
-    });
+    atOnce(
+      runs.eachRow((row) => {
+        if (runs.isLive(row)) check(queues.of(row).app.id, runs.policyOf(row));
+      }),
+    );
     return lost;
   }
 
@@ -351,11 +356,13 @@ export class ShardSalvage {
     for (const id of this.#bridges.leasedRuns) this.#unsure.delete(id);
     this.#bridges.pass(gap);
     this.#endAsInHistory(gap.to);
-    runs.each((row) => {
-      if (!runs.isLive(row) || runs.due.get(row) > untilMs || sleepsThrough(journals.of(row), untilMs)) return;
-      this.#exposed.add(runs.id.get(row));
-      if (this.#historyEnd < gap.to) this.#unsure.add(runs.id.get(row));
-    });
+    atOnce(
+      runs.eachRow((row) => {
+        if (!runs.isLive(row) || runs.due.get(row) > untilMs || sleepsThrough(journals.of(row), untilMs)) return;
+        this.#exposed.add(runs.id.get(row));
+        if (this.#historyEnd < gap.to) this.#unsure.add(runs.id.get(row));
+      }),
+    );
   }
 
   /** Ends the unfinished runs that, according to the history, a record below the offset `end` has ended. */
@@ -414,14 +421,18 @@ export class ShardSalvage {
   /** An unfinished run whose entries can't all be read becomes a dead letter, so that no step is repeated unasked. */
   #settleUnreadable(isGone: (offset: number) => boolean): void {
     const { runs, journals } = this.#state;
-    for (const [row, journal] of journals.byRow) {
-      const offsets: number[] = [];
-      journal.addRecords(offsets);
-      if (!offsets.some(isGone)) continue;
-      if (runs.isLive(row)) this.#makeDead(row, stepsProblem);
-      if (runs.isDeadLetter(row)) this.#damagedJournals.set(journal.run, effects.lostSteps);
-      dropUnreadable(journal, isGone);
-    }
+    atOnce(
+      runs.eachRow((row) => {
+        const journal = journals.of(row);
+        if (journal === undefined) return;
+        const offsets: number[] = [];
+        journal.addRecords(offsets);
+        if (!offsets.some(isGone)) return;
+        if (runs.isLive(row)) this.#makeDead(row, stepsProblem);
+        if (runs.isDeadLetter(row)) this.#damagedJournals.set(journal.run, effects.lostSteps);
+        dropUnreadable(journal, isGone);
+      }),
+    );
   }
 
   #makeDead(row: number, message: string): void {
@@ -474,12 +485,14 @@ export class ShardSalvage {
     // Before a lost result is replaced by an error, which a parent would take for its child's outcome. A RunSubmit from
     // the history has the arguments of a child, but not the call that created it.
     this.#settleUnreadable((offset) => isGone(offset) || this.#copies.get(offset)?.type === RecordType.RUN_SUBMIT);
-    runs.each((row) => {
-      if (lacksArguments(row)) this.#lostPayloads.push([runs.id.get(row), effects.lostArguments]);
-      if (!lacksResult(row)) return;
-      this.#lostPayloads.push([runs.id.get(row), effects.lostResult]);
-      put(runs.cause.get(row), RecordType.RUN_REPORT, taskd.RunReport.encode({ error: resultProblem }));
-    });
+    atOnce(
+      runs.eachRow((row) => {
+        if (lacksArguments(row)) this.#lostPayloads.push([runs.id.get(row), effects.lostArguments]);
+        if (!lacksResult(row)) return;
+        this.#lostPayloads.push([runs.id.get(row), effects.lostResult]);
+        put(runs.cause.get(row), RecordType.RUN_REPORT, taskd.RunReport.encode({ error: resultProblem }));
+      }),
+    );
   }
 
   async *#batches(start: number, needed: Float64Array): AsyncGenerator<NewBatch> {

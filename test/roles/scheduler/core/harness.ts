@@ -1,4 +1,6 @@
 import { ErrorCode, TaskdError } from '../../../../src/base/errors.js';
+import type { NumberList } from '../../../../src/base/number-list.js';
+import { atOnce, type Sliced } from '../../../../src/base/sliced.js';
 import { replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import type { SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
@@ -40,6 +42,8 @@ export function stored(record: NewRecord, offset: number): StoredRecord {
     origin: 0,
   };
 }
+
+export const sortedSet = (scan: Sliced<NumberList>): number[] => [...atOnce(atOnce(scan).takeSortedSet())];
 
 export const encode = {
   submit: (fields: taskd.IRunSubmit): NewRecord => ({

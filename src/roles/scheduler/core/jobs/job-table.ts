@@ -425,14 +425,14 @@ export class JobTable {
     this.#freeIfUnused(job);
   }
 
-  /** Returns a page of an app's jobs, sorted by name: at most `max` jobs with `name > after` that match. */
-  list(appId: number, after: string, max: number, matches?: (job: Job) => boolean): Job[] {
+  /** Returns a page of an app's jobs, sorted by name: at most `max` jobs with `name > after`. */
+  list(appId: number, after: string, max: number): Job[] {
     const page: Job[] = [];
     const jobs = this.#byApp.get(appId);
     for (const name of this.#sortedNames.get(appId)?.above(after) ?? []) {
       if (page.length >= max) break;
       const job = jobs!.get(name)!;
-      if (job.isInForce && matches?.(job) !== false) page.push(job);
+      if (job.isInForce) page.push(job);
     }
     return page;
   }

@@ -1,4 +1,6 @@
+import { NumberList } from '../../../../base/number-list.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { budgetViews } from '../budgets/budget-views.js';
@@ -214,23 +216,30 @@ export class Views {
   }
 
   /** Returns up to `max` jobs of an app, sorted by name. Pass the last name of the previous page as `after`. */
-  jobs(appId: number, after: string, max: number, matches?: (job: Job) => boolean): JobSnapshot[] {
-    return this.#state.jobs.list(appId, after, max, matches).map((job) => this.#job(job));
+  jobs(appId: number, after: string, max: number): JobSnapshot[] {
+    return this.jobsAfter(appId, after, max).map((job) => this.#job(job));
+  }
+
+  /** Like `jobs`, without the cost of snapshots. */
+  jobsAfter(appId: number, after: string, max: number): Job[] {
+    return this.#state.jobs.list(appId, after, max);
   }
 
   /**
-   * Returns the sorted offsets of the records that contain the arguments, steps and results of an app's jobs and runs. Omits
-   * runs that ended before `endedSinceMs`, unless they can be replayed.
+   * Returns the offsets of the records that contain the arguments, steps and results of an app's jobs and runs. Omits
+   * runs that ended before `endedSinceMs`, unless they can be replayed. The state must stand still, because a record can
+   * pass from a job to one of its runs, or from a dead letter to its replay.
    */
-  payloadOffsets(appId: number, endedSinceMs: number): Float64Array {
+  *payloadOffsets(appId: number, endedSinceMs: number): Sliced<NumberList> {
     const { runs, queues, jobs } = this.#state;
-    const offsets: number[] = [];
-    for (const job of jobs.all()) {
-      if (job.appId !== appId) continue;
+    const list = new NumberList();
+    const offsets = { push: (offset: number) => offset < this.#state.uncommittedFrom && list.push(offset) };
+    yield* eachOf(jobs.all(), (job) => {
+      if (job.appId !== appId) return;
       if (job.isInForce) offsets.push(job.version);
       for (const { offset } of job.proposals) offsets.push(offset);
-    }
-    runs.each((row) => {
+    });
+    yield* runs.eachRow((row) => {
       if (queues.of(row).app.id !== appId || runs.isErased(row)) return;
       if (!this.#state.mayRun(row) && runs.timer.get(row) < endedSinceMs) return;
       if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
@@ -241,7 +250,7 @@ export class Views {
       });
       if (runs.state.get(row) === RunState.SUCCEEDED) offsets.push(runs.cause.get(row));
     });
-    return new Float64Array(offsets.filter((offset) => offset < this.#state.uncommittedFrom)).sort();
+    return list;
   }
 
   /** Returns an app's settings, or undefined if this shard doesn't know the app yet. */
@@ -391,13 +400,17 @@ export class Views {
    * Calls `visit` with the latest wait of each unfinished run: from when it is due until its lease, or until infinity.
    * A run that has started and now waits for a retry, a step or its parts has no such wait. `job` may be empty.
    */
-  eachWait(isWanted: (appId: number) => boolean, job: string, visit: (fromMs: number, untilMs: number) => void): void {
+  *eachWait(
+    isWanted: (appId: number) => boolean,
+    job: string,
+    visit: (fromMs: number, untilMs: number) => void,
+  ): Sliced {
     const { runs, queues, jobs } = this.#state;
     const wanted = new Set(
       [...queues.apps.keys()].filter((id) => isWanted(id) && this.waitingRuns(id) + this.leaseCount(id) > 0),
     );
     if (wanted.size === 0) return;
-    runs.each((row) => {
+    yield* runs.eachRow((row) => {
       if (!runs.isLive(row) || !wanted.has(queues.of(row).app.id)) return;
       if (job !== '' && jobs.nameAt(runs.job.get(row)) !== job) return;
       const fromMs = Math.max(runs.due.get(row), runs.created.get(row));
@@ -464,10 +477,10 @@ export class Views {
    * Returns 1 + the highest id of any run in memory that was created before `timeMs`, or 0 if there is no such run. A
    * run's id is its offset in the log. Considers the runs of all apps.
    */
-  offsetAt(timeMs: number): number {
+  *offsetAt(timeMs: number): Sliced<number> {
     const { runs } = this.#state;
     let offset = 0;
-    runs.each((row) => {
+    yield* runs.eachRow((row) => {
       if (runs.created.get(row) < timeMs) offset = Math.max(offset, runs.id.get(row) + 1);
     });
     return offset;

@@ -5,7 +5,7 @@
  */
 
 import { digestOf } from '../../../../base/digest.js';
-import type { NumberList } from '../../../../base/number-list.js';
+import { NumberList } from '../../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesBudgets, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -208,11 +208,11 @@ export class Calls {
   }
 
   /** The offsets of the records in this shard that may name an artifact of the app, which remote calls still need. */
-  payloadOffsets(appId: number): number[] {
-    const offsets: number[] = [];
-    for (const call of this.open.values()) if (call.shard >= 0 && call.appId === appId) offsets.push(call.id);
-    for (const guest of this.guests.values()) if (guest.cause !== 0 && guest.appId === appId) offsets.push(guest.cause);
-    for (const loan of this.#allLoans()) if (loan.appId === appId) offsets.push(loan.at);
+  *payloadOffsets(appId: number): Sliced<NumberList> {
+    const offsets = new NumberList();
+    yield* eachOf(this.open.values(), (call) => call.shard >= 0 && call.appId === appId && offsets.push(call.id));
+    yield* eachOf(this.guests.values(), (each) => each.cause !== 0 && each.appId === appId && offsets.push(each.cause));
+    yield* eachOf(this.#allLoans(), (loan) => loan.appId === appId && offsets.push(loan.at));
     return offsets;
   }
 

@@ -3,7 +3,7 @@ import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
 import { argumentsOf } from '../../../../../src/roles/scheduler/core/runs/arguments-cache.js';
 import t from '../../../../support/tap.js';
-import { appId, encode, RunState } from '../harness.js';
+import { appId, encode, RunState, sortedSet } from '../harness.js';
 import { CallingShard } from './calling-shard.js';
 
 const { RecordType, StepKind } = taskd;
@@ -174,7 +174,7 @@ t.test("a remote call is answered once, and keeps the other app's artifacts", as
   const parent = shard.start();
   const call = shard.call(parent, { appId: 8 }, 1);
   shard.suspend(parent);
-  t.same(shard.reloaded()[0].calls.payloadOffsets(8), [call]);
+  t.same(sortedSet(shard.reloaded()[0].calls.payloadOffsets(8)), [call]);
   const outcome = { kind: RESULT, valueArtifact: `sha256:${'0'.repeat(64)}`, app: 'other' };
   const answer = taskd.CallAnswered.encode({
     epoch: shard.core.epoch,
@@ -188,5 +188,5 @@ t.test("a remote call is answered once, and keeps the other app's artifacts", as
   t.equal(shard.dispatch().run, parent.run);
   t.match(shard.outcomes(parent.run), [{ childRun: '1:77', step: { ...outcome, closes: call } }]);
   t.equal(shard.outcomes(parent.run).length, 1);
-  t.same(shard.reloaded()[0].calls.payloadOffsets(8), [at]);
+  t.same(sortedSet(shard.reloaded()[0].calls.payloadOffsets(8)), [at]);
 });
