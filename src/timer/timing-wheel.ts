@@ -31,7 +31,7 @@
  *   empty ones.
  * - Timers of the same millisecond are always in the same list, so they fire in the order in which they were added.
  *
- * Memory: five typed arrays with 28 bytes per timer. They double when they are full, and never shrink.
+ * Memory: 28 bytes per timer, in chunks of typed arrays. Growing copies nothing, and the wheel never shrinks.
  */
 import { assert } from '../base/errors.js';
 
@@ -39,10 +39,21 @@ const slotsPerLevel = 256;
 const levels = 5;
 const overflowList = levels * slotsPerLevel;
 const lateList = overflowList + 1;
-/** A temporary list for the timers that `advance` is firing or moving to other lists. */
+/** The late timers that `advance` has yet to fire. */
 const firingList = overflowList + 2;
-/** Index of the first timer in `#next` and `#previous`. The lower indexes hold the list heads. */
-const firstTimer = overflowList + 3;
+/** The timers that `advance` has yet to move to other lists. The tick stands still until this list is empty. */
+const movingList = overflowList + 3;
+/** Index of the first timer. The lower indexes hold the list heads. */
+const firstTimer = overflowList + 4;
+
+const chunkShift = 11;
+const chunkTimers = 1 << chunkShift;
+const chunkMask = chunkTimers - 1;
+
+/** A bound for `advance` that keeps a turn of the event loop short. */
+export const timerStepsMax = 4_096;
+/** Firing a timer is one step. Moving one is much cheaper. */
+const movesPerStep = 16;
 
 const two32 = 2 ** 32;
 /** Milliseconds that the five levels span together. */
@@ -52,7 +63,7 @@ const indexBits = 26;
 const indexRange = 2 ** indexBits;
 /**
  * Maximum number of armed timers. The limit exists because a handle packs two numbers into one safe integer: the
- * timer's index in the arrays, and the generation of that index (see `#generation`).
+ * timer's index in the arrays, and the generation of that index (see `#words`).
  */
 const armedTimersMax: number = indexRange - firstTimer;
 const generationMax = 2 ** (53 - indexBits) - 1;
@@ -65,7 +76,7 @@ const turnBackMs = 1_000;
 
 export class TimingWheel {
   readonly #startMs: number;
-  /** Milliseconds since the start. Timers in the levels are due later than this, except while `advance` runs. */
+  /** Milliseconds since the start. Timers in the levels are due later than this, once `advance` has finished. */
   #tick = 0;
   #tickHigh = 0;
   #tickLow = 0;
@@ -73,21 +84,20 @@ export class TimingWheel {
   /** A lower bound for the due times in the late list. */
   #lateDueMs = Number.POSITIVE_INFINITY;
   #isAdvancing = false;
+  /** The time of the last `advance`, and the work that it may still do, in moves. */
+  #nowMs = 0;
+  #movesLeft = 0;
 
   /**
-   * `#next` and `#previous` link the timers of each list into a circle. The head of list n is at index n. The free
-   * indexes form a singly linked list in `#next`, which begins at `#free`.
+   * Three numbers for each index. *Next* and *previous* link the timers of each list into a circle. The head of list n is
+   * at index n. The free indexes form a singly linked list, which begins at `#free`.
+   *
+   * The *generation* is incremented whenever the index is allocated or released. A handle includes it in its upper bits,
+   * so an old handle doesn't match a new timer at the same index. It is odd while a timer uses the index.
    */
-  #next: Int32Array;
-  #previous: Int32Array;
-  #dueMs: Float64Array;
-  #payload: Float64Array;
-  /**
-   * A counter for each index, incremented whenever the index is allocated or released. A handle includes this
-   * generation in its upper bits, so an old handle doesn't match a new timer at the same index. The generation is odd
-   * while a timer uses the index, and even while the index is free.
-   */
-  #generation: Uint32Array;
+  readonly #words: Int32Array[] = [];
+  /** Two numbers for each index: the due time and the payload. */
+  readonly #doubles: Float64Array[] = [];
   #free = 0;
   /** The lowest index that was never used. */
   #used: number = firstTimer;
@@ -97,13 +107,8 @@ export class TimingWheel {
   /** `startMs` is the wheel's initial time, and is rounded down. The wheel works with wall-clock or monotonic time. */
   constructor(startMs: number) {
     this.#startMs = Math.floor(startMs);
-    const capacity = 4_096;
-    this.#next = new Int32Array(capacity);
-    this.#previous = new Int32Array(capacity);
-    this.#dueMs = new Float64Array(capacity);
-    this.#payload = new Float64Array(capacity);
-    this.#generation = new Uint32Array(capacity);
-    for (let head = 0; head < firstTimer; head++) this.#next[head] = this.#previous[head] = head;
+    this.#grow();
+    for (let head = 0; head < firstTimer; head++) this.#link(head, head);
   }
 
   /** Number of armed timers. */
@@ -113,7 +118,7 @@ export class TimingWheel {
 
   /** Size of the arrays, used or not. */
   get bytes(): number {
-    return this.#next.length * 28 + this.#busy.byteLength;
+    return this.#words.length * chunkTimers * 28 + this.#busy.byteLength;
   }
 
   /**
@@ -125,18 +130,18 @@ export class TimingWheel {
     if (!Number.isSafeInteger(due)) assert(false, `a timer's due time must be a number of milliseconds, not ${dueMs}`);
     let index = this.#free;
     if (index !== 0) {
-      this.#free = this.#next[index]!;
+      this.#free = this.#next(index);
     } else {
       index = this.#used;
-      if (index === this.#next.length) this.#grow();
+      if ((index & chunkMask) === 0) this.#grow();
       this.#used = index + 1;
     }
-    const generation = this.#generation[index]! + 1;
-    this.#generation[index] = generation;
-    this.#dueMs[index] = due;
-    this.#payload[index] = payload;
+    const generation = this.#nextGeneration(index);
+    const doubles = this.#doubles[index >> chunkShift]!;
+    doubles[2 * (index & chunkMask)] = due;
+    doubles[2 * (index & chunkMask) + 1] = payload;
     this.#size++;
-    this.#insert(index, due);
+    this.#append(this.#listFor(due), index);
     return generation * indexRange + index;
   }
 
@@ -155,7 +160,7 @@ export class TimingWheel {
   /** The payload of an armed timer. */
   payloadOf(handle: number): number | undefined {
     const index = this.#find(handle);
-    return index === 0 ? undefined : this.#payload[index]!;
+    return index === 0 ? undefined : this.#payload(index);
   }
 
   /**
@@ -166,7 +171,8 @@ export class TimingWheel {
     if (this.#size === 0) return undefined;
     const slot = this.#firstBusySlot();
     const next = slot < 0 ? Number.POSITIVE_INFINITY : this.#startMs + this.#slotTick(slot);
-    const late = this.#isEmpty(lateList) && this.#isEmpty(firingList) ? Number.POSITIVE_INFINITY : this.#lateDueMs;
+    const late = this.#isEmpty(lateList) ? Number.POSITIVE_INFINITY : this.#lateDueMs;
+    if (!this.#isEmpty(firingList) || !this.#isEmpty(movingList)) return Math.min(next, late, this.#nowMs);
     const soonest = Math.min(next, late);
     return soonest === Number.POSITIVE_INFINITY ? this.#startMs + this.#nextHorizon() : soonest;
   }
@@ -182,23 +188,36 @@ export class TimingWheel {
    *
    * `nowMs` may be lower than in the previous call. If it is lower by at most a second, the wheel keeps its tick until
    * `nowMs` has caught up. Otherwise the wheel rewinds to `nowMs` and reinserts every timer, which is O(size).
+   *
+   * The call ends after `stepsMax` steps. If work is left, `nextDueMs()` is at most `nowMs`, and the next call continues it.
    */
-  advance(nowMs: number, fire: (payload: number, dueMs: number) => void): void {
+  advance(
+    nowMs: number,
+    fire: (payload: number, dueMs: number) => void,
+    stepsMax: number = Number.POSITIVE_INFINITY,
+  ): void {
     assert(!this.#isAdvancing, 'advance was called from within fire');
     const now = Math.floor(nowMs);
     if (!Number.isSafeInteger(now)) assert(false, `the time must be a number of milliseconds, not ${nowMs}`);
     const target = now - this.#startMs;
     if (target < this.#tick - turnBackMs) this.#turnBack(target);
     this.#isAdvancing = true;
+    this.#nowMs = now;
+    this.#movesLeft = stepsMax * movesPerStep;
     try {
-      this.#fireLate(now, fire);
+      if (!this.#spread()) return;
+      // Late timers that `fire` adds wait for the next call.
+      if (this.#lateDueMs <= now) this.#takeLate(firingList);
+      if (this.#tick <= target && !this.#fireList(this.#tickLow & 255, fire)) return;
+      if (!this.#fireList(firingList, fire)) return;
       for (;;) {
         const slot = this.#firstBusySlot();
         const tick = slot < 0 ? this.#nextHorizon() : this.#slotTick(slot);
         if (tick > target || (slot < 0 && this.#isEmpty(overflowList))) break;
         this.#setTick(tick);
-        if (slot >= 0 && slot < slotsPerLevel) this.#fireSlot(slot, fire);
-        else this.#spread(slot < 0 ? overflowList : slot);
+        const isLowest = slot >= 0 && slot < slotsPerLevel;
+        if (!isLowest) this.#moveAll(slot < 0 ? overflowList : slot, movingList);
+        if (!(isLowest ? this.#fireList(slot, fire) : this.#spread())) return;
       }
       if (target > this.#tick) this.#setTick(target);
     } finally {
@@ -206,118 +225,90 @@ export class TimingWheel {
     }
   }
 
-  #fireSlot(slot: number, fire: (payload: number, dueMs: number) => void): void {
-    // `fire` adds no timers to this list: timers that are due at this tick or earlier go to the late list.
-    for (let index = this.#next[slot]!; index !== slot; index = this.#next[slot]!) this.#fire(index, fire);
-  }
-
-  /**
-   * Fires the timers that were already due when they were added. If the callback adds more such timers, they wait for
-   * the next call.
-   */
-  #fireLate(now: number, fire: (payload: number, dueMs: number) => void): void {
-    if (this.#isEmpty(lateList) && this.#isEmpty(firingList)) return;
-    this.#moveAll(lateList, firingList);
-    this.#lateDueMs = Number.POSITIVE_INFINITY;
-    try {
-      for (let index = this.#next[firingList]!; index !== firingList; index = this.#next[firingList]!) {
-        if (this.#dueMs[index]! <= now) {
-          this.#fire(index, fire);
-        } else {
-          this.#unlink(index);
-          this.#insert(index, this.#dueMs[index]!);
-        }
-      }
-    } finally {
-      // If `fire` threw, treat the timers that haven't fired yet as due now.
-      if (!this.#isEmpty(firingList)) this.#lateDueMs = Math.min(this.#lateDueMs, now);
-    }
-  }
-
-  #fire(index: number, fire: (payload: number, dueMs: number) => void): void {
-    const payload = this.#payload[index]!;
-    const due = this.#dueMs[index]!;
-    this.#unlink(index);
-    this.#release(index);
-    fire(payload, due);
-  }
-
-  /**
-   * Moves each timer of a slot, or of the overflow list, to its new level. The timers of a slot move down by at least
-   * one level. Called for a slot when the tick reaches the slot's start. Called for the overflow list when the tick
-   * reaches a multiple of `horizonMs`.
-   */
-  #spread(list: number): void {
-    this.#moveAll(list, firingList);
-    for (let index = this.#next[firingList]!; index !== firingList; index = this.#next[firingList]!) {
+  /** Returns false if the steps have run out. `fire` adds nothing to the list: what is due goes to the late list. */
+  #fireList(list: number, fire: (payload: number, dueMs: number) => void): boolean {
+    for (let index = this.#next(list); index !== list; index = this.#next(list)) {
+      if (this.#movesLeft <= 0) return false;
+      this.#movesLeft -= movesPerStep;
+      const dueMs = this.#dueMs(index);
       this.#unlink(index);
-      if (this.#dueMs[index]! - this.#startMs === this.#tick) this.#append(this.#tickLow & 255, index);
-      else this.#insert(index, this.#dueMs[index]!);
+      if (dueMs > this.#nowMs) this.#append(this.#listFor(dueMs), index);
+      else {
+        this.#release(index);
+        fire(this.#payload(index), dueMs);
+      }
     }
+    return true;
+  }
+
+  /**
+   * Moves the timers of the moving list to their levels. Returns false if the steps have run out. It takes the last timer
+   * first, and puts each at the front of its list, so that they stay before timers that are added between two calls.
+   */
+  #spread(): boolean {
+    for (let index = this.#previous(movingList); index !== movingList; index = this.#previous(movingList)) {
+      if (this.#movesLeft-- <= 0) return false;
+      this.#unlink(index);
+      const dueMs = this.#dueMs(index);
+      const list = dueMs - this.#startMs === this.#tick ? this.#tickLow & 255 : this.#listFor(dueMs);
+      this.#insert(list, list, index, this.#next(list));
+    }
+    return true;
   }
 
   #turnBack(target: number): void {
-    for (let list = 0; list <= overflowList; list++) if (!this.#isEmpty(list)) this.#moveAll(list, firingList);
-    this.#moveAll(lateList, firingList);
-    this.#lateDueMs = Number.POSITIVE_INFINITY;
+    for (let list = 0; list <= overflowList; list++) this.#moveAll(list, movingList);
+    this.#moveAll(firingList, movingList);
+    this.#takeLate(movingList);
     this.#setTick(target);
-    for (let index = this.#next[firingList]!; index !== firingList; index = this.#next[firingList]!) {
-      this.#unlink(index);
-      this.#insert(index, this.#dueMs[index]!);
-    }
   }
 
-  #insert(index: number, dueMs: number): void {
+  #takeLate(to: number): void {
+    this.#moveAll(lateList, to);
+    this.#lateDueMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns the list to which a timer must be added. For the late list, also lowers `#lateDueMs`. */
+  #listFor(dueMs: number): number {
     const due = dueMs - this.#startMs;
     if (due <= this.#tick) {
       if (dueMs < this.#lateDueMs) this.#lateDueMs = dueMs;
-      this.#append(lateList, index);
-      return;
+      return lateList;
     }
     const low = due >>> 0;
     const high = Math.floor(due / two32);
-    if (high === this.#tickHigh) {
-      const level = (31 - Math.clz32(low ^ this.#tickLow)) >> 3;
-      this.#append((level << 8) | ((low >>> (level << 3)) & 255), index);
-    } else if (high >> 8 === this.#tickHigh >> 8) {
-      this.#append((4 << 8) | (high & 255), index);
-    } else {
-      this.#append(overflowList, index);
-    }
+    if (high !== this.#tickHigh) return high >> 8 === this.#tickHigh >> 8 ? (4 << 8) | (high & 255) : overflowList;
+    const level = (31 - Math.clz32(low ^ this.#tickLow)) >> 3;
+    return (level << 8) | ((low >>> (level << 3)) & 255);
   }
 
   #append(list: number, index: number): void {
-    const last = this.#previous[list]!;
-    this.#next[last] = index;
-    this.#previous[index] = last;
-    this.#next[index] = list;
-    this.#previous[list] = index;
+    this.#insert(list, this.#previous(list), index, list);
+  }
+
+  #insert(list: number, previous: number, index: number, next: number): void {
+    this.#link(previous, index);
+    this.#link(index, next);
     if (list < overflowList) this.#busy[list >> 5]! |= 1 << (list & 31);
   }
 
   #unlink(index: number): void {
-    const next = this.#next[index]!;
-    const previous = this.#previous[index]!;
-    this.#next[previous] = next;
-    this.#previous[next] = previous;
+    const next = this.#next(index);
+    const previous = this.#previous(index);
+    this.#link(previous, next);
     if (next === previous && next < overflowList) this.#busy[next >> 5]! &= ~(1 << (next & 31));
   }
 
   #moveAll(from: number, to: number): void {
-    const first = this.#next[from]!;
-    if (first === from) return;
-    const last = this.#previous[from]!;
-    const end = this.#previous[to]!;
-    this.#next[end] = first;
-    this.#previous[first] = end;
-    this.#next[last] = to;
-    this.#previous[to] = last;
-    this.#next[from] = this.#previous[from] = from;
+    if (this.#isEmpty(from)) return;
+    this.#link(this.#previous(to), this.#next(from));
+    this.#link(this.#previous(from), to);
+    this.#link(from, from);
     if (from < overflowList) this.#busy[from >> 5]! &= ~(1 << (from & 31));
   }
 
   #isEmpty(list: number): boolean {
-    return this.#next[list] === list;
+    return this.#next(list) === list;
   }
 
   /** Returns the first non-empty slot of the lowest level that has timers, or -1 if all levels are empty. */
@@ -354,32 +345,51 @@ export class TimingWheel {
 
   #find(handle: number): number {
     const index = handle % indexRange;
-    if (!(index >= firstTimer && index < this.#used)) return 0;
-    return this.#generation[index] === Math.floor(handle / indexRange) ? index : 0;
+    if (!(index >= firstTimer && index < this.#used && Number.isInteger(index))) return 0;
+    return this.#generation(index) === Math.floor(handle / indexRange) ? index : 0;
   }
 
   #release(index: number): void {
     this.#size--;
-    const generation = this.#generation[index]! + 1;
-    this.#generation[index] = generation;
+    const generation = this.#nextGeneration(index);
     // Never reuse an index that has reached the highest generation, because its handles would repeat.
     if (generation >= generationMax) return;
-    this.#next[index] = this.#free;
+    this.#words[index >> chunkShift]![3 * (index & chunkMask)] = this.#free;
     this.#free = index;
   }
 
   #grow(): void {
     assert(this.#used < indexRange, `no more than ${armedTimersMax} timers can be armed`);
-    const capacity = Math.min(this.#next.length * 2, indexRange);
-    this.#next = grown(new Int32Array(capacity), this.#next);
-    this.#previous = grown(new Int32Array(capacity), this.#previous);
-    this.#dueMs = grown(new Float64Array(capacity), this.#dueMs);
-    this.#payload = grown(new Float64Array(capacity), this.#payload);
-    this.#generation = grown(new Uint32Array(capacity), this.#generation);
+    this.#words.push(new Int32Array(3 * chunkTimers));
+    this.#doubles.push(new Float64Array(2 * chunkTimers));
   }
-}
 
-function grown<A extends Int32Array | Uint32Array | Float64Array>(into: A, from: A): A {
-  into.set(from);
-  return into;
+  #link(previous: number, next: number): void {
+    this.#words[previous >> chunkShift]![3 * (previous & chunkMask)] = next;
+    this.#words[next >> chunkShift]![3 * (next & chunkMask) + 1] = previous;
+  }
+
+  #next(index: number): number {
+    return this.#words[index >> chunkShift]![3 * (index & chunkMask)]!;
+  }
+
+  #previous(index: number): number {
+    return this.#words[index >> chunkShift]![3 * (index & chunkMask) + 1]!;
+  }
+
+  #generation(index: number): number {
+    return this.#words[index >> chunkShift]![3 * (index & chunkMask) + 2]!;
+  }
+
+  #nextGeneration(index: number): number {
+    return ++this.#words[index >> chunkShift]![3 * (index & chunkMask) + 2]!;
+  }
+
+  #dueMs(index: number): number {
+    return this.#doubles[index >> chunkShift]![2 * (index & chunkMask)]!;
+  }
+
+  #payload(index: number): number {
+    return this.#doubles[index >> chunkShift]![2 * (index & chunkMask) + 1]!;
+  }
 }

@@ -266,3 +266,23 @@ t.test('invalid arguments fail an assertion', (t) => {
   t.throws(() => wheel.advance(2, () => wheel.advance(3, () => {})), /within fire/);
   t.end();
 });
+
+t.test('bounded calls fire by due time and insertion, also if timers and the clock change between them', async (t) => {
+  for (const backMs of [0, 60_000]) {
+    for (let cutAt = 1; cutAt < 40; cutAt++) {
+      const wheel = new TimingWheel(0);
+      const handles = Array.from({ length: 200 }, (_, i) => wheel.add(70_000 + (i % 2), i));
+      const fired: number[] = [];
+      let calls = 0;
+      do {
+        wheel.advance(80_000, (payload) => fired.push(payload), 1);
+        if (++calls !== cutAt) continue;
+        wheel.cancel(handles[199]!);
+        if (backMs > 0) wheel.advance(backMs, () => t.fail('fired early'), 1);
+        wheel.add(70_001, 199);
+      } while (wheel.nextDueMs()! <= 80_000);
+      t.equal(fired.join(), [...handles.keys()].sort((a, b) => (a % 2) - (b % 2)).join());
+      t.ok(calls > 220, 'moves count too');
+    }
+  }
+});
