@@ -267,10 +267,7 @@ export function calendarProblem({ name, days }: taskd.Calendar): string {
   );
 }
 
-/**
- * A decoded run policy and the result of its check. `problem` is empty if the policy is valid. Runs with equal policies
- * share one such object.
- */
+/** A decoded run policy and the result of its check. `problem` is empty if the policy is valid. */
 export interface CheckedPolicy {
   readonly policy: taskd.RunPolicy;
   readonly problem: string;
@@ -279,10 +276,16 @@ export interface CheckedPolicy {
 /** Decodes and checks a RunPolicy. `isOfJob` is 1 for the policy of a job, otherwise 0. Never throws. */
 export function checkedPolicy(bytes: Uint8Array, isOfJob: number): CheckedPolicy {
   try {
-    const policy = taskd.RunPolicy.decode(bytes);
-    if (policy.key !== '') policy.key = flatText(policy.key);
+    const policy = decodedPolicy(bytes);
     return { policy, problem: runPolicyProblem(policy, isOfJob === 1) };
   } catch {
     return { policy: new taskd.RunPolicy(), problem: 'the policy is malformed' };
   }
+}
+
+/** Throws if the policy is malformed. */
+export function decodedPolicy(bytes: Uint8Array): taskd.RunPolicy {
+  const policy = taskd.RunPolicy.decode(bytes);
+  if (policy.key !== '') policy.key = flatText(policy.key);
+  return policy;
 }

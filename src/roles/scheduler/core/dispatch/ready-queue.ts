@@ -1,4 +1,5 @@
 import { ByteInterner } from '../../../../base/byte-interner.js';
+import { LargeMap } from '../../../../base/large-map.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -156,7 +157,7 @@ export class ReadyQueue {
   /** Bit `n` is set if list `n` has runs. */
   #mask = 0;
   /** By priority, the `KeyLine` of each key that has runs. */
-  #lines: (Map<string, KeyLine> | undefined)[] | undefined;
+  #lines: (LargeMap<string, KeyLine> | undefined)[] | undefined;
   #wasKeyed = false;
   /**
    * The keyed run that `handedBack` has moved last, or 0 if it has moved none. Undefined if no run was handed back
@@ -389,7 +390,7 @@ export class ReadyQueue {
   }
 
   #lineOf(runs: RunTable, row: number, key: string): KeyLine {
-    const lines = ((this.#lines ??= [])[runs.priority.get(row)] ??= new Map<string, KeyLine>());
+    const lines = ((this.#lines ??= [])[runs.priority.get(row)] ??= new LargeMap<string, KeyLine>());
     let line = lines.get(key);
     if (line === undefined) lines.set(key, (line = { listed: 0, newest: 0, behind: new RunList(), isHeld: false }));
     return line;

@@ -233,5 +233,5 @@ function isStricterJob({ put, policy }: Job, before: Job['put']): boolean {
 }
 
 function policyOf({ runs }: ShardState, { runPolicy }: Job): taskd.RunPolicy {
-  return runPolicy === 0 ? noPolicy : runs.policies.at(runPolicy).policy;
+  return runPolicy === 0 ? noPolicy : runs.policies.at(runPolicy);
 }

@@ -13,6 +13,8 @@
  */
 
 import { flatText } from '../../../../base/flat-text.js';
+import { LargeMap } from '../../../../base/large-map.js';
+import { isBreak } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Journals } from '../steps/journal.js';
 import { Duplicates } from './idempotency-keys.js';
@@ -41,9 +43,9 @@ export class Debounces {
   readonly #recencies: DeadRecencies;
   readonly #runs: RunTable;
   readonly #journals: Journals;
-  readonly #byRow = new Map<number, Debounced>();
+  readonly #byRow = new LargeMap<number, Debounced>();
   /** The rows of each key's unfinished runs, oldest first. */
-  readonly #lines = new Map<string, number[]>();
+  readonly #lines = new LargeMap<string, number[]>();
   /** Maps the offsets of recent updates to their runs. */
   readonly updates: Duplicates = new Duplicates();
 
@@ -127,8 +129,13 @@ export class Debounces {
     this.#byRow.delete(row);
   }
 
-  *saved(): Generator<taskd.SavedDebounce.$Properties> {
-    for (const [row, { scope, sinceMs, leftMs }] of this.#byRow) {
+  *saved(rows: Uint32Array): Generator<taskd.SavedDebounce.$Properties | undefined> {
+    for (let i = 0; i < rows.length && this.size > 0; i++) {
+      if (isBreak(i)) yield;
+      const row = rows[i]!;
+      const debounced = this.#byRow.get(row);
+      if (debounced === undefined) continue;
+      const { scope, sinceMs, leftMs } = debounced;
       yield {
         run: this.#runs.id.get(row),
         scope,

@@ -14,7 +14,8 @@ const lineBreak = 0x0a;
  * reference, and the last `release` frees the slot.
  *
  * A key is stored whole, in a chain of equal cells. So the room of a released key fits keys of any length, and nothing
- * needs compaction. Like the run table, this table keeps its free room.
+ * needs compaction. Like the run table, this table keeps its free room. It grows by one bucket at a time (Litwin,
+ * "Linear hashing", 1980), so no call rehashes all keys.
  */
 export class KeyTable {
   readonly #seed: number;
@@ -24,7 +25,10 @@ export class KeyTable {
   /** The next slot of the same bucket, or the next free slot. */
   readonly #next = new WordColumn();
   readonly #slotColumns: readonly { grow(): void }[];
-  #buckets = new Uint32Array(16);
+  readonly #buckets = new WordColumn();
+  #bucketCount: number = chunkRows;
+  /** The lowest power of two that is at least `#bucketCount`, minus 1. */
+  #mask: number = chunkRows - 1;
   #size = 0;
   #slots = 0;
   #freeSlot = 0;
@@ -49,6 +53,7 @@ export class KeyTable {
    */
   constructor(seed: number, columns: readonly { grow(): void }[] = []) {
     this.#seed = seed | 0;
+    this.#buckets.grow();
     this.#slotColumns = [this.#hash, this.#references, this.#firstCell, this.#next, ...columns];
   }
 
@@ -63,15 +68,19 @@ export class KeyTable {
 
   /** About how much memory the table and the caller's columns take. */
   get bytes(): number {
-    return 4 * (this.#cellsEnd + this.#buckets.length + this.#slots * this.#slotColumns.length);
+    return 4 * (this.#cellsEnd + this.#slots * (1 + this.#slotColumns.length));
   }
 
   /** Returns the key's slot, or 0. */
   find(scope: number, text: string): number {
     if (text.length > this.#longest) return 0;
     this.#encode(scope, text);
+    return this.#findProbe();
+  }
+
+  #findProbe(): number {
     const hash = this.#probeHash;
-    let slot = this.#buckets[hash & (this.#buckets.length - 1)]!;
+    let slot = this.#buckets.get(this.#bucketOf(hash));
     while (slot !== 0 && !(this.#hash.get(slot) === hash && this.#isProbe(slot))) slot = this.#next.get(slot);
     return slot;
   }
@@ -81,6 +90,37 @@ export class KeyTable {
     const slot = this.find(scope, text) || this.#addProbe();
     this.retain(slot);
     return slot;
+  }
+
+  /** Like `intern`, for a key of any bytes. A scope must not have both texts and such keys. */
+  internBytes(scope: number, source: Uint8Array, start: number, end: number): number {
+    if (end - start >= this.#longest) this.#growProbe(end - start + 1);
+    this.#probe[0] = scope;
+    const bytes = this.#probeBytes;
+    let at = scopeBytes;
+    for (let i = start; i < end; i++) bytes[at++] = source[i]!;
+    // This byte separates the key from the padding.
+    bytes[at] = 0;
+    this.#finishProbe(at + 1);
+    const slot = this.#findProbe() || this.#addProbe();
+    this.retain(slot);
+    return slot;
+  }
+
+  /** Returns a copy of a key from `internBytes`. */
+  bytesOf(slot: number): Uint8Array {
+    const bytes = new Uint8Array(this.#load(slot) - scopeBytes - 1);
+    for (let i = 0; i < bytes.length; i++) bytes[i] = this.#probeBytes[scopeBytes + i]!;
+    return bytes;
+  }
+
+  scopeOf(slot: number): number {
+    return this.#cells.get(this.#firstCell.get(slot) + 1);
+  }
+
+  /** 0 for a free slot. */
+  referencesTo(slot: number): number {
+    return this.#references.get(slot);
   }
 
   retain(slot: number): void {
@@ -145,6 +185,14 @@ export class KeyTable {
     // For a short ASCII key, a loop is faster than the call of `write`.
     for (let i = 0; i < text.length && text.charCodeAt(i) < 0x80; i++) bytes[end++] = text.charCodeAt(i);
     if (end < scopeBytes + text.length) end = scopeBytes + bytes.write(text, scopeBytes);
+    this.#finishProbe(end);
+    this.#probeText = text;
+  }
+
+  /** Pads and hashes a probe whose bytes end at `end`. */
+  #finishProbe(end: number): void {
+    const probe = this.#probe;
+    const bytes = this.#probeBytes;
     while (end % cellBytes !== 0) bytes[end++] = padding;
     const words = end >> 2;
     let hash = this.#seed;
@@ -153,7 +201,7 @@ export class KeyTable {
       hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2_ae35);
       hash ^= hash >>> 16;
     }
-    this.#probeText = text;
+    this.#probeText = undefined;
     this.#probeWords = words;
     // V8 keeps a number of 30 bits without allocating.
     this.#probeHash = hash >>> 2;
@@ -168,11 +216,7 @@ export class KeyTable {
   }
 
   #addProbe(): number {
-    if (this.#size++ === this.#buckets.length) {
-      this.#buckets = new Uint32Array(2 * this.#buckets.length);
-      // The table has never been larger, so no slot is free.
-      for (let slot = 1; slot <= this.#slots; slot++) this.#link(slot);
-    }
+    if (this.#size++ === this.#bucketCount) this.#addBucket();
     let first = 0;
     for (let at = this.#probeWords - cellWords; at >= 0; at -= cellWords) {
       const cell = this.#takeCell();
@@ -202,16 +246,36 @@ export class KeyTable {
     return cell;
   }
 
+  #bucketOf(hash: number): number {
+    const bucket = hash & this.#mask;
+    return bucket < this.#bucketCount ? bucket : bucket & (this.#mask >> 1);
+  }
+
+  /** The new bucket takes its keys from the one that has stood in for it. */
+  #addBucket(): void {
+    const added = this.#bucketCount++;
+    if (added % chunkRows === 0) this.#buckets.grow();
+    if (added > this.#mask) this.#mask = 2 * this.#mask + 1;
+    const split = added & (this.#mask >> 1);
+    let slot = this.#buckets.get(split);
+    this.#buckets.set(split, 0);
+    while (slot !== 0) {
+      const next = this.#next.get(slot);
+      this.#link(slot);
+      slot = next;
+    }
+  }
+
   #link(slot: number): void {
-    const bucket = this.#hash.get(slot) & (this.#buckets.length - 1);
-    this.#next.set(slot, this.#buckets[bucket]!);
-    this.#buckets[bucket] = slot;
+    const bucket = this.#bucketOf(this.#hash.get(slot));
+    this.#next.set(slot, this.#buckets.get(bucket));
+    this.#buckets.set(bucket, slot);
   }
 
   #unlink(slot: number): void {
-    const bucket = this.#hash.get(slot) & (this.#buckets.length - 1);
-    let before = this.#buckets[bucket]!;
-    if (before === slot) this.#buckets[bucket] = this.#next.get(slot);
+    const bucket = this.#bucketOf(this.#hash.get(slot));
+    let before = this.#buckets.get(bucket);
+    if (before === slot) this.#buckets.set(bucket, this.#next.get(slot));
     else {
       while (this.#next.get(before) !== slot) before = this.#next.get(before);
       this.#next.set(before, this.#next.get(slot));

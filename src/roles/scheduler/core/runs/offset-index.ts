@@ -1,3 +1,4 @@
+import { LargeMap } from '../../../../base/large-map.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
 
 /**
@@ -18,7 +19,9 @@ interface Page {
 
 export class OffsetIndex {
   readonly #pages: Map<number, Page> = new Map<number, Page>();
-  readonly #sparse: Map<number, number> = new Map<number, number>();
+  /** The keys of `#pages`. */
+  readonly #pageNumbers = new SortedSet<number>();
+  readonly #sparse = new LargeMap<number, number>();
   /** The keys of `#sparse`. */
   readonly #sparseOffsets = new SortedSet<number>();
   #lastNumber = -1;
@@ -44,6 +47,7 @@ export class OffsetIndex {
     if (page === undefined) {
       page = { rows: new Uint32Array(pageOffsets), count: 0 };
       this.#pages.set(number, page);
+      this.#pageNumbers.add(number);
       const before = this.#highest;
       this.#highest = Math.max(this.#highest, number);
       if (before !== this.#highest) this.#thin(before);
@@ -73,8 +77,6 @@ export class OffsetIndex {
 
   /** Visits the rows of the offsets below `before`, highest offset first. Stops when the callback returns false. */
   walkDown(before: number, each: (row: number) => boolean): void {
-    // Pages are added to the map in ascending order, so reversing its keys puts the highest page first.
-    const starts = [...this.#pages.keys()].reverse();
     const sparse = this.#sparseOffsets.below(before);
     let next = sparse.next().value;
     const sparseDownTo = (end: number): boolean => {
@@ -83,9 +85,8 @@ export class OffsetIndex {
       }
       return true;
     };
-    for (const number of starts) {
+    for (const number of this.#pageNumbers.below(before / pageOffsets)) {
       const start = number * pageOffsets;
-      if (start >= before) continue;
       if (!sparseDownTo(start + pageOffsets)) return;
       const { rows } = this.#pages.get(number)!;
       for (let i = Math.min(pageOffsets, before - start) - 1; i >= 0; i--) {
@@ -118,6 +119,7 @@ export class OffsetIndex {
       }
     }
     this.#pages.delete(number);
+    this.#pageNumbers.delete(number);
     if (this.#lastNumber === number) {
       this.#lastNumber = -1;
       this.#lastPage = undefined;

@@ -501,9 +501,9 @@ export class RunCreator {
     const { app, processor } = queues.of(row);
     const { start, end } = rest === undefined ? policy : { start: 0, end: rest.length };
     const index = end === start ? 0 : runs.policies.intern(rest ?? value, start, end, 0);
-    let problem = index === 0 ? '' : runs.policies.at(index).problem;
+    let problem = index === 0 ? '' : runs.policies.problem(index);
     if (problem === '' && index !== 0) {
-      problem = this.#state.budgets.problem(app, runs.policies.at(index).policy);
+      problem = this.#state.budgets.problem(app, runs.policies.at(index));
       // A scheduler of 0.3.0 that loads this state rejects the submit only if it finds this verdict.
       if (problem !== '') this.#state.refuse(runs.id.get(row), ErrorCode.INVALID, problem);
     }

@@ -11,11 +11,15 @@
  * The lines follow from the run table, so checkpoints don't have them. An app gets its lines of rivals when it first
  * uses `overlap`. Until then, its runs with keys cost nothing here.
  */
+
+import { LargeMap } from '../../../../base/large-map.js';
+import { NumberList } from '../../../../base/number-list.js';
+import { atOnce, eachBelow, isBreak, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App, ReadyQueues } from '../dispatch/ready-queue.js';
 import { keyHash } from '../erasure/key-hash.js';
-import { OptionalColumn } from './columns.js';
 import { scopeOf } from './debounces.js';
+import { NamedLists } from './named-lists.js';
 import type { RunRelations } from './part-group.js';
 import { Flag, Place, type RunTable, Trait } from './run-table.js';
 
@@ -26,20 +30,12 @@ interface LineState {
   readonly relations: RunRelations;
 }
 
-interface Line {
-  readonly first: number;
-  last: number;
-}
-
-/** The lines of one kind, as doubly linked lists of rows. `RunList` won't do, because the first run is in a queue too. */
+/** The lines of one kind. */
 class Lines {
   readonly #nameOf: (row: number) => string;
-  readonly #byName = new Map<string, Line>();
-  /** 0 for the first run of a line, and undefined for a run that is in no line. */
-  readonly #previous = new OptionalColumn();
-  readonly #next = new OptionalColumn();
-  /** The second run of each line that has one. */
-  readonly seconds = new Set<number>();
+  readonly #lists = new NamedLists();
+  /** The second run of each line that has one, by itself. */
+  readonly seconds = new LargeMap<number, number>();
 
   constructor(nameOf: (row: number) => string) {
     this.#nameOf = nameOf;
@@ -47,49 +43,39 @@ class Lines {
 
   /** Returns the row before this one, or 0. */
   previous(row: number): number {
-    return this.#previous.get(row) ?? 0;
+    return this.#lists.previous(row);
   }
 
   /** Returns the first row of the line for this run's key, or 0. */
   first(row: number): number {
-    return this.#byName.get(this.#nameOf(row))?.first ?? 0;
+    return this.#lists.first(this.#nameOf(row));
   }
 
   /** Returns the last row of the line with this name, or 0. */
   last(name: string): number {
-    return this.#byName.get(name)?.last ?? 0;
+    return this.#lists.last(name);
   }
 
   push(row: number): void {
-    const name = this.#nameOf(row);
-    const line = this.#byName.get(name);
-    this.#previous.set(row, line?.last ?? 0);
-    this.#next.set(row, 0);
-    if (line === undefined) {
-      this.#byName.set(name, { first: row, last: row });
-      return;
-    }
-    if (line.first === line.last) this.seconds.add(row);
-    this.#next.set(line.last, row);
-    line.last = row;
+    this.#lists.push(this.#nameOf(row), row);
+    this.#noteIfSecond(row);
   }
 
   /** Returns the row that has become the first of its line, or 0. */
   remove(row: number): number {
-    const previous = this.#previous.get(row);
-    if (previous === undefined) return 0;
-    const next = this.#next.get(row)!;
-    this.#previous.delete(row);
-    if (previous !== 0) this.#next.set(previous, next);
-    if (next !== 0) this.#previous.set(next, previous);
-    const name = this.#nameOf(row);
-    const line = this.#byName.get(name)!;
+    const lists = this.#lists;
+    if (!lists.has(row)) return 0;
+    const previous = lists.previous(row);
+    const next = lists.next(row);
+    lists.remove(row);
     this.seconds.delete(previous === 0 ? next : row);
-    const first = previous === 0 ? next : line.first;
-    if (first === 0) this.#byName.delete(name);
-    else this.#byName.set(name, { first, last: next === 0 ? previous : line.last });
-    if (first !== 0 && this.#next.get(first) !== 0) this.seconds.add(this.#next.get(first)!);
+    this.#noteIfSecond(previous === 0 ? lists.next(next) : next);
     return previous === 0 ? next : 0;
+  }
+
+  #noteIfSecond(row: number): void {
+    const previous = this.previous(row);
+    if (previous !== 0 && this.previous(previous) === 0) this.seconds.set(row, row);
   }
 }
 
@@ -99,7 +85,8 @@ export class RunLines {
   readonly #state: LineState;
   readonly #ordered = new Lines((row) => orderedName(this.#appOf(row).id, this.#keyOf(row)));
   readonly #rivals = new Lines((row) => this.#rivalsName(row));
-  readonly #appsWithRivals = new WeakSet<App>();
+  /** The work that makes each app's lines of rivals. A query that needs them during a break finishes it. */
+  readonly #appsWithRivals = new WeakMap<App, Sliced>();
 
   constructor(state: LineState) {
     this.#state = state;
@@ -111,8 +98,19 @@ export class RunLines {
     const policy = runs.policyOf(row);
     if (policy === undefined) return;
     if (policy.ordered) this.#ordered.push(row);
-    if (policy.overlap !== 0) this.#listRivals(this.#appOf(row), runs.id.get(row));
+    if (policy.overlap !== 0) atOnce(this.listRivals(this.#appOf(row), runs.id.get(row)));
     if (this.#appsWithRivals.has(this.#appOf(row)) && this.#isRival(row)) this.#rivals.push(row);
+  }
+
+  /** Makes the lines after a checkpoint is loaded. `rows` has all runs, by ascending id. */
+  *restore(rows: Uint32Array): Sliced {
+    const { runs } = this.#state;
+    for (let i = 0; i < rows.length; i++) {
+      if (isBreak(i)) yield;
+      const row = rows[i]!;
+      if (runs.policyOf(row)?.overlap) yield* this.listRivals(this.#appOf(row), runs.id.get(row));
+      if (runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)) this.join(row);
+    }
   }
 
   /** Call this when a run has ended. Calls `proceed` with each due run that has waited for it, and is now first in a line. */
@@ -140,7 +138,7 @@ export class RunLines {
   /** Visits the due runs that wait only for the first run of a line. Each stands for the rest of its line. */
   eachNext(visit: (row: number) => void): void {
     for (const lines of [this.#ordered, this.#rivals]) {
-      for (const row of lines.seconds) {
+      for (const row of lines.seconds.values()) {
         if (this.#state.runs.hasPlace(row, Place.HELD) && this.#blocking(row) === lines) visit(row);
       }
     }
@@ -148,7 +146,7 @@ export class RunLines {
 
   /** Yields the rows of the unfinished runs that a submission with `overlap` concerns, newest first. */
   *rivals(app: App, processor: string, key: string): Generator<number, undefined> {
-    this.#listRivals(app, Number.POSITIVE_INFINITY);
+    atOnce(this.listRivals(app, Number.POSITIVE_INFINITY));
     const last = this.#rivals.last(scopeOf(app.id, processor, key));
     for (let row = last; row !== 0; row = this.#rivals.previous(row)) yield row;
   }
@@ -185,17 +183,26 @@ export class RunLines {
     return policy.overlap !== 0 && this.#rivals.previous(row) !== 0 ? this.#rivals : undefined;
   }
 
-  /** Makes the app's lines of rivals from its runs with ids below `before`, unless it has these lines already. */
-  #listRivals(app: App, before: number): void {
-    if (this.#appsWithRivals.has(app)) return;
-    this.#appsWithRivals.add(app);
+  /**
+   * Makes the app's lines of rivals from its runs with ids below `before`, unless it has these lines already. No run may
+   * be created or end during a break.
+   */
+  listRivals(app: App, before: number): Sliced {
+    if (!this.#appsWithRivals.has(app)) this.#appsWithRivals.set(app, this.#addRivals(app, before));
+    return this.#appsWithRivals.get(app)!;
+  }
+
+  *#addRivals(app: App, before: number): Sliced {
     const { runs } = this.#state;
-    const rows: number[] = [];
-    runs.walkDown(before, (row) => {
-      if (runs.isLive(row) && this.#appOf(row) === app && this.#isRival(row)) rows.push(row);
-      return true;
+    const found = new NumberList();
+    yield* runs.eachRow((row) => {
+      if (runs.policy.get(row) !== 0 && runs.isLive(row) && this.#appOf(row) === app) found.push(runs.id.get(row));
     });
-    for (const row of rows.reverse()) this.#rivals.push(row);
+    const ids = yield* found.takeSortedSet();
+    yield* eachBelow(ids.length, (i) => {
+      const row = runs.find(ids[i]!);
+      if (ids[i]! < before && this.#isRival(row)) this.#rivals.push(row);
+    });
   }
 
   #isRival(row: number): boolean {

@@ -1,9 +1,8 @@
-import { ByteInterner } from '../../../../base/byte-interner.js';
 import { eachBelow, type Sliced } from '../../../../base/sliced.js';
-import { type CheckedPolicy, checkedPolicy } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { ByteColumn, chunkRows, DoubleColumn, minusOnes, WordColumn } from './columns.js';
 import { OffsetIndex } from './offset-index.js';
+import { PolicyTable } from './policy-table.js';
 import { RunZones } from './run-order.js';
 import { RunTerms } from './run-terms.js';
 
@@ -170,7 +169,7 @@ export class RunTable {
   readonly traits: ByteColumn = new ByteColumn();
   /** Bits of `Place`. */
   readonly places: ByteColumn = new ByteColumn();
-  readonly policies: ByteInterner<CheckedPolicy> = new ByteInterner(checkedPolicy);
+  readonly policies: PolicyTable = new PolicyTable();
   readonly terms: RunTerms = new RunTerms(this);
   readonly zones: RunZones = new RunZones(this);
   readonly #index: OffsetIndex = new OffsetIndex();
@@ -263,7 +262,7 @@ export class RunTable {
 
   policyOf(row: number): taskd.RunPolicy | undefined {
     const index = this.policy.get(row);
-    return index === 0 ? undefined : this.policies.at(index).policy;
+    return index === 0 ? undefined : this.policies.at(index);
   }
 
   /** The caller retains the new policy, and releases the old one. */

@@ -3,10 +3,11 @@
  * Each run has a chain of *links* to its terms, and each term has its runs in the order of a search. Texts and links are
  * outside the heap, and a run without terms takes no memory here.
  *
- * Labels are stored nowhere else. In a run's policy, a unique label would cost each run a decoded policy of its own. So
+ * Labels are stored nowhere else. In a run's policy, a unique label would cost each run a policy of its own. So
  * checkpoints save the labels, and the other terms are added again when their sources are restored.
  */
 
+import { LargeMap } from '../../../../base/large-map.js';
 import { NumberList } from '../../../../base/number-list.js';
 import { isBreak } from '../../../../base/sliced.js';
 import type { LabelList } from '../../../../model/labels.js';
@@ -45,7 +46,7 @@ export class RunTerms {
   readonly #kind = new ByteColumn();
   /** The row of a term's only run, or 0 if the term has a list. */
   readonly #only = new WordColumn();
-  readonly #lists = new Map<number, OrderedRows>();
+  readonly #lists = new LargeMap<number, OrderedRows>();
 
   readonly #linkTerm = new WordColumn();
   /** The next link of the same run, or the next free link. */

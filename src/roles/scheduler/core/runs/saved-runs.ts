@@ -12,6 +12,7 @@ import { inParts } from '../checkpoints/section.js';
 import { linkJob } from '../jobs/saved-jobs.js';
 import { runPayload, type ShardState } from '../shard-state.js';
 import { chunkRows } from './columns.js';
+import type { PolicyTable } from './policy-table.js';
 import { Flag, Mark, Place, type RunTable, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
@@ -44,7 +45,10 @@ const savedColumns = [
 type Column = (typeof savedColumns)[number];
 
 /** The section of a table of values that many runs share. A value is stored once, and `column` has its index. */
-export function tableSection<T>(table: ByteInterner<T>, column: IndexColumn): Section<taskd.SavedKey.$Properties> {
+export function tableSection<T>(
+  table: ByteInterner<T> | PolicyTable,
+  column: IndexColumn,
+): Section<taskd.SavedKey.$Properties> {
   return {
     saved: () => table.keys(),
     restore({ index, bytes, extra }: taskd.SavedKey, { indexes }) {
@@ -207,9 +211,7 @@ function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly 
   const { runs, queues, relations, wheel } = state;
   const eachIn = (ids: Uint8Array, visit: (row: number) => void): Sliced =>
     eachOf(unpackNumbers(ids), (id) => visit(runs.find(id)));
-  yield* eachOf(runs.policies.size === 0 ? [] : yield* rowsById(runs), (row: number) => {
-    if (runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)) state.lines.join(row);
-  });
+  if (runs.policies.size > 0) yield* state.lines.restore(yield* rowsById(runs));
   for (const order of orders) {
     yield* eachIn(order.due, (row) => {
       if (runs.hasFlag(row, Flag.PARKED)) waiting.turns.park(row);

@@ -1,0 +1,68 @@
+import { isBreak } from '../../../../base/sliced.js';
+import { checkedPolicy, decodedPolicy } from '../../../../model/policy-rules.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { ByteColumn } from './columns.js';
+import { KeyTable } from './key-table.js';
+
+const cachedMax = 16_384;
+
+/**
+ * Interns the policies of runs. Each run with a unique key has a policy of its own, so they stay encoded, outside the heap.
+ * Only some that were used recently are kept decoded. `intern` and `retain` add a reference. Index 0 is never used.
+ */
+export class PolicyTable {
+  /** 1 if the policy has passed its check. */
+  readonly #isValid = new ByteColumn();
+  readonly #table = new KeyTable(0, [this.#isValid]);
+  /** A policy's place is its index modulo `cachedMax`. */
+  readonly #cache: ({ readonly index: number; readonly policy: taskd.RunPolicy } | undefined)[] = [];
+
+  get size(): number {
+    return this.#table.size;
+  }
+
+  /** `isOfJob` is 1 for the policy of a job, otherwise 0. */
+  intern(source: Uint8Array, start: number, end: number, isOfJob: number): number {
+    const index = this.#table.internBytes(isOfJob, source, start, end);
+    while (this.#cache.length <= index % cachedMax) this.#cache.push(undefined);
+    return index;
+  }
+
+  /** Returns why the policy is invalid, or ''. */
+  problem(index: number): string {
+    if (this.#isValid.get(index) === 1) return '';
+    const { policy, problem } = checkedPolicy(this.#table.bytesOf(index), this.#table.scopeOf(index));
+    this.#cache[index % cachedMax] = { index, policy };
+    if (problem === '') this.#isValid.set(index, 1);
+    return problem;
+  }
+
+  /** The policy must not be malformed. Two calls may return different objects. */
+  at(index: number): taskd.RunPolicy {
+    const cached = this.#cache[index % cachedMax];
+    if (cached?.index === index) return cached.policy;
+    const policy = decodedPolicy(this.#table.bytesOf(index));
+    this.#cache[index % cachedMax] = { index, policy };
+    return policy;
+  }
+
+  retain(index: number): void {
+    this.#table.retain(index);
+  }
+
+  release(index: number): void {
+    this.#table.release(index);
+    if (this.#table.referencesTo(index) > 0) return;
+    this.#isValid.set(index, 0);
+    if (this.#cache[index % cachedMax]?.index === index) this.#cache[index % cachedMax] = undefined;
+  }
+
+  /** The entries for a checkpoint, with breaks. */
+  *keys(): Generator<taskd.SavedKey.$Properties | undefined> {
+    const table = this.#table;
+    for (let index = 1; index <= table.slots; index++) {
+      if (table.referencesTo(index) > 0) yield { index, bytes: table.bytesOf(index), extra: table.scopeOf(index) };
+      if (isBreak(index)) yield;
+    }
+  }
+}
