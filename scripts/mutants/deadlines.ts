@@ -22,7 +22,9 @@ export const deadlineMutants: MutantList = {
     },
     {
       name: 'a new owner counts the time that has passed',
-      edits: [['roles/scheduler/core/runs/start-deadlines.js', 'Math.max(sinceMs, logMs)', 'sinceMs']],
+      edits: [
+        ['roles/scheduler/core/runs/start-deadlines.js', 'Math.max(0, sinceMs - appendMs)', '(sinceMs - appendMs)'],
+      ],
     },
   ],
 };

@@ -2,6 +2,7 @@ import { replayRulesBegun } from '../../../model/replay-rules.js';
 import { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
+import { timerStepsMax } from '../../../timer/timing-wheel.js';
 import type { Decisions } from './decisions.js';
 import type { Allowance } from './dispatch/control.js';
 import { JobSpread } from './dispatch/external-ids.js';
@@ -20,7 +21,8 @@ const { RecordType, RunState } = taskd;
 
 /**
  * Makes the owner's decisions, in a fixed order, and returns them as records for the log. It refuses invalid runs and
- * grants leases itself, and delegates the other decisions.
+ * grants leases itself, and delegates the other decisions. One call handles a bounded number of timers and runs. If it
+ * leaves work, `nextWakeMs` is 0.
  */
 export class Decider {
   readonly #state: ShardState;
@@ -55,10 +57,7 @@ export class Decider {
     const records = this.#decisions.begin();
     this.#monoMs = this.#state.logClock.monoMs = monoMs;
     const { elapsedMs } = this.#state.logClock;
-    this.#state.wheel.advance(wallMs, (payload) => {
-      if ((payload & 1) === 0) this.#waiting.due(payload / 2);
-      else this.#jobs.due((payload - 1) / 2);
-    });
+    this.#advanceWheel(wallMs);
     this.#state.waits.advance(elapsedMs, (row) => this.#waiting.due(row));
     this.#state.gates.advance(elapsedMs);
     this.#expireRuns(wallMs, elapsedMs);
@@ -104,6 +103,22 @@ export class Decider {
     this.#splitter.drop();
   }
 
+  /** Jobs get as many steps as a batch has room for their fires. */
+  #advanceWheel(wallMs: number): void {
+    const { wheel } = this.#state;
+    let jobs = 0;
+    const fire = (payload: number): void => {
+      if ((payload & 1) === 0) this.#waiting.due(payload / 2);
+      else {
+        jobs++;
+        this.#jobs.due((payload - 1) / 2);
+      }
+    };
+    for (let steps = 0; steps <= 2 * jobs && jobs < this.#decisions.fireRoom; steps += timerStepsMax) {
+      wheel.advance(wallMs, fire, timerStepsMax);
+    }
+  }
+
   /** Writes a StepDue for each wait whose time has come. */
   #closeWaits(wallMs: number, elapsedMs: number): void {
     const { waitTimers, ownership } = this.#state;
@@ -140,7 +155,7 @@ export class Decider {
 
   /** Ends the runs that are too late to start. Must come before the decisions that grant leases and confirm starts. */
   #expireRuns(wallMs: number, elapsedMs: number): void {
-    const { runs, deadlines, ownership } = this.#state;
+    const { runs, deadlines } = this.#state;
     const overdue = deadlines.advance(wallMs, elapsedMs);
     if (overdue === undefined) return;
     for (const row of overdue) {
@@ -153,10 +168,14 @@ export class Decider {
         overdue.delete(row);
         continue;
       }
-      const token = isUnbegun ? runs.lease.get(row) : null;
-      const message = { epoch: ownership.epoch, run: runs.id.get(row), token, ...deadlines.reason(row) };
-      this.#decisions.addOnRun(row, RecordType.RUN_EXPIRED, taskd.RunExpired.encode(message).finish());
+      this.#expire(row, isUnbegun ? runs.lease.get(row) : null);
     }
+  }
+
+  #expire(row: number, token: number | null): void {
+    const { runs, deadlines, ownership } = this.#state;
+    const message = { epoch: ownership.epoch, run: runs.id.get(row), token, ...deadlines.reason(row) };
+    this.#decisions.addOnRun(row, RecordType.RUN_EXPIRED, taskd.RunExpired.encode(message).finish());
   }
 
   /** Refuses invalid runs. */
@@ -209,7 +228,10 @@ export class Decider {
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {
       while (this.#findSuspect(queue) && this.#leasesLeft > 0 && this.#decisions.room > 0 && !this.#isLimited(app)) {
-        if (!this.#state.gates.mayLease(queue.suspects.head)) continue;
+        if (!this.#state.gates.mayLease(queue.suspects.head)) {
+          if (this.#decisions.countSkip()) continue;
+          return;
+        }
         const { avoidance, sessions } = this.#owner;
         const row = queue.suspects.head;
         const isNarrowed = avoidance.applies(queue, row) || sessions.takesAny(app);
@@ -258,6 +280,7 @@ export class Decider {
         continue;
       }
       if (!this.#mayLease(row)) {
+        if (!this.#decisions.countSkip()) return false;
         if (queue.size === 0) app.open.splice(app.open.indexOf(queue), 1);
         continue;
       }
@@ -265,7 +288,10 @@ export class Decider {
       if (avoidance.applies(queue, row)) {
         const placed = avoidance.place(queue, row, this.#monoMs);
         if (placed !== undefined && (!hasBudgets || budgetTurns.hasRoomFor(placed.row))) {
-          if (placed.row !== row && !this.#mayLease(placed.row)) continue;
+          if (placed.row !== row && !this.#mayLease(placed.row)) {
+            if (this.#decisions.countSkip()) continue;
+            return false;
+          }
           ({ row, session } = placed);
           avoidance.leased(queue, session, this.#monoMs);
         }
@@ -301,6 +327,8 @@ export class Decider {
   #dequeueAndLease(queue: ReadyQueue, row: number, session: Session): boolean {
     const { runs } = this.#state;
     queue.take(runs, row);
+    // The timer of its deadline may still wait behind many others.
+    if (this.#state.deadlines.hasPassed(row) && !runs.hasMark(row, Mark.PENDING)) this.#expire(row, null);
     const isPending = runs.hasMark(row, Mark.PENDING);
     runs.setMark(row, Mark.OFF_QUEUE);
     if (!isPending) this.#leaseTo(row, queue, session);

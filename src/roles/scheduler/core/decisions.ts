@@ -24,6 +24,7 @@ export class Decisions {
   readonly #state: ShardState;
   #records: NewRecord[] = [];
   #hasMore = false;
+  #skips = 0;
   #runs: number[] = [];
   #sessions: (Session | undefined)[] = [];
   #queues: (ReadyQueue | undefined)[] = [];
@@ -36,6 +37,7 @@ export class Decisions {
   /** Starts a new batch. Returns the array that receives its records. */
   begin(): NewRecord[] {
     this.#hasMore = false;
+    this.#skips = 0;
     this.#records = [];
     return this.#records;
   }
@@ -47,6 +49,13 @@ export class Decisions {
 
   leaveWork(): void {
     this.#hasMore = true;
+  }
+
+  /** Counts a run that has left its queue without a lease. Returns false if further ones must wait for the next batch. */
+  countSkip(): boolean {
+    if (++this.#skips < decisionsMax) return true;
+    this.#hasMore = true;
+    return false;
   }
 
   /** Number of records that the batch can still take. */

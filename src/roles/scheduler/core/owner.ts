@@ -102,7 +102,7 @@ export class Owner implements Observer {
     this.recalls = new Recalls(state, this.sessions, this.starts, this.decisions, effects, allowance);
     this.router = new Router(state, this.sessions, pickers);
     this.heldRuns = new HeldRuns(state);
-    this.budgetTurns = new BudgetTurns(state, this.router);
+    this.budgetTurns = new BudgetTurns(state, this.router, this.decisions);
     this.awaitedBatches = new AwaitedBatches(state, this.sessions, this.starts, this.budgetTurns, effects);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
@@ -155,15 +155,15 @@ export class Owner implements Observer {
     this.#resume(this.#monoMs);
     this.#ends.activate(this.#monoMs);
     const elapsedMs = this.#state.logClock.elapsedAt(this.#monoMs);
-    gates.activate(elapsedMs);
+    yield* gates.activate(elapsedMs);
     yield* eachOf(jobs.all(), (job) => {
       if (job.isInForce && job.policy.after.length > 0) jobs.woken.add(job);
       if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
     });
-    waits.activate(elapsedMs, appendMs);
+    yield* waits.activate(elapsedMs, appendMs);
     this.#state.compensations.activate(this.#monoMs, appendMs);
     this.#state.windDowns.activate(this.#monoMs, appendMs);
-    this.#state.deadlines.activate();
+    yield* this.#state.deadlines.activate();
     this.#state.throttles.activate(elapsedMs, appendMs);
     waitTimers.activate(elapsedMs, appendMs);
     for (const [row, journal] of journals.byRow) if (runs.isLive(row)) waitTimers.armAll(journal, appendMs);

@@ -16,6 +16,7 @@
  */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import type { Decisions } from '../decisions.js';
 import { type App, isSuspect, type ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Router } from '../dispatch/router.js';
 import { rateReason } from '../runs/rate-window.js';
@@ -78,9 +79,11 @@ class Line {
 export class BudgetTurns {
   readonly #state: ShardState;
   readonly #router: Router;
+  readonly #decisions: Decisions;
   readonly #lines = new Map<App, Line>();
 
-  constructor(state: ShardState, router: Router) {
+  constructor(state: ShardState, router: Router, decisions: Decisions) {
+    this.#decisions = decisions;
     this.#state = state;
     this.#router = router;
   }
@@ -260,13 +263,14 @@ export class BudgetTurns {
   #candidate(queue: ReadyQueue, lane: Lane): number {
     const { runs, budgets, throttles } = this.#state;
     const wantsOldest = queue.leases % passesMax === passesMax - 1;
-    for (;;) {
+    do {
       const row = lane !== queue ? queue.suspects.head : wantsOldest ? queue.oldest(runs) : queue.first();
       if (row !== 0 && lane === queue && !throttles.mayLease(row)) continue;
       if (row !== 0 && throttles.holds(row)) return 0;
       if (row === 0 || budgets.misfit(row) === undefined) return row;
       queue.setAside(runs, row);
-    }
+    } while (this.#decisions.countSkip());
+    return 0;
   }
 
   #laneOf(queue: ReadyQueue, row: number): Lane {

@@ -2,7 +2,8 @@
  * Enforces the `concurrency` and `rate` limits of keys and jobs. Each key or job with limits has a *gate*, which hands
  * out *permits*. A READY run needs a permit to enter its ready queue. Runs without a permit wait at the gate in FIFO
  * order. A run keeps its permit until the run ends or has to wait for a retry. A suspended run *rests*: it keeps its
- * permit, and its next lease is no new start for a rate.
+ * permit, and its next lease is no new start for a rate. Resting runs are listed outside the heap. A gate that has nothing
+ * else is removed, and is made again from that list.
  *
  * The runs of a key can have unequal limits. Each run is checked against its own. A start is remembered for the period of
  * its own rate, and counts in that time for each run of the key whose period includes it.
@@ -13,15 +14,18 @@
  * before each lease (`mayLease`).
  */
 
+import { LargeMap } from '../../../../base/large-map.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { isBreak, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { TimingWheel } from '../../../../timer/timing-wheel.js';
+import { TimingWheel, timerStepsMax } from '../../../../timer/timing-wheel.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
 import type { Journals } from '../steps/journal.js';
 import { SmallMap } from '../steps/small-map.js';
+import { NamedLists } from './named-lists.js';
 import { type LogClock, RateWindow, rateReason } from './rate-window.js';
 import { RunList } from './run-list.js';
 import { Mark, Place, type RunTable } from './run-table.js';
@@ -37,6 +41,10 @@ interface GateState {
 }
 
 const recentMax = 4_096;
+/** A gate gives out this many permits at once. Its timer gives out the rest. */
+const admitsMax = 256;
+/** `advance` checks how much it has done after this many timers. */
+const timersAtOnce = 16;
 const none: readonly never[] = [];
 
 const haveSameLimits = (a: taskd.RunPolicy, b: taskd.RunPolicy): boolean =>
@@ -58,8 +66,12 @@ class Gate {
   leased = 0;
   /** Number of permit holders that rest. */
   resting = 0;
-  /** The rows of the permit holders that are leased or rest, each by itself. */
-  underway: SmallMap<number> | undefined;
+  /** The rows of the permit holders that are leased, each by itself. */
+  leasedRows: SmallMap<number> | undefined;
+  /** See `Gates.blockingRows`. */
+  underway: Pick<SmallMap<number>, 'values'> | undefined;
+  /** True if the first waiting run waits only because of `admitsMax`. */
+  isBehind = false;
   /** The run that got a permit last, or 0 if that run is leased or has lost its permit. */
   newest = 0;
   /** Handle of the timer that fires when the rate allows the next lease, or 0. */
@@ -108,7 +120,9 @@ class Gate {
 
 export class Gates {
   readonly #state: GateState;
-  readonly #byName = new Map<string, Gate>();
+  readonly #byName = new LargeMap<string, Gate>();
+  /** The resting runs, by the name of their gate. */
+  readonly #resting = new NamedLists();
   /** A cache of the gates of keys, by the index of a policy. A run needs its gate often, and a name is slow to build. */
   #recent: (Gate | undefined)[] | undefined;
   /** Where the next `#sweep` continues in `#byName`. */
@@ -116,7 +130,7 @@ export class Gates {
   /** The gates' timers. Undefined unless this process owns the shard. */
   #wheel: TimingWheel | undefined;
   /** Maps a timer's payload to its gate. The *payload* is the number that `#wheel` passes back when the timer fires. */
-  readonly #byPayload = new Map<number, Gate>();
+  #byPayload = new LargeMap<number, Gate>();
   #payloads = 0;
   /** Number of restored gates that no run has used yet, and whose name is still a hash. */
   #hashed = 0;
@@ -128,8 +142,8 @@ export class Gates {
   /** Handles a READY run that has a policy: puts the run into its ready queue, or makes it wait at its gate. */
   enter(row: number): void {
     const { runs, queues } = this.#state;
-    const gate = this.#of(row);
-    if (gate === undefined || runs.hasPlace(row, Place.PERMIT)) {
+    const gate = runs.hasPlace(row, Place.PERMIT) ? undefined : this.#of(row);
+    if (gate === undefined) {
       queues.of(row).push(runs, row);
       return;
     }
@@ -234,7 +248,7 @@ export class Gates {
     runs.setPlace(row, Place.PERMIT);
     this.stopResting(row);
     gate.leased++;
-    (gate.underway ??= new SmallMap()).set(row, row);
+    (gate.leasedRows ??= new SmallMap()).set(row, row);
     gate.removeAdmitted(row);
     this.#admit(gate);
   }
@@ -251,7 +265,7 @@ export class Gates {
     if (!this.#state.runs.hasPlace(row, Place.PERMIT)) return;
     const gate = this.#of(row)!;
     gate.leased--;
-    gate.underway?.delete(row);
+    gate.leasedRows?.delete(row);
     if (this.#state.journals.isResumed(row)) this.rest(row);
   }
 
@@ -259,12 +273,14 @@ export class Gates {
   rest(row: number): void {
     const { runs } = this.#state;
     const gate = this.#of(row);
-    if (gate === undefined) return;
+    if (gate === undefined || runs.hasPlace(row, Place.RESTING)) return;
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT | Place.RESTING);
     gate.resting++;
     gate.removeAdmitted(row);
-    (gate.underway ??= new SmallMap()).set(row, row);
+    this.#resting.push(gate.name, row);
+    // The gate of several runs will soon be needed again, so it is left to `#sweep`.
+    if (gate.resting === 1) this.#removeIfIdle(gate);
   }
 
   stopResting(row: number): void {
@@ -273,7 +289,7 @@ export class Gates {
     runs.clearPlace(row, Place.RESTING);
     const gate = this.#of(row)!;
     gate.resting--;
-    gate.underway?.delete(row);
+    this.#resting.remove(row);
   }
 
   /**
@@ -317,41 +333,56 @@ export class Gates {
   blockingRows(row: number): Pick<SmallMap<number>, 'values'> | number | undefined {
     const { runs } = this.#state;
     const isAtGate = runs.hasPlace(row, Place.AT_GATE);
-    const gate = isAtGate || runs.policyOf(row)?.concurrency ? this.#byName.get(this.#nameOf(row)) : undefined;
-    if (gate?.underway === undefined) return undefined;
-    const { underway, waiting } = gate;
+    if (!isAtGate && !runs.policyOf(row)?.concurrency) return undefined;
+    const name = this.#nameOf(row);
+    const gate = this.#resting.count(name) > 0 ? this.#of(row) : this.#byName.get(name);
+    if (gate === undefined) return undefined;
+    const { leased, resting, waiting } = gate;
     const isFullFor = (each: number): boolean => {
       const { concurrency } = runs.policyOf(each)!;
-      return concurrency > 0 && underway.size >= concurrency;
+      return concurrency > 0 && leased + resting >= concurrency;
     };
-    if (isFullFor(row)) return underway;
+    if (isFullFor(row)) return (gate.underway ??= { values: () => this.#underway(gate) });
     return isAtGate && isFullFor(waiting.head) ? waiting.head : undefined;
   }
 
-  /** Call this when this process has acquired the shard. */
-  activate(elapsedMs: number): void {
-    this.#wheel = new TimingWheel(elapsedMs);
-    for (const gate of this.#byName.values()) this.#admit(gate);
+  *#underway({ name, leasedRows }: Gate): Generator<number> {
+    yield* leasedRows?.values() ?? none;
+    yield* this.#resting.rows(name);
   }
 
-  /** Drops all timers when this process loses the shard. */
+  /** Call this when this process has acquired the shard. */
+  *activate(elapsedMs: number): Sliced {
+    this.drop();
+    const wheel = (this.#wheel = new TimingWheel(elapsedMs));
+    let index = 0;
+    for (const gate of this.#byName.values()) {
+      if (this.#wheel !== wheel) return;
+      gate.timer = 0;
+      if (this.#admit(gate) > 0 || isBreak(index++)) yield;
+    }
+  }
+
+  /** Drops all timers when this process loses the shard. Their handles stay in the gates until `activate`. */
   drop(): void {
     this.#wheel = undefined;
-    for (const gate of this.#byPayload.values()) gate.timer = 0;
-    this.#byPayload.clear();
+    this.#byPayload = new LargeMap();
   }
 
   advance(elapsedMs: number): void {
     if (this.#byPayload.size === 0) return;
-    const due: Gate[] = [];
-    this.#wheel!.advance(elapsedMs, (payload) => {
-      due.push(this.#byPayload.get(payload)!);
+    let steps = 0;
+    const fire = (payload: number): void => {
+      const gate = this.#byPayload.get(payload)!;
       this.#byPayload.delete(payload);
-    });
-    for (const gate of due) {
       gate.timer = 0;
-      this.#admit(gate);
-    }
+      gate.isBehind = false;
+      steps += this.#admit(gate);
+    };
+    do {
+      this.#wheel!.advance(elapsedMs, fire, timersAtOnce);
+      steps += timersAtOnce;
+    } while (steps < timerStepsMax && (this.nextDueMs() ?? Number.POSITIVE_INFINITY) <= elapsedMs);
   }
 
   /** The elapsed time at which `advance` must be called next. */
@@ -360,9 +391,11 @@ export class Gates {
   }
 
   /** A gate outlasts the runs of its key, which may be erased. So only the hash of its name is saved. */
-  *saved(): Generator<taskd.SavedWindow.$Properties> {
+  *saved(): Generator<taskd.SavedWindow.$Properties | undefined> {
+    let index = 0;
     const hashes = this.#state.rules >= replayRulesErasure;
     for (const { name, windows } of this.#byName.values()) {
+      if (isBreak(index++)) yield;
       // Release 0.3.0 keeps only the last window of a gate.
       for (const window of windows.toSorted((a, b) => a.perMs - b.perMs))
         if (!window.isEmpty) yield window.saved(hashes && !isKeyHash(name) ? keyHash(name) : name);
@@ -392,6 +425,7 @@ export class Gates {
     if (gate === undefined) {
       this.#sweep();
       this.#byName.set(name, (gate = new Gate(name)));
+      gate.permits = gate.resting = this.#resting.count(name);
     }
     if (policy.key !== '') {
       gate.appId = app.id;
@@ -418,18 +452,22 @@ export class Gates {
     return gate;
   }
 
-  /** Checks the next few gates, and removes each one that has no runs and no recent starts. */
+  /** Checks the next few gates. */
   #sweep(): void {
-    const { logClock } = this.#state;
     for (let i = 0; i < 3; i++) {
       const { done, value: gate } = this.#cursor.next() as IteratorResult<Gate, undefined>;
       if (done) this.#cursor = this.#byName.values();
-      else if (gate.permits + gate.waiting.size === 0 && gate.waitMs(logClock.nowMs) === Number.POSITIVE_INFINITY) {
-        this.#byName.delete(gate.name);
-        if (isKeyHash(gate.name)) this.#hashed--;
-        gate.appId = -1;
-      }
+      else this.#removeIfIdle(gate);
     }
+  }
+
+  /** Removes a gate that has no recent starts, and no runs but resting ones. */
+  #removeIfIdle(gate: Gate): void {
+    if (gate.permits + gate.waiting.size > gate.resting) return;
+    if (gate.waitMs(this.#state.logClock.nowMs) !== Number.POSITIVE_INFINITY) return;
+    this.#byName.delete(gate.name);
+    if (isKeyHash(gate.name)) this.#hashed--;
+    gate.appId = -1;
   }
 
   /**
@@ -455,12 +493,17 @@ export class Gates {
     return gate.admitted.find(({ limits }) => !this.#allows(gate, limits, gate.permits))?.limits;
   }
 
-  #admit(gate: Gate): void {
+  /** Gives permits to waiting runs, and returns how many. */
+  #admit(gate: Gate): number {
     const { runs, queues, logClock } = this.#state;
+    // Each record of a batch may call this.
+    const countMax = gate.isBehind ? 1 : admitsMax;
+    let count = 0;
     let reached: taskd.RunPolicy | undefined;
     for (let row = gate.waiting.head; row !== 0; row = gate.waiting.head) {
       reached = this.#reachedLimits(gate);
-      if (reached !== undefined) break;
+      if (reached !== undefined || count === countMax) break;
+      count++;
       gate.waiting.remove(runs, row);
       runs.clearPlace(row, Place.AT_GATE);
       runs.setPlace(row, Place.PERMIT);
@@ -468,19 +511,26 @@ export class Gates {
       gate.addAdmitted(row, runs.policyOf(row)!);
       queues.of(row).push(runs, row);
     }
-    if (reached?.rate == null || this.#wheel === undefined) return;
-    const waitMs = gate.waitMs(logClock.nowMs, reached.rate.perMs!);
-    if (waitMs === Number.POSITIVE_INFINITY) return;
-    const dueMs = logClock.elapsedMs + Math.ceil(waitMs);
+    gate.isBehind = reached === undefined && gate.waiting.size > 0;
+    if (this.#wheel === undefined) return count;
+    if (gate.isBehind) this.#setTimer(gate, Math.floor(logClock.elapsedMs));
+    else if (reached?.rate != null) {
+      this.#setTimer(gate, logClock.elapsedMs + Math.ceil(gate.waitMs(logClock.nowMs, reached.rate.perMs!)));
+    }
+    return count;
+  }
+
+  #setTimer(gate: Gate, dueMs: number): void {
+    if (dueMs === Number.POSITIVE_INFINITY) return;
     if (gate.timer !== 0) {
       // Keep the timer unless it is too late. It may have been set for a slower rate, or for a run that was cancelled.
       if (gate.dueMs <= dueMs + 1) return;
-      this.#wheel.cancel(gate.timer);
+      this.#wheel!.cancel(gate.timer);
     } else {
       gate.payload = this.#payloads = (this.#payloads + 1) % 2 ** 31;
       this.#byPayload.set(gate.payload, gate);
     }
     gate.dueMs = dueMs;
-    gate.timer = this.#wheel.add(dueMs, gate.payload);
+    gate.timer = this.#wheel!.add(dueMs, gate.payload);
   }
 }

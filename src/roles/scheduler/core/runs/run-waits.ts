@@ -1,5 +1,6 @@
+import type { Sliced } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { TimingWheel } from '../../../../timer/timing-wheel.js';
+import { TimingWheel, timerStepsMax } from '../../../../timer/timing-wheel.js';
 import { Flag, type RunTable } from './run-table.js';
 
 const { RunState } = taskd;
@@ -24,27 +25,22 @@ export class RunWaits {
    * Every wait began before that record was written. So if a wait's recorded start is later than `logMs`, the wall
    * clock was set back in between. It is then unknown how long the run has waited, and it waits its full delay again.
    */
-  activate(elapsedMs: number, logMs: number): void {
+  *activate(elapsedMs: number, logMs: number): Sliced {
     const runs = this.#runs;
     this.#elapsedMs = elapsedMs;
-    this.#wheel = new TimingWheel(elapsedMs);
-    runs.each((row) => {
-      const state = runs.state.get(row);
+    const wheel = (this.#wheel = new TimingWheel(elapsedMs));
+    yield* runs.eachRow((row) => {
       const sinceMs = runs.waitsSince.get(row);
-      if (sinceMs === 0 || (state !== RunState.SCHEDULED && state !== RunState.RETRY_WAIT)) return;
-      if (runs.hasFlag(row, Flag.PARKED | Flag.INVALID)) return;
+      if (sinceMs === 0 || !runs.isWaiting(row) || this.#wheel !== wheel) return;
+      runs.timer.set(row, 0);
+      if (runs.state.get(row) === RunState.READY || runs.hasFlag(row, Flag.PARKED | Flag.INVALID)) return;
       this.begin(row, runs.due.get(row) - Math.max(sinceMs, logMs));
     });
   }
 
-  /** Drops all timers when this process loses the shard. */
+  /** Drops all timers when this process loses the shard. Their handles stay in the run table until `activate`. */
   drop(): void {
-    const runs = this.#runs;
-    if (this.#wheel === undefined) return;
     this.#wheel = undefined;
-    runs.each((row) => {
-      if (runs.isWaiting(row) && runs.waitsSince.get(row) !== 0) runs.timer.set(row, 0);
-    });
   }
 
   /** Updates the current time, from which `begin` measures its waits. */
@@ -63,7 +59,7 @@ export class RunWaits {
 
   advance(elapsedMs: number, due: (row: number) => void): void {
     this.#elapsedMs = elapsedMs;
-    this.#wheel?.advance(elapsedMs, due);
+    this.#wheel?.advance(elapsedMs, due, timerStepsMax);
   }
 
   /** The elapsed time at which `advance()` must be called next. */

@@ -9,17 +9,19 @@
  * Replay records each deadline, but never reads a clock. Only the owner has timers. Like the wait before it, a deadline
  * after a fixed time follows the owner's wall clock, and any other follows `LogClock.elapsedMs`.
  */
+
+import { LargeMap } from '../../../../base/large-map.js';
+import { isBreak, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { type Due, DueHeap } from '../../../../runtime/due-heap.js';
 import type { Journals } from '../steps/journal.js';
+import { OptionalColumn } from './columns.js';
+import { DeadlineTimers, Follows } from './deadline-timers.js';
 import type { RunRelations } from './part-group.js';
 import type { LogClock } from './rate-window.js';
 import { type RunTable, Trait } from './run-table.js';
 
 /** How much of the last attempt's error is kept for the RunExpired. */
 const errorBytesMax = 1_024;
-/** For this long, a new owner corrects the timers of the deadlines that it has taken over. */
-const correctMs = 5_000;
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** What `StartDeadlines` uses of `ShardState`. */
@@ -35,59 +37,18 @@ interface DeadlineState {
 /** See `SavedDeadline` in proto/checkpoint.proto. */
 type Terms = Readonly<Pick<taskd.SavedDeadline, 'withinMs' | 'untilMs' | 'sinceMs' | 'isFixed'>>;
 
-interface Deadline extends Terms, Due {
-  readonly row: number;
-  error: string;
-  /** When the owner's timer fires, by the clock of its heap. Infinite until the timer is set. */
-  dueMs: number;
-  /** The token of a lease whose LeaseBegun was read back too late, so that its worker was never told. Otherwise -1. */
-  withheld: number;
-}
-
-class Timers {
-  readonly wall = new DueHeap<Deadline>();
-  readonly elapsed = new DueHeap<Deadline>();
-  readonly unset: Set<Deadline>;
-  /** The rows of runs whose deadline has passed, and that may have to end. */
-  readonly overdue = new Set<number>();
-  /** The wall clock minus the elapsed time. */
-  aheadMs = 0;
-  #inherited: Deadline[];
-  #correctUntilMs: number | undefined;
-  #logAheadMs = Number.NEGATIVE_INFINITY;
-
-  constructor(deadlines: Iterable<Deadline>) {
-    this.#inherited = [...deadlines];
-    this.unset = new Set(this.#inherited);
-  }
-
-  /**
-   * A process that has just started may have read each batch late, so that its estimate of the broker's time is behind.
-   * When the estimate improves, this unsets the timers that were set from it.
-   */
-  correct(logMs: number, elapsedMs: number): void {
-    this.#correctUntilMs ??= elapsedMs + correctMs;
-    if (this.#inherited.length === 0) return;
-    if (elapsedMs > this.#correctUntilMs) this.#inherited = [];
-    if (logMs - elapsedMs <= this.#logAheadMs + 1) return;
-    this.#logAheadMs = logMs - elapsedMs;
-    for (const deadline of this.#inherited) {
-      if (deadline.isFixed || deadline.index < 0) continue;
-      this.elapsed.remove(deadline);
-      this.unset.add(deadline);
-    }
-  }
-
-  heapOf({ isFixed }: Deadline): DueHeap<Deadline> {
-    return isFixed ? this.wall : this.elapsed;
-  }
-}
-
 export class StartDeadlines {
   readonly #state: DeadlineState;
-  /** The deadlines of unfinished runs. */
-  readonly #byRow = new Map<number, Deadline>();
-  #timers: Timers | undefined;
+  /** The `Terms` of unfinished runs, by row. A run has a deadline if it has a value in `#withinMs`. */
+  readonly #withinMs = new OptionalColumn();
+  readonly #untilMs = new OptionalColumn();
+  readonly #sinceMs = new OptionalColumn();
+  readonly #isFixed = new OptionalColumn();
+  readonly #errors = new LargeMap<number, string>();
+  #size = 0;
+  #timers: DeadlineTimers | undefined;
+  /** The broker's time at the last `advance`. */
+  #logMs = 0;
 
   constructor(state: DeadlineState) {
     this.#state = state;
@@ -104,69 +65,89 @@ export class StartDeadlines {
 
   /** Counts the run's time from `sinceMs`, if that makes its deadline later. */
   postpone(row: number, sinceMs: number): void {
-    const deadline = this.#byRow.get(row);
+    const deadline = this.#of(row);
     if (deadline !== undefined && sinceMs + deadline.withinMs > deadline.untilMs) this.begin(row, sinceMs, 'log');
   }
 
   /** Gives a part the deadline of its parent. */
   inherit(row: number, parent: number): void {
-    const deadline = this.#byRow.get(parent);
+    const deadline = this.#of(parent);
     if (deadline !== undefined) this.#set(row, deadline);
   }
 
   /** Keeps the error of the attempt that has just ended. */
   failed(row: number, error: string | Uint8Array): void {
-    const deadline = this.#byRow.get(row);
-    if (deadline === undefined) return;
-    if (typeof error === 'string') deadline.error = error;
-    else deadline.error = fromUtf8.decode(error.subarray(0, errorBytesMax)) + (error.length > errorBytesMax ? '…' : '');
+    if (!this.#has(row)) return;
+    if (typeof error === 'string') this.#errors.set(row, error);
+    else
+      this.#errors.set(
+        row,
+        fromUtf8.decode(error.subarray(0, errorBytesMax)) + (error.length > errorBytesMax ? '…' : ''),
+      );
   }
 
   leaseEnded(row: number): void {
-    const deadline = this.#byRow.get(row);
-    if (deadline !== undefined && deadline.index < 0 && !this.#timers?.unset.has(deadline)) {
-      this.#timers?.overdue.add(row);
-    }
+    if (this.#has(row) && this.#timers?.hasFired(row)) this.#timers.overdue.add(row);
   }
 
   remove(row: number): void {
-    const deadline = this.#byRow.get(row);
-    if (deadline === undefined) return;
-    this.#byRow.delete(row);
-    this.#timers?.heapOf(deadline).remove(deadline);
-    this.#timers?.unset.delete(deadline);
-    this.#timers?.overdue.delete(row);
+    if (!this.#has(row)) return;
+    this.#size--;
+    this.#withinMs.delete(row);
+    this.#isFixed.delete(row);
+    this.#errors.delete(row);
+    this.#timers?.remove(row);
   }
 
-  *saved(): Generator<taskd.SavedDeadline.$Properties> {
-    for (const { row, withinMs, untilMs, sinceMs, isFixed, error } of this.#byRow.values()) {
-      yield { run: this.#state.runs.id.get(row), withinMs, untilMs, sinceMs, isFixed, error };
+  *saved(rows: Uint32Array): Generator<taskd.SavedDeadline.$Properties | undefined> {
+    for (let i = 0; i < rows.length && this.#size > 0; i++) {
+      const row = rows[i]!;
+      if (this.#has(row)) yield { run: this.#state.runs.id.get(row), ...this.#of(row), error: this.reason(row).error };
+      if (isBreak(i)) yield;
     }
   }
 
   restore(saved: taskd.SavedDeadline): void {
-    this.#set(this.#state.runs.find(saved.run), saved).error = saved.error;
+    const row = this.#state.runs.find(saved.run);
+    this.#set(row, saved);
+    if (saved.error !== '') this.#errors.set(row, saved.error);
   }
 
-  #set(row: number, { withinMs, untilMs, sinceMs, isFixed }: Terms): Deadline {
+  #has(row: number): boolean {
+    return this.#withinMs.get(row) !== undefined;
+  }
+
+  #of(row: number): Terms | undefined {
+    const withinMs = this.#withinMs.get(row);
+    if (withinMs === undefined) return undefined;
+    const isFixed = this.#isFixed.get(row) === 1;
+    return { withinMs, untilMs: this.#untilMs.get(row)!, sinceMs: this.#sinceMs.get(row)!, isFixed };
+  }
+
+  #set(row: number, { withinMs, untilMs, sinceMs, isFixed }: Terms): void {
     this.remove(row);
-    const order = this.#state.runs.id.get(row);
-    const dueMs = Number.POSITIVE_INFINITY;
-    const deadline = { row, withinMs, untilMs, sinceMs, isFixed, error: '', dueMs, order, index: -1, withheld: -1 };
-    this.#byRow.set(row, deadline);
-    this.#timers?.unset.add(deadline);
-    return deadline;
+    this.#size++;
+    this.#withinMs.set(row, withinMs);
+    this.#untilMs.set(row, untilMs);
+    this.#sinceMs.set(row, sinceMs);
+    if (isFixed) this.#isFixed.set(row, 1);
+    this.#timers?.setLater(row);
   }
 
   // The owner.
 
   /** Call this when this process acquires the shard. */
-  activate(): void {
-    for (const deadline of this.#byRow.values()) {
-      deadline.dueMs = Number.POSITIVE_INFINITY;
-      deadline.index = deadline.withheld = -1;
-    }
-    this.#timers = this.#state.hasTiming ? new Timers(this.#byRow.values()) : undefined;
+  *activate(): Sliced {
+    const { runs, hasTiming, appendMs } = this.#state;
+    const timers = (this.#timers = hasTiming ? new DeadlineTimers() : undefined);
+    if (timers === undefined || this.#size === 0) return;
+    yield* runs.eachRow((row) => {
+      if (!this.#has(row)) return;
+      const { isFixed, untilMs, sinceMs } = this.#of(row)!;
+      // If the broker's clock was set back since the deadline began, the run gets its full time again.
+      if (isFixed) timers.set(row, Follows.WALL, untilMs);
+      else timers.set(row, Follows.LOG, untilMs - Math.max(0, sinceMs - appendMs));
+    });
   }
 
   /** Call this when this process loses the shard. */
@@ -184,62 +165,65 @@ export class StartDeadlines {
 
   /** Like `applies`, but also in a process that doesn't own the shard. */
   binds(row: number): boolean {
-    if (this.#byRow.size === 0 || !this.#byRow.has(row)) return false;
+    if (!this.#has(row)) return false;
     const { runs, journals, relations } = this.#state;
     return !journals.isResumed(row) && !runs.hasTrait(row, Trait.COMPENSATES) && !relations.groups.has(row);
   }
 
   /** The run's deadline on the monotonic clock. Null if none applies, or its timer isn't set yet. */
   startByMs(row: number): number | null {
-    if (!this.applies(row)) return null;
-    const { dueMs, isFixed } = this.#byRow.get(row)!;
-    if (dueMs === Number.POSITIVE_INFINITY) return null;
-    return dueMs - (isFixed ? this.#timers!.aheadMs : 0) - this.#state.logClock.suspendedMs;
+    const dueMs = this.applies(row) ? this.#timers!.dueMs(row) : undefined;
+    return dueMs === undefined ? null : dueMs - this.#state.logClock.suspendedMs;
   }
+
+  /** True if it is too late for a lease, whether or not the run's timer has fired. Call `advance` first. */
+  hasPassed(row: number): boolean {
+    return this.applies(row) && this.#isDue(row);
+  }
+
+  /** Sets the run's timer, unless it is set. */
+  readonly #isDue = (row: number): boolean => {
+    const timers = this.#timers!;
+    const { elapsedMs } = this.#state.logClock;
+    if (timers.dueMs(row) === undefined) {
+      const { isFixed, untilMs, sinceMs } = this.#of(row)!;
+      if (isFixed) timers.set(row, Follows.WALL, untilMs);
+      else timers.set(row, Follows.ELAPSED, elapsedMs + untilMs - Math.max(sinceMs, this.#logMs));
+    }
+    return timers.dueMs(row)! <= elapsedMs;
+  };
 
   /** Call this when a LeaseBegun has been read back. If it is too late, notes that and returns true. */
   withholds(row: number): boolean {
     const { runs, logClock } = this.#state;
     if (logClock.monoMs < (this.startByMs(row) ?? Number.POSITIVE_INFINITY)) return false;
-    this.#byRow.get(row)!.withheld = runs.lease.get(row);
+    this.#timers!.withheld.set(row, runs.lease.get(row));
     return true;
   }
 
   /** True if the worker must not learn that the start of the run's lease is on disk. */
   isWithheld(row: number): boolean {
-    return this.#byRow.get(row)?.withheld === this.#state.runs.lease.get(row);
+    return this.#timers?.withheld.get(row) === this.#state.runs.lease.get(row);
   }
 
-  /** Returns the rows of the runs whose deadline has passed. The caller deletes those that needn't end now. */
+  /** Returns the rows of some runs whose deadline has passed. The caller deletes those that needn't end now. */
   advance(wallMs: number, elapsedMs: number): Set<number> | undefined {
     const timers = this.#timers;
-    if (timers === undefined || this.#byRow.size === 0) return undefined;
-    timers.aheadMs = wallMs - elapsedMs;
+    if (timers === undefined || this.#size === 0) return undefined;
     // The broker's time. Each of the two estimates can be ahead, which would end runs early.
-    const logMs = Math.max(this.#state.appendMs, Math.min(this.#state.logClock.nowMs, wallMs));
-    timers.correct(logMs, elapsedMs);
-    for (const deadline of timers.unset) {
-      const { isFixed, untilMs, sinceMs } = deadline;
-      deadline.dueMs = isFixed ? untilMs : elapsedMs + untilMs - Math.max(sinceMs, logMs);
-      timers.heapOf(deadline).push(deadline);
-    }
-    timers.unset.clear();
-    while (nextMs(timers.wall) <= wallMs) timers.overdue.add(timers.wall.pop()!.row);
-    while (nextMs(timers.elapsed) <= elapsedMs) timers.overdue.add(timers.elapsed.pop()!.row);
+    this.#logMs = Math.max(this.#state.appendMs, Math.min(this.#state.logClock.nowMs, wallMs));
+    timers.observe(wallMs, elapsedMs, this.#logMs);
+    timers.advance(this.#isDue);
     return timers.overdue;
   }
 
   /** How long until `advance` must be called again. */
   nextWakeMs(wallMs: number, elapsedMs: number): number {
-    if (this.#timers === undefined) return Number.POSITIVE_INFINITY;
-    return Math.min(nextMs(this.#timers.wall) - wallMs, nextMs(this.#timers.elapsed) - elapsedMs);
+    return this.#timers?.nextWakeMs(wallMs, elapsedMs) ?? Number.POSITIVE_INFINITY;
   }
 
   /** The fields of the run's RunExpired that explain it. */
   reason(row: number): Pick<taskd.RunExpired, 'withinMs' | 'error'> {
-    const { withinMs, error } = this.#byRow.get(row)!;
-    return { withinMs, error };
+    return { withinMs: this.#withinMs.get(row)!, error: this.#errors.get(row) ?? '' };
   }
 }
-
-const nextMs = (heap: DueHeap<Deadline>): number => heap.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
