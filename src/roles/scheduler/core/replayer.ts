@@ -30,6 +30,7 @@ import { noBytes, tryDecode } from './hot-records.js';
 import { JobMachine } from './jobs/job-machine.js';
 import type { Job } from './jobs/job-table.js';
 import { hurry } from './runs/hurry.js';
+import { firstOverlapIn } from './runs/rivals.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
 import { rowsById } from './runs/saved-runs.js';
@@ -169,8 +170,8 @@ export class Replayer {
   }
 
   /** True if the time for applying the record can grow with the state. */
-  mayTakeLong({ type }: StoredRecord): boolean {
-    return isLong[type] === 1;
+  mayTakeLong(record: StoredRecord): boolean {
+    return isLong[record.type] === 1 || firstOverlapIn(this.#state, record) !== undefined;
   }
 
   /** Returns true if the record took effect. */
@@ -187,6 +188,8 @@ export class Replayer {
 
   /** `apply` as sliced work. */
   *applying(record: StoredRecord, batch: CommittedBatch): Sliced<boolean> {
+    const app = firstOverlapIn(this.#state, record);
+    if (app !== undefined) yield* this.#state.lines.listRivals(app, record.offset);
     if (isLong[record.type] !== 1) return this.apply(record, batch);
     if (!this.#begin(record, batch)) return this.#end(record, batch, false);
     const work = this.#applyLong(record, batch.appendTimestampMs);

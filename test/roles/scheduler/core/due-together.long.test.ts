@@ -1,7 +1,7 @@
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
-import { appId, encode, Harness, RunState } from './harness.js';
+import { appId, encode, Harness, RunState, stored } from './harness.js';
 
 const count = 10_000;
 
@@ -77,4 +77,20 @@ t.test('runs that no longer fit their budget are set aside over several calls', 
   t.same([decideOnce(h), h.take('dispatch').length], [true, 0]);
   h.settle();
   t.equal(h.dispatch().run, cheap);
+});
+
+t.test("an app's first use of overlap is replayed with breaks, and finds the earlier run", async (t) => {
+  const h = owning();
+  const earlier = h.client(encode.submit({ policy: { key: 'k' } }));
+  submitMany(h, { policy: { key: 'other' } });
+  const child = { appId, processor: 'p', policy: { key: 'k', overlap: taskd.Overlap.OVERLAP_CANCEL_PREVIOUS } };
+  const batches = [
+    encode.submit(child),
+    { type: taskd.RecordType.RUN_STEP, value: taskd.RunStep.encode({ run: earlier, step: { child } }).finish() },
+    { type: taskd.RecordType.CALL_TAKEN, value: taskd.CallTaken.encode({ child }).finish() },
+  ].map((record) => ({ ...h.log.at(-1)!, baseOffset: h.nextOffset, records: [stored(record, h.nextOffset)] }));
+  t.ok(batches.every((batch) => h.core.mayTakeLong(batch)));
+  t.ok([...h.core.replaying(batches[0]!, h.nowMs)].length > 100);
+  t.equal(h.state(earlier), RunState.CANCELLED);
+  t.notOk(batches.some((batch) => h.core.mayTakeLong(batch)));
 });

@@ -24,7 +24,7 @@ export function* applyBudgetPut(state: ShardState, put: taskd.BudgetPut, offset:
   if (budget === undefined) app.budgets.set(name, (budget = new Budget(name)));
   budget.limits = limits!;
   app.isDeleted = false;
-  for (const queue of app.asideQueues) if (queue.route!.budgets!.includes(name)) queue.bringBack(state.runs);
+  for (const queue of app.asideQueues) if (queue.route!.budgets!.includes(name)) yield* queue.bringBack(state.runs);
   if (recalls) {
     budget.limitedAt = offset;
     state.observer.controlled({ appId, limits: true, budget: name });

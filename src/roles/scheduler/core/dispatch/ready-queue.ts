@@ -1,5 +1,6 @@
 import { ByteInterner } from '../../../../base/byte-interner.js';
 import { LargeMap } from '../../../../base/large-map.js';
+import { isBreak, type Sliced } from '../../../../base/sliced.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -318,10 +319,11 @@ export class ReadyQueue {
   }
 
   /** Returns all runs of `aside` to the queue. */
-  bringBack(runs: RunTable): void {
+  *bringBack(runs: RunTable): Sliced {
     for (let row = this.aside.head; row !== 0; row = this.aside.head) {
       this.remove(runs, row);
       this.push(runs, row);
+      if (isBreak(this.aside.size)) yield;
     }
   }
 

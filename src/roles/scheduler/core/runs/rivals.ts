@@ -1,19 +1,22 @@
 /** The `overlap` of a submission: what it does about its *rivals* (see run-lines.ts). Replay uses this. */
+
 import { checkedPolicy } from '../../../../model/policy-rules.js';
 import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { FieldReader } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ReadyQueue } from '../dispatch/ready-queue.js';
-import type { SubmitFields } from '../hot-records.js';
+import type { StoredRecord } from '../../../../storage/batch/record.js';
+import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
+import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
 import type { RunMachine } from './run-machine.js';
 import { Trait } from './run-table.js';
 import { keysProblem } from './submit-rules.js';
 
-const { Overlap } = taskd;
+const { Overlap, RecordType } = taskd;
 
 const overlapTag = 0x88;
 const reader = new FieldReader();
+const submit = newSubmitFields();
 
 /** Returns the `RunPolicy.overlap` of a RunSubmit, without decoding the policy. 0 if it has none. */
 export function overlapOf(value: Uint8Array, { policy }: SubmitFields): number {
@@ -24,6 +27,28 @@ export function overlapOf(value: Uint8Array, { policy }: SubmitFields): number {
     else reader.skip(tag);
   }
   return overlap;
+}
+
+/** Returns the app whose first use of `overlap` this record is. Replay must then make its lines: see `RunLines.listRivals`. */
+export function firstOverlapIn(state: ShardState, { type, value = noBytes }: StoredRecord): App | undefined {
+  const appId = state.runs.policies.size === 0 ? undefined : overlappingAppId(state, type, value);
+  const app = appId === undefined ? undefined : state.queues.apps.get(appId);
+  return app === undefined || state.lines.hasRivals(app) ? undefined : app;
+}
+
+function overlappingAppId({ runs, queues }: ShardState, type: number, value: Uint8Array): number | undefined {
+  if (type === RecordType.RUN_SUBMIT) {
+    return readSubmit(value, submit) && overlapOf(value, submit) !== 0 ? submit.appId : undefined;
+  }
+  if (type === RecordType.CALL_TAKEN) {
+    const child = tryDecode(taskd.CallTaken, value)?.child;
+    return child?.policy?.overlap ? child.appId! : undefined;
+  }
+  // Most steps lack the tag's first byte, and needn't be decoded.
+  if (type !== RecordType.RUN_STEP || !value.includes(overlapTag)) return undefined;
+  const message = tryDecode(taskd.RunStep, value);
+  const row = message?.step?.child?.policy?.overlap && message.step.childShard == null ? runs.find(message.run) : 0;
+  return row === 0 ? undefined : queues.of(row).app.id;
 }
 
 /** Returns the id of the run because of which a valid RunSubmit for `queue` is skipped, if there is one. */

@@ -183,6 +183,10 @@ export class RunLines {
     return policy.overlap !== 0 && this.#rivals.previous(row) !== 0 ? this.#rivals : undefined;
   }
 
+  hasRivals(app: App): boolean {
+    return this.#appsWithRivals.has(app);
+  }
+
   /**
    * Makes the app's lines of rivals from its runs with ids below `before`, unless it has these lines already. No run may
    * be created or end during a break.
