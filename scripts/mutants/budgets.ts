@@ -22,7 +22,7 @@ export const orderMutants: MutantList = {
       edits: [[runLines, 'policy.ordered && this.#ordered.previous(row) !== 0', 'false']],
     },
     { name: 'an end frees the key', edits: [[machine, 'this.waiting.leaveLines(row);', ';']] },
-    { name: 'a checkpoint restores the lines', edits: [[savedRuns, 'state.lines.join(row);', ';']] },
+    { name: 'a checkpoint restores the lines', edits: [[runLines, 'this.join(row);', ';']] },
     { name: 'cancel-previous cancels', edits: [[rivals, 'machine.cancelled(run, id, appendMs);', '']] },
     {
       name: 'a new run waits until those that it has cancelled have stopped',

@@ -16,7 +16,7 @@ export class LargeMap<K extends number | string, V extends NonNullable<unknown>>
   }
 
   get(key: K): V | undefined {
-    return this.#first.get(key) ?? this.#parts?.[partOf(key)]?.get(key);
+    return this.#parts?.[partOf(key)]?.get(key) ?? this.#first.get(key);
   }
 
   set(key: K, value: V): void {
