@@ -51,7 +51,7 @@ const chunkTimers = 1 << chunkShift;
 const chunkMask = chunkTimers - 1;
 
 /** A bound for `advance` that keeps a turn of the event loop short. */
-export const timerStepsMax = 4_096;
+export const timerStepsMax = 2_048;
 /** Firing a timer is one step. Moving one is much cheaper. */
 const movesPerStep = 16;
 
