@@ -98,11 +98,11 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a checkpoint has the open waits',
-      edits: [[`${steps}/saved-journals.js`, 'of saved.waits)', 'of [])']],
+      edits: [[`${steps}/packed-journal.js`, 'of saved.waits)', 'of [])']],
     },
     {
       name: 'the cleaner carries the records of a journal',
-      edits: [['roles/scheduler/core/runs/saved-runs.js', 'journals.of(row)?.addRecords(offsets);', '']],
+      edits: [['roles/scheduler/core/runs/saved-runs.js', 'journals.addRecords(row, offsets);', '']],
     },
   ],
 };

@@ -151,7 +151,7 @@ export class Owner implements Observer {
 
   /** Call this when this process has acquired the shard. `appendMs` is the append time of its Acquire. */
   *activate(appendMs: number): Sliced {
-    const { runs, gates, jobs, waits, journals, waitTimers } = this.#state;
+    const { gates, jobs, waits, waitTimers } = this.#state;
     this.#resume(this.#monoMs);
     this.#ends.activate(this.#monoMs);
     const elapsedMs = this.#state.logClock.elapsedAt(this.#monoMs);
@@ -161,12 +161,11 @@ export class Owner implements Observer {
       if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
     });
     yield* waits.activate(elapsedMs, appendMs);
-    this.#state.compensations.activate(this.#monoMs, appendMs);
-    this.#state.windDowns.activate(this.#monoMs, appendMs);
+    yield* this.#state.compensations.activate(this.#monoMs, appendMs);
+    yield* this.#state.windDowns.activate(this.#monoMs, appendMs);
     yield* this.#state.deadlines.activate();
     this.#state.throttles.activate(elapsedMs, appendMs);
-    waitTimers.activate(elapsedMs, appendMs);
-    for (const [row, journal] of journals.byRow) if (runs.isLive(row)) waitTimers.armAll(journal, appendMs);
+    yield* waitTimers.activate(elapsedMs, appendMs);
     this.#isActive = true;
   }
 

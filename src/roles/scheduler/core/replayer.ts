@@ -192,12 +192,19 @@ export class Replayer {
     if (app !== undefined) yield* this.#state.lines.listRivals(app, record.offset);
     if (isLong[record.type] !== 1) return this.apply(record, batch);
     if (!this.#begin(record, batch)) return this.#end(record, batch, false);
-    const work = this.#applyLong(record, batch.appendTimestampMs);
-    return this.#end(record, batch, yield* this.#isAudited(record) ? applyingAudited(this.#state, record, work) : work);
+    let work = this.#applyLong(record, batch.appendTimestampMs);
+    if (this.#isAudited(record)) work = applyingAudited(this.#state, record, work);
+    for (;;) {
+      const step = work.next();
+      if (step.done) return this.#end(record, batch, step.value);
+      this.#state.packUnused();
+      yield;
+    }
   }
 
   /** Returns false if the record is forbidden or a repetition. */
   #begin(record: StoredRecord, batch: CommittedBatch): boolean {
+    this.#state.packUnused();
     this.target.decidedRun = -1;
     this.target.decidedJob = undefined;
     this.#state.appendMs = batch.appendTimestampMs;

@@ -50,7 +50,7 @@ import { Throttles } from './runs/throttles.js';
 import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
-import { Journals } from './steps/journal.js';
+import { Journals } from './steps/journals.js';
 import { timelineOf } from './steps/timeline.js';
 import { WaitTimers } from './steps/wait-timers.js';
 import { WindDowns } from './steps/wind-downs.js';
@@ -205,7 +205,7 @@ export class ShardState {
   readonly debounces: Debounces = new Debounces(this.runs, this.journals, this.recencies);
   readonly lines: RunLines = new RunLines(this);
   readonly compensations: Compensations = new Compensations(this);
-  readonly waitTimers: WaitTimers = new WaitTimers();
+  readonly waitTimers: WaitTimers = new WaitTimers(this.runs, this.journals);
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly traces: Traces = new Traces();
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
@@ -254,6 +254,13 @@ export class ShardState {
 
   #keepTimeline(row: number): void {
     this.ended.keepTimeline(row, () => timelineOf(this, row));
+  }
+
+  /** Call this between two records, and at the breaks of a long one. See runs/packed-rows.ts. */
+  packUnused(): void {
+    this.journals.packUnused();
+    this.outputs.packUnused();
+    this.relations.callers.packUnused();
   }
 
   /** The offset after the last record that has been replayed and is on disk. */

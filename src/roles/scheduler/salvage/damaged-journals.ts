@@ -6,12 +6,12 @@
  * - If a journal refers to a lost record, the step is known to be lost. The run is listed and becomes a dead letter.
  */
 import { taskd } from '../../../net/wire/generated/messages.js';
-import type { Journal } from '../core/steps/journal.js';
+import type { Journal, ReadonlyJournal } from '../core/steps/journal.js';
 
 const { StepKind } = taskd;
 
 /** True if the run is suspended, and nothing that it waits for can have happened by `untilMs`. */
-export function sleepsThrough(journal: Journal | undefined, untilMs: number): boolean {
+export function sleepsThrough(journal: ReadonlyJournal | undefined, untilMs: number): boolean {
   if (!journal?.isSuspended) return false;
   return [...journal.waits!.values()].every(({ kind, dueMs }) => kind !== StepKind.STEP_KIND_WAIT && dueMs > untilMs);
 }

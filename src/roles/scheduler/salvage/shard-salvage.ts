@@ -420,19 +420,18 @@ export class ShardSalvage {
 
   /** An unfinished run whose entries can't all be read becomes a dead letter, so that no step is repeated unasked. */
   #settleUnreadable(isGone: (offset: number) => boolean): void {
-    const { runs, journals } = this.#state;
-    atOnce(
-      runs.eachRow((row) => {
-        const journal = journals.of(row);
-        if (journal === undefined) return;
-        const offsets: number[] = [];
-        journal.addRecords(offsets);
-        if (!offsets.some(isGone)) return;
-        if (runs.isLive(row)) this.#makeDead(row, stepsProblem);
-        if (runs.isDeadLetter(row)) this.#damagedJournals.set(journal.run, effects.lostSteps);
-        dropUnreadable(journal, isGone);
-      }),
-    );
+    const { runs, journals, calls } = this.#state;
+    const settle = (row: number): void => {
+      const offsets: number[] = [];
+      journals.addRecords(row, offsets);
+      if (!offsets.some(isGone)) return;
+      const journal = journals.ensure(row);
+      if (runs.isLive(row)) this.#makeDead(row, stepsProblem);
+      if (runs.isDeadLetter(row)) this.#damagedJournals.set(journal.run, effects.lostSteps);
+      for (const id of journal.waits?.keys() ?? []) if (isGone(id)) calls.removeCall(id);
+      dropUnreadable(journal, isGone);
+    };
+    atOnce(runs.eachRow(settle));
   }
 
   #makeDead(row: number, message: string): void {

@@ -5,6 +5,9 @@
  * other shard's state, and appends what is missing to its own log. So a lost append, a takeover or a restored backup
  * needs no recovery: the next comparison finds the difference.
  *
+ * Usually only the calls that have changed are compared. A *sweep* compares all calls between two shards, a round at a
+ * time. It follows a takeover, and replaces a list of changes that has become too long.
+ *
  * A call gets only one child, for three reasons:
  * - A CallTaken is void while the call has a guest, and the guest stays until the call is closed.
  * - A new owner first reads the other shard to its end. So it never sees a call open that an earlier owner saw closed.
@@ -12,16 +15,26 @@
  */
 
 import { loggedText } from '../../../base/logged-error.js';
+import { isBreak, type Sliced } from '../../../base/sliced.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
 import { replayRulesErasure, replayRulesSteps, replayRulesTogether } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { runSlices } from '../../../runtime/slices.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { childIn } from '../core/runs/arguments-cache.js';
-import { type Call, type CallId, callKey, type Guest, type RemoteCall } from '../core/steps/calls.js';
+import {
+  type Call,
+  type CallId,
+  callKey,
+  changesMax,
+  type Guest,
+  peerOf,
+  type RemoteCall,
+} from '../core/steps/calls.js';
 import type { WindDown } from '../core/steps/wind-downs.js';
 import { childOutcome, erasedChild } from '../queries/run-view.js';
 import type { ShardDriver } from './shard-driver.js';
@@ -32,6 +45,7 @@ const { RecordType } = taskd;
 const roundCallsMax = 512;
 /** An append takes no more records once it has this size. */
 const roundBytesMax = 2 * 1024 * 1024;
+const laneLinksMax = 65_536;
 const retryMs = 1_000;
 
 /** A remote call, and the shard of its child. */
@@ -53,9 +67,16 @@ interface Term {
 interface Lane {
   readonly term: Term;
   readonly other: ShardDriver;
-  /** The links to compare, by `callKey`. */
+  /**
+   * The links of the next round, by `callKey`. Those of sweeps follow, and then `links`. This order matters, because
+   * ordered children must be created in the order of their calls.
+   */
+  readonly next: Map<string, Link>;
+  /** The sweep that has begun, if any, and at most one more. Undefined is a break. */
+  readonly sweeps: Iterator<Link | undefined, undefined>[];
+  /** The links that have changed, by `callKey`. */
   readonly links: Map<string, Link>;
-  /** True during a round, and during the pause after a failed one. */
+  /** True while `next` is filled, during a round, and during the pause after it. */
   isBusy: boolean;
   /** The next round begins when the own shard has been replayed up to here. */
   writtenEnd: number;
@@ -82,7 +103,7 @@ export class CallRelay {
   /** True while calls are waiting to be compared, or their records are being written. */
   get isBusy(): boolean {
     for (const { lanes } of this.#terms.values()) {
-      for (const { isBusy, links } of lanes.values()) if (isBusy || links.size > 0) return true;
+      for (const lane of lanes.values()) if (lane.isBusy || hasWork(lane)) return true;
     }
     return false;
   }
@@ -92,9 +113,7 @@ export class CallRelay {
     const { shard, core } = driver;
     const term = this.#terms.get(shard);
     if (term === undefined || !isCurrent(term)) this.#renew(driver);
-    const { changedCalls, changedGuests } = core.calls;
-    if (changedCalls.length + changedGuests.length > 0)
-      this.#note(shard, changedCalls.splice(0), changedGuests.splice(0));
+    if (core.calls.changes.length > 0) this.#note(shard, core.calls.changes.splice(0));
     if (this.#waiting.size > 0) for (const lane of this.#waiting) this.#proceed(lane);
   }
 
@@ -104,59 +123,80 @@ export class CallRelay {
     this.#terms.delete(shard);
     if (!core.isActive || core.rules < replayRulesSteps) return;
     this.#terms.set(shard, { own, epoch: core.epoch, sinceMs: this.#runtime.clock.monotonicMs(), lanes: new Map() });
-    for (const other of this.#drivers()) {
-      const { open, guests } = other.core.calls;
-      const concerns = (peer: number): boolean => peer >= 0 && (other === own || peer === shard);
-      this.#note(
-        other.shard,
-        [...open.values(), ...other.core.windDowns.byId.values()].filter((call) => concerns(call.shard)),
-        [...guests.values()].filter((guest) => concerns(guest.call.shard)),
-      );
-    }
+    for (const other of this.#drivers()) this.#sweep(shard, other.shard);
   }
 
   /** Queues these calls and guests of `shard` on both sides. */
-  #note(shard: number, calls: readonly RemoteCall[], guests: readonly Guest[]): void {
-    const links: Link[] = [
-      ...calls.map(({ id, appendMs, shard: childShard }) => ({ call: { shard, id, appendMs }, childShard })),
-      ...guests.map(({ call }) => ({ call, childShard: shard })),
-    ];
-    for (const link of links) {
+  #note(shard: number, changes: readonly (RemoteCall | Guest)[]): void {
+    if (changes.length === changesMax) {
+      for (const other of this.#drivers()) {
+        this.#sweep(shard, other.shard);
+        if (other.shard !== shard) this.#sweep(other.shard, shard);
+      }
+      return;
+    }
+    for (const change of changes) {
+      const link = linkOf(shard, change);
       this.#queue(link.call.shard, link.childShard, link);
       this.#queue(link.childShard, link.call.shard, link);
     }
   }
 
   #queue(shard: number, otherShard: number, link: Link): void {
+    const links = this.#waitingLane(shard, otherShard)?.links.set(callKey(link.call), link);
+    if (links?.size === laneLinksMax) this.#sweep(shard, otherShard);
+  }
+
+  #sweep(shard: number, otherShard: number): void {
+    const lane = this.#waitingLane(shard, otherShard);
+    if (lane === undefined) return;
+    lane.links.clear();
+    if (lane.sweeps.length < 2) lane.sweeps.push(linksBetween(lane.term.own, lane.other));
+  }
+
+  /** Returns the lane, in order to give it work. Undefined if this process doesn't own `shard`. */
+  #waitingLane(shard: number, otherShard: number): Lane | undefined {
     const term = this.#terms.get(shard);
     const other = this.#drivers()[otherShard];
-    if (term === undefined || other === undefined) return;
+    if (term === undefined || other === undefined) return undefined;
     let lane = term.lanes.get(otherShard);
     if (lane === undefined) {
-      lane = { term, other, links: new Map(), isBusy: false, writtenEnd: 0, isPoked: false, isFailing: false };
+      const work = { next: new Map(), sweeps: [], links: new Map() };
+      lane = { term, other, ...work, isBusy: false, writtenEnd: 0, isPoked: false, isFailing: false };
       term.lanes.set(otherShard, lane);
     }
-    lane.links.set(callKey(link.call), link);
     this.#waiting.add(lane);
+    return lane;
   }
 
   #proceed(lane: Lane): void {
     const { term, other } = lane;
-    if (!isCurrent(term) || lane.links.size === 0) this.#waiting.delete(lane);
-    else if (other.checkedMs < term.sinceMs) {
+    if (lane.isBusy && isCurrent(term)) return;
+    if (!isCurrent(term) || !hasWork(lane)) this.#waiting.delete(lane);
+    else if (lane.sweeps.length > 0 && lane.next.size < roundCallsMax) {
+      lane.isBusy = true;
+      runSlices(this.#runtime.clock, takeSwept(lane), () => this.#resume(lane), rethrow);
+    } else if (other.checkedMs < term.sinceMs) {
       if (!lane.isPoked) other.checkLog();
       lane.isPoked = true;
-    } else if (!lane.isBusy && term.own.core.nextOffset >= lane.writtenEnd) void this.#round(lane);
+    } else if (term.own.core.nextOffset >= lane.writtenEnd) void this.#round(lane);
+  }
+
+  #resume(lane: Lane): void {
+    lane.isBusy = false;
+    this.#proceed(lane);
   }
 
   /** Compares the lane's oldest links, and appends the differences. */
   async #round(lane: Lane): Promise<void> {
     const { own } = lane.term;
-    const links: Link[] = [];
     for (const [key, link] of lane.links) {
+      if (lane.next.size === roundCallsMax) break;
       lane.links.delete(key);
-      if (links.push(link) === roundCallsMax) break;
+      lane.next.set(key, link);
     }
+    const links = [...lane.next.values()];
+    lane.next.clear();
     lane.isBusy = true;
     let done = 0;
     try {
@@ -169,13 +209,11 @@ export class CallRelay {
       lane.isFailing = true;
     }
     if (!isCurrent(lane.term)) return;
-    // The rest stays ahead of newer links, because ordered children must be created in the order of their calls.
-    const rest = done < links.length ? [...links.slice(done), ...lane.links.values()] : [];
-    if (rest.length > 0) lane.links.clear();
-    for (const link of rest) this.#queue(own.shard, lane.other.shard, link);
+    for (const link of links.slice(done)) lane.next.set(callKey(link.call), link);
     if (done === 0) await elapse(this.#runtime.clock, retryMs);
-    lane.isBusy = false;
-    this.#proceed(lane);
+    // A round without differences waits for nothing, so the next one would be in the same turn.
+    if (done === roundCallsMax) this.#runtime.clock.defer(() => this.#resume(lane));
+    else this.#resume(lane);
   }
 
   /** Resolves with the number of links, from the first on, that need nothing more. */
@@ -222,16 +260,15 @@ export class CallRelay {
     if (own === to && call !== undefined && guest === undefined) {
       const record = await from.records.undamagedAt(id.id);
       if (openCall(from, link) === undefined) return undefined;
-      const callerAppId = from.core.calls.callerOf(call.journal).appId;
+      const callerAppId = from.core.calls.callerOf(call.run).appId;
       const app = callerAppId === call.appId ? '' : this.#apps.nameOf(callerAppId);
       if (app === '' && callerAppId !== call.appId) throw new Error("a caller's app is not in the list of apps yet");
-      const { caller } = from.core.calls.callerOf(call.journal, { shard: id.shard, app });
+      const { caller } = from.core.calls.callerOf(call.run, { shard: id.shard, app });
       const child = (record && childIn(record)) ?? null;
       // Shards take up new rules one by one. Labels need none.
       const newer = settingBeyond(child?.policy, Math.max(own.core.rules, replayRulesErasure));
       if (newer !== undefined) throw new Error(`a child has ${newer.name}, and waits until all schedulers know that`);
-      const { run, waits } = call.journal;
-      const origin = from.core.calls.originOf(run, waits?.get(call.id)?.name ?? '', from === to ? -1 : id.shard)!;
+      const origin = from.core.calls.originOf(call.run, from.core.calls.nameOf(call), from === to ? -1 : id.shard)!;
       const earlier = to.core.calls.earlierChild(call.appId, origin) ?? null;
       // The record is void if the earlier child changes first, so compare again.
       if (earlier !== null) this.#queue(childShard, id.shard, link);
@@ -240,7 +277,7 @@ export class CallRelay {
     }
     if (own !== from || call === undefined || guest === undefined) return undefined;
     if (guest.state === 0 && guest.child === call.child) return undefined;
-    const isForeign = guest.appId !== from.core.calls.callerOf(call.journal).appId;
+    const isForeign = guest.appId !== from.core.calls.callerOf(call.run).appId;
     const { state } = guest;
     const cause = guest.cause === 0 ? undefined : await to.records.undamagedAt(guest.cause);
     const outcome =
@@ -258,6 +295,46 @@ export class CallRelay {
 
 const isCurrent = ({ own, epoch }: Term): boolean => own.core.isActive && own.core.epoch === epoch;
 
+const hasWork = ({ next, sweeps, links }: Lane): boolean => next.size + sweeps.length + links.size > 0;
+
+function rethrow(error: unknown): never {
+  throw error;
+}
+
+/** `end` belongs to `shard`. */
+function linkOf(shard: number, end: RemoteCall | Guest): Link {
+  if ('call' in end) return { call: end.call, childShard: shard };
+  return { call: { shard, id: end.id, appendMs: end.appendMs }, childShard: end.shard };
+}
+
+function* linksBetween(own: ShardDriver, other: ShardDriver): Generator<Link | undefined, undefined> {
+  yield* linksTo(own, other.shard);
+  if (other !== own) yield* linksTo(other, own.shard);
+}
+
+function* linksTo({ shard, core: { calls, windDowns } }: ShardDriver, peer: number): Generator<Link | undefined> {
+  for (const ends of calls.peers.has(peer) ? [calls.open, windDowns.byId, calls.guests] : [windDowns.byId]) {
+    // What is added meanwhile is a change, and must not keep the sweep from ending.
+    const { size } = ends;
+    let index = 0;
+    for (const end of ends.values()) {
+      if (peerOf(end) === peer) yield linkOf(shard, end);
+      if (isBreak(index++)) yield;
+      if (index === size) break;
+    }
+  }
+}
+
+/** Fills the lane's next round from its sweeps. */
+function* takeSwept({ next, sweeps }: Lane): Sliced {
+  while (sweeps.length > 0 && next.size < roundCallsMax) {
+    const { done, value } = sweeps[0]!.next();
+    if (done) sweeps.shift();
+    else if (value === undefined) yield;
+    else next.set(callKey(value.call), value);
+  }
+}
+
 /** Returns the record that makes a caller's wind-down follow that of its ended guest in `to`, if they differ. */
 function windDownChange(epoch: number, { id, remote }: WindDown, to: ShardDriver, guest: Guest): NewRecord | undefined {
   const ofGuest = to.core.windDowns.byId.get(guest.child);
@@ -270,7 +347,7 @@ function windDownChange(epoch: number, { id, remote }: WindDown, to: ShardDriver
 const openCall = ({ core }: ShardDriver, link: Link): Call | undefined => linked(core.calls.open, link);
 
 function linked<T extends RemoteCall>(
-  calls: ReadonlyMap<number, T>,
+  calls: { get(id: number): T | undefined },
   { call: { id, appendMs }, childShard }: Link,
 ): T | undefined {
   const call = calls.get(id);

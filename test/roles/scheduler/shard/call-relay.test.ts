@@ -3,6 +3,7 @@ import { compensationMsMax } from '../../../../src/model/steps.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
 import type { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
+import { changesMax } from '../../../../src/roles/scheduler/core/steps/calls.js';
 import { CallRelay } from '../../../../src/roles/scheduler/shard/call-relay.js';
 import type { ShardDriver } from '../../../../src/roles/scheduler/shard/shard-driver.js';
 import type { Runtime } from '../../../../src/runtime/runtime.js';
@@ -191,4 +192,18 @@ t.test("the child's shard limits the wait for a remote child without a worker", 
   to.pass(compensationMsMax);
   await turns();
   t.equal(from.dispatch().run, next);
+});
+
+t.test('more changes than are listed lead to a sweep, which creates each child once and in order', async (t) => {
+  const { from, to, parent } = calling(0);
+  const turns = relayOf(new Driver(0, from), new Driver(1, to));
+  await turns();
+  for (const i of range(changesMax + 10)) from.call(parent, {}, 1, `call ${i}`);
+  t.equal(from.core.calls.changes.length, changesMax);
+  await turns();
+  from.call(parent, {}, 1, 'last');
+  for (const _ of range(8)) await turns();
+  const taken = Array.from(to.core.calls.guests.values(), ({ call }) => call.id);
+  t.equal(taken.join(), Array.from(from.core.calls.open.values(), ({ id }) => id).join());
+  t.ok([...from.core.calls.open.values()].every(({ child }) => child >= 0));
 });

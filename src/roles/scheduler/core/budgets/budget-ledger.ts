@@ -14,7 +14,7 @@ import type { App, ReadyQueues } from '../dispatch/ready-queue.js';
 import type { JobTable } from '../jobs/job-table.js';
 import { type LogClock, rateReason } from '../runs/rate-window.js';
 import { type RunTable, Trait } from '../runs/run-table.js';
-import type { Journals } from '../steps/journal.js';
+import type { Journals } from '../steps/journals.js';
 import type { Charge } from './budget.js';
 
 /** What the ledger uses of `ShardState`. */

@@ -51,9 +51,15 @@ function writeVarint(at: number, value: number): number {
 
 /** Sanity limit. A shard never has a longer list. */
 const lengthMax = 2 ** 27;
+const double = new DataView(new ArrayBuffer(8));
 
 /** Throws a RangeError if the bytes are malformed. Empty input decodes to an empty list. */
 export function unpackNumbers(bytes: Uint8Array): Float64Array {
+  return unpackNumbersInto(bytes, (length) => new Float64Array(length));
+}
+
+/** Like `unpackNumbers`. Fills and returns the result of `arrayOf`. */
+export function unpackNumbersInto(bytes: Uint8Array, arrayOf: (length: number) => Float64Array): Float64Array {
   let at = 0;
   const varint = (): number => {
     let value = 0;
@@ -66,14 +72,14 @@ export function unpackNumbers(bytes: Uint8Array): Float64Array {
   };
   const length = bytes.length === 0 ? 0 : varint();
   if (length > lengthMax) throw new RangeError('a list of numbers is too long');
-  const values = new Float64Array(length);
-  const doubles = length === 0 ? undefined : new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const values = arrayOf(length);
   let last = 0;
   for (let i = 0; i < length; ) {
     const token = varint();
     if (token === 1) {
-      values[i++] = last = doubles!.getFloat64(at, true);
-      at += 8;
+      if (at + 8 > bytes.length) throw new RangeError('a list of numbers is cut off');
+      for (let byte = 0; byte < 8; byte++) double.setUint8(byte, bytes[at++]!);
+      values[i++] = last = double.getFloat64(0, true);
       continue;
     }
     const difference = (token >>> 3) ^ -((token >>> 2) & 1);

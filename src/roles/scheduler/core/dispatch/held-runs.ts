@@ -22,7 +22,7 @@ import type { App, ReadyQueue } from './ready-queue.js';
 
 const { ENOUGH, CRITICAL, FULL } = MemoryLevel;
 
-/** A processor starts no more runs once its started ones take this much: about 1,000 sleeping runs, and 16 at FULL. */
+/** A processor starts no more runs once its started ones take this much: about 1,000 unpacked journals, and 16 at FULL. */
 const startedBytesMax = 850_000;
 const fullStartedBytesMax = 16_000;
 /** From CRITICAL on, an app with this many throttles starts no runs. */

@@ -1,7 +1,7 @@
 import { keyPartition } from '../../../../base/murmur2.js';
 import { pluginPrefix } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Journal } from '../steps/journal.js';
+import type { Journals } from '../steps/journals.js';
 
 /**
  * The strategy `consistent-hash` and strategies from plugins hash each run's key into one of this many buckets. Each
@@ -28,9 +28,9 @@ export interface Route {
   readonly throttledBudget?: string | undefined;
 }
 
-export function stepsRouteOf(journal: Journal | undefined): Route['steps'] {
-  if (journal?.isResumed) return 'resumed';
-  return journal === undefined || journal.length === 0 ? undefined : 'stored';
+export function stepsRouteOf(journals: Journals, row: number): Route['steps'] {
+  if (journals.isResumed(row)) return 'resumed';
+  return journals.hasEntries(row) ? 'stored' : undefined;
 }
 
 /** Returns the route with another value of `steps`. */

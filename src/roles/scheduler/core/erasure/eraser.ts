@@ -157,12 +157,12 @@ export class Eraser {
     const { queues, journals, calls, verdicts, ended } = this.#state;
     const app = queues.app(entry.appId);
     // Before the runs end, so that no guest refers to a late report.
-    calls.erase(app.id, isChosen);
+    yield* calls.erase(app.id, isChosen);
     // Newest first, so that a parent doesn't make its parts compensate, and a cancel doesn't start the next run.
     yield* eachBelow(ids.length, (i) => this.#eraseRow(entry, ids.at(i)!));
     yield* this.#dropValues(app, entry, isChosen);
     for (const group of yield* this.#groupsOf(app)) yield* this.#dropParts(group, entry, isChosen);
-    journals.dropFormerRuns((run, row) => isChosen(run) && queues.of(row).app === app);
+    yield* journals.dropFormerRuns((run, row) => isChosen(run) && queues.of(row).app === app);
     verdicts.dropKeys();
     ended.payloads.take(Number.POSITIVE_INFINITY);
   }

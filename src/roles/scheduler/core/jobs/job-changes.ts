@@ -203,7 +203,7 @@ export function revisedQueue(state: ShardState, row: number, job: Job): number {
   const before = queues.of(row);
   const processor = relations.groups.has(row) ? policy.summary || before.processor : job.put!.processor;
   const { needsArtifacts } = takesArguments(state, row, before.processor, processor) ? queues.at(job.queue) : before;
-  const route = withSteps(routeOf(policy, job.name), stepsRouteOf(state.journals.of(row)));
+  const route = withSteps(routeOf(policy, job.name), stepsRouteOf(state.journals, row));
   return queues.internName(job.appId, processor, needsArtifacts, route);
 }
 

@@ -128,7 +128,7 @@ export class AlarmFacts {
 
   /** Yields the id of the caller of each open call. The state may change between two values. */
   *callers(): Generator<number, undefined> {
-    for (const { journal } of this.#state.calls.open.values()) yield journal.run;
+    for (const { run } of this.#state.calls.open.values()) yield run;
   }
 
   /** Undefined if the run has ended. */

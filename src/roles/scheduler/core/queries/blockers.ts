@@ -9,7 +9,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { PartGroup } from '../runs/part-group.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
-import type { Journal } from '../steps/journal.js';
+import type { ReadonlyJournal } from '../steps/journal.js';
 
 /** A run in any shard. */
 export interface RunAddress {
@@ -78,7 +78,7 @@ function isHeldInStep(state: ShardState, shard: number, row: number, awaitsInSte
  * The code may be racing its waits, so any of them can let it go on. A signal without a timeout doesn't count, because it
  * may never be sent.
  */
-function* awaitedChildren(state: ShardState, shard: number, { waits }: Journal): Generator<RunAddress> {
+function* awaitedChildren(state: ShardState, shard: number, { waits }: ReadonlyJournal): Generator<RunAddress> {
   for (const { id, dueMs } of waits!.values()) {
     if (dueMs >= 0 || state.calls.open.has(id)) yield childOf(state, shard, id);
   }

@@ -243,7 +243,7 @@ export class Views {
       if (queues.of(row).app.id !== appId || runs.isErased(row)) return;
       if (!this.#state.mayRun(row) && runs.timer.get(row) < endedSinceMs) return;
       if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
-      this.#state.journals.of(row)?.addRecords(offsets);
+      this.#state.journals.addRecords(row, offsets);
       this.#state.relations.groups.get(row)?.parts.forEach((part) => {
         if (part!.argumentsAt >= 0) offsets.push(part!.argumentsAt);
         if (part!.state === RunState.SUCCEEDED && part!.cause >= 0) offsets.push(part!.cause);

@@ -14,7 +14,7 @@ import type { Owner } from '../owner.js';
 import { rateReason } from '../runs/rate-window.js';
 import { Flag, Mark, Place, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
-import type { Journal, Wait } from '../steps/journal.js';
+import type { ReadonlyJournal, Wait } from '../steps/journal.js';
 
 const { RunState, StepKind } = taskd;
 /** How many of a suspended run's waits are named. */
@@ -88,7 +88,7 @@ function timeReason({ runs, debounces }: ShardState, row: number): OwnReason {
   return earlier === 0 ? { code: 'debounceQuiet', key } : { code: 'debounceTurn', run: runs.id.get(earlier), key };
 }
 
-function stepsReason({ waits }: Journal): OwnReason {
+function stepsReason({ waits }: ReadonlyJournal): OwnReason {
   const named: OwnReason[] = [];
   for (const wait of waits!.values()) if (named.push(stepReason(wait)) === namedWaitsMax) break;
   return { code: 'steps', waits: named, more: waits!.size - named.length || undefined };

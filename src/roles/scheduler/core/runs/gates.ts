@@ -23,7 +23,7 @@ import { TimingWheel, timerStepsMax } from '../../../../timer/timing-wheel.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
-import type { Journals } from '../steps/journal.js';
+import type { Journals } from '../steps/journals.js';
 import { SmallMap } from '../steps/small-map.js';
 import { NamedLists } from './named-lists.js';
 import { type LogClock, RateWindow, rateReason } from './rate-window.js';

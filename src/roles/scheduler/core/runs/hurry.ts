@@ -31,13 +31,13 @@ export function hurry(state: ShardState, waiting: RunWaiting, run: number, appen
 
 /** Makes the retries of a suspended run's steps due. The owner then closes these waits with StepDue, as usual. */
 function hurrySteps({ journals, waitTimers }: ShardState, row: number, appendMs: number): string {
-  const journal = journals.of(row)!;
+  const journal = journals.edit(row)!;
   const retries = [...journal.waits!.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
   if (retries.length === 0) return 'it waits in one of its steps';
   for (const wait of retries) {
-    waitTimers.disarm(wait);
+    waitTimers.disarm(row, wait);
     wait.dueMs = Math.min(wait.dueMs, appendMs);
-    waitTimers.arm(journal, wait, appendMs);
+    waitTimers.arm(row, wait, appendMs);
   }
   return '';
 }

@@ -19,6 +19,7 @@ import { hasParts } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { OptionalColumn } from './columns.js';
 import type { IdempotencyStore } from './idempotency-keys.js';
+import { PackedRows } from './packed-rows.js';
 import { Flag, type RunTable, Trait } from './run-table.js';
 
 const { RunState } = taskd;
@@ -152,7 +153,10 @@ export class RunRelations {
   /** The idempotency key of each run that has one. An ended run keeps its entry, because its replay needs the key. */
   readonly keys: IdempotencyStore;
   /** For each child, and its parts and replays: the run that has called it. See steps/calls.ts. */
-  readonly callers: Map<number, taskd.Caller> = new Map<number, taskd.Caller>();
+  readonly callers: PackedRows<taskd.Caller> = new PackedRows<taskd.Caller>({
+    encode: (caller, writer) => taskd.Caller.encode(caller, writer),
+    decode: (bytes) => taskd.Caller.decode(bytes),
+  });
   /** For a replay: see `RunLinks.originals`. */
   readonly originals: Map<number, readonly number[]> = new Map<number, readonly number[]>();
   /** The row of each call's latest run, by `Caller.originRun`. Replay must not read it, because it has ended runs. */

@@ -278,7 +278,7 @@ export class RunMachine {
         this.#state.deadlines.failed(row, record.value!.subarray(fields.error.start, fields.error.end));
       if (this.#state.hasResumptions) this.#state.traces.add(fields.run, record.value!, fields.traceparent);
       this.#fail(row, record.offset, appendMs, fields);
-      const journal = this.#state.journals.of(row);
+      const journal = this.#state.journals.edit(row);
       if (journal !== undefined && runs.isDeadLetter(row)) {
         journal.redoSteps = fields.redoSteps;
         if (this.#state.rules >= replayRulesTogether) journal.redoIfFailed = fields.redoIfFailed;
@@ -521,7 +521,7 @@ export class RunMachine {
   #awaitThrottle(row: number, { value, offset }: StoredRecord, appendMs: number): void {
     const { runs, queues, journals, deadlines, traces } = this.#state;
     const { knownEntries, error, traceparent, throttle } = this.report;
-    const journal = journals.of(row);
+    const journal = journals.edit(row);
     if (journal !== undefined) journal.isResumed = false;
     if (journal?.length) {
       this.steps.attemptRests(row);
@@ -562,7 +562,8 @@ export class RunMachine {
 
   #endLease(row: number): void {
     this.#releaseHolder(row);
-    const journal = this.#state.journals.of(row);
+    this.#state.outputs.leaseEnded(row);
+    const journal = this.#state.journals.edit(row);
     if (journal !== undefined) {
       journal.stored = undefined;
       journal.isWoken = false;
@@ -662,7 +663,7 @@ export class RunMachine {
     this.#freeArguments(row);
     this.#state.relations.keys.ended(row, runs.id.get(row), this.#state.rules >= replayRulesTogether ? state : 0);
     this.steps.runEnded(row);
-    const journal = this.#state.journals.of(row);
+    const journal = this.#state.journals.edit(row);
     if (journal !== undefined && !runs.isDeadLetter(row)) this.windDowns.beginOpen(journal);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
@@ -689,7 +690,7 @@ export class RunMachine {
   strip(row: number, offset: number, appendMs: number): void {
     const { runs, queues, journals, pastAttempts, relations, erasures } = this.#state;
     const { records } = erasures.entry(queues.of(row).app.id, offset, appendMs);
-    const journal = journals.of(row);
+    const journal = journals.edit(row);
     if (runs.arguments.get(row) !== 0) records.push(runs.argumentsAt(row));
     if (runs.cause.get(row) >= 0) records.push(runs.cause.get(row));
     journal?.addRecords(records);

@@ -14,8 +14,9 @@ import { ErrorCode } from '../../../../base/errors.js';
 import { type OutputLease, OutputLedger } from '../../../../model/output-ledger.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { outputRunBytesMax } from '../../../../model/run-output.js';
-import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Refusal } from '../steps/step-rules.js';
+import { PackedRows } from './packed-rows.js';
 import type { RunTable } from './run-table.js';
 
 /** What `RunOutputs` uses of `ShardState`. */
@@ -41,26 +42,35 @@ export function outputCount(leases: readonly OutputLease[] | undefined): number 
   return leases?.at(-1)?.end ?? 0;
 }
 
+type LedgerView = Readonly<Pick<OutputLedger, 'last' | 'leases' | 'takenOf' | 'plan'>>;
+
 export class RunOutputs {
-  readonly partEntriesMax = 16;
   readonly #state: OutputState;
   readonly #runs: RunTable;
-  readonly #byRow = new Map<number, OutputLedger>();
+  readonly #byRow = new PackedRows<OutputLedger, LedgerView>({
+    encode: (ledger, writer) => taskd.SavedOutput.encode(ledger.saved(), writer),
+    decode: (bytes, row) => this.#newLedger(row, taskd.SavedOutput.decode(bytes)),
+    isInUse: (_, row) => this.#runs.isLeased(row),
+  });
 
   constructor(state: OutputState) {
     this.#state = state;
     this.#runs = state.runs;
   }
 
-  /** About how much memory the run's output takes. */
+  /** About how much memory the run's output takes now. 0 if it has none. */
   memoryBytesOf(row: number): number {
-    const leases = this.leasesOf(row);
-    return leases === undefined ? 0 : 750 + 64 * leases.length;
+    if (!this.#byRow.has(row)) return 0;
+    return this.#byRow.packedBytesOf(row) || 750 + 64 * this.leasesOf(row)!.length;
+  }
+
+  packUnused(): void {
+    this.#byRow.packUnused();
   }
 
   /** Oldest first. Undefined if the run has no output. */
   leasesOf(row: number): readonly OutputLease[] | undefined {
-    return this.#find(row)?.leases;
+    return this.#byRow.get(row)?.leases;
   }
 
   /** Decides which of a worker's values are stored, and as what. Changes nothing. */
@@ -107,7 +117,7 @@ export class RunOutputs {
     if (this.#state.rules >= replayRulesTogether && epoch !== this.#state.ownership.epoch) return false;
     const row = runs.find(run);
     if (!this.#holds(row, token) || runs.isErased(row)) return false;
-    const ledger = this.#of(row);
+    const ledger = this.#byRow.edit(row) ?? this.#newLedger(row);
     if (!ledger.stored(record)) return false;
     this.#byRow.set(row, ledger);
     runs.touch(row);
@@ -115,43 +125,47 @@ export class RunOutputs {
   }
 
   leased(row: number): void {
-    this.#find(row)?.leased();
+    this.#byRow.edit(row)?.leased();
   }
 
   stepStored(row: number, step: taskd.Step): void {
-    this.#find(row)?.stepStored(step);
+    this.#byRow.edit(row)?.stepStored(step);
+  }
+
+  /** Lets the run's ledger be packed. */
+  leaseEnded(row: number): void {
+    this.#byRow.edit(row);
   }
 
   suspended(row: number): void {
-    this.#find(row)?.suspended();
+    this.#byRow.edit(row)?.suspended();
   }
 
   woken(row: number): void {
-    this.#find(row)?.woken();
+    this.#byRow.edit(row)?.woken();
   }
 
   succeeded(row: number): void {
-    this.#find(row)?.succeeded(this.#runs.lease.get(row));
+    this.#byRow.edit(row)?.succeeded(this.#runs.lease.get(row));
   }
 
   evict(row: number): void {
-    if (this.#byRow.size > 0) this.#byRow.delete(row);
+    this.#byRow.delete(row);
   }
 
-  *saved(): Generator<taskd.SavedOutput.$Properties> {
-    for (const ledger of this.#byRow.values()) yield ledger.saved();
+  saved(rows: Uint32Array): Iterable<Uint8Array | undefined> {
+    return this.#byRow.saved(rows);
   }
 
-  restore(saved: taskd.SavedOutput): void {
-    const row = this.#runs.find(saved.last!.run!);
-    this.#byRow.set(row, this.#newLedger(row, saved));
+  sizeOf({ length }: Uint8Array): number {
+    return 1 + (length >> 8);
   }
 
-  #find(row: number): OutputLedger | undefined {
-    return this.#byRow.size === 0 ? undefined : this.#byRow.get(row);
+  restore(bytes: Uint8Array): void {
+    this.#byRow.addPacked(this.#runs.find(taskd.SavedOutput.decode(bytes).last!.run!), bytes);
   }
 
-  #of(row: number): OutputLedger {
+  #of(row: number): LedgerView {
     return this.#byRow.get(row) ?? this.#newLedger(row);
   }
 

@@ -120,8 +120,8 @@ export class RunWaiting {
     }
     if (this.#awaitsWindDown(row)) return;
     this.setState(row, RunState.READY);
-    const journal = this.#state.journals.of(row);
-    if (journal !== undefined) queues.routeSteps(row, stepsRouteOf(journal));
+    const { journals } = this.#state;
+    if (journals.has(row)) queues.routeSteps(row, stepsRouteOf(journals, row));
     if (runs.policy.get(row) === 0) queues.of(row).push(runs, row);
     else gates.enter(row);
   }
@@ -139,8 +139,8 @@ export class RunWaiting {
 
   stopWaiting(row: number): void {
     const { runs, queues, wheel, waits, bad } = this.#state;
-    const journal = this.#state.journals.of(row);
-    if (journal !== undefined) journal.isSuspended = false;
+    const { journals } = this.#state;
+    if (journals.isSuspended(row)) journals.ensure(row).isSuspended = false;
     if (runs.hasFlag(row, Flag.INVALID)) bad.delete(runs.id.get(row));
     const timer = runs.timer.get(row);
     if (timer !== 0) (runs.waitsSince.get(row) === 0 ? wheel : waits).cancel(timer);

@@ -248,7 +248,7 @@ function addRecords(state: ShardState, row: number, offsets: NumberList): void {
     offsets.push(runs.id.get(row));
   }
   if (runs.isErased(row) && !runs.isLive(row)) return;
-  journals.of(row)?.addRecords(offsets);
+  journals.addRecords(row, offsets);
   if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
   if (runs.cause.get(row) >= 0 && !isReplacedByErased(state, row)) offsets.push(runs.cause.get(row));
 }

@@ -13,7 +13,7 @@
 import { LargeMap } from '../../../../base/large-map.js';
 import { isBreak, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Journals } from '../steps/journal.js';
+import type { Journals } from '../steps/journals.js';
 import { OptionalColumn } from './columns.js';
 import { DeadlineTimers, Follows } from './deadline-timers.js';
 import type { RunRelations } from './part-group.js';

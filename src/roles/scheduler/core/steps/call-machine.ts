@@ -28,20 +28,20 @@ export class CallMachine {
 
   /** Call this when a RunStep has taken effect. */
   stepStored(message: taskd.RunStep, id: number, appendMs: number): void {
-    const { runs, journals, calls } = this.#state;
+    const { runs, calls } = this.#state;
     const step = message.step as taskd.Step;
-    if (step.closes != null && calls.open.get(step.closes)?.journal.run === message.run) {
+    if (step.closes != null && calls.open.get(step.closes)?.run === message.run) {
       this.#runs.children.cancel(step.closes, id, appendMs);
     }
     if (step.kind !== taskd.StepKind.STEP_KIND_CALL) return;
-    const journal = journals.ensure(runs.find(message.run));
+    const { run } = message;
     if (step.childShard != null) {
-      calls.addCall({ id, appendMs, journal, appId: step.child?.appId ?? 0, shard: step.childShard, child: -1 });
+      calls.addCall({ id, appendMs, run, appId: step.child?.appId ?? 0, shard: step.childShard, child: -1 });
       this.#state.recencies.calledGuest(runs.find(message.run));
       return;
     }
-    const { appId, caller } = calls.callerOf(journal);
-    calls.addCall({ id, appendMs, journal, appId, shard: -1, child: id });
+    const { appId, caller } = calls.callerOf(run);
+    calls.addCall({ id, appendMs, run, appId, shard: -1, child: id });
     const origin = calls.originOf(message.run, step.name, -1);
     this.#create(id, { ...step.child, appId }, new taskd.Caller({ ...caller, ...origin }), '', appendMs);
     this.#state.recencies.share(runs.find(message.run), runs.find(id));
@@ -109,16 +109,16 @@ export class CallMachine {
   }
 
   answered({ call: id, child, outcome, windsDown }: taskd.CallAnswered, at: number, appendMs: number): boolean {
-    const { calls } = this.#state;
+    const { runs, journals, calls } = this.#state;
     const call = calls.open.get(id);
     if (call === undefined || call.shard < 0) return false;
     call.child = child;
     if (outcome == null) return true;
     calls.removeCall(id);
     if (windsDown) this.#runs.windDowns.leftBehind(call);
-    if (outcome.app && outcome.valueArtifact) calls.addLoan(call.journal, call.appId, at);
+    if (outcome.app && outcome.valueArtifact) journals.addLoan(runs.find(call.run), { appId: call.appId, at });
     const hasFailed = outcome.kind === taskd.StepKind.STEP_KIND_FAILURE && outcome.errorName !== childCancelled;
-    this.#runs.steps.closeCall(call.journal, { at, closes: id, appendMs }, hasFailed);
+    this.#runs.steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed);
     return true;
   }
 

@@ -17,7 +17,8 @@ import type { RunRelations } from '../runs/part-group.js';
 import type { Recencies } from '../runs/recencies.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
-import type { Journal, Journals } from './journal.js';
+import type { Journals, Loan } from './journals.js';
+import { OffsetMap } from './offset-map.js';
 import { SetMap } from './set-map.js';
 import type { WindDown, WindDowns } from './wind-downs.js';
 
@@ -25,7 +26,8 @@ import type { WindDown, WindDowns } from './wind-downs.js';
 export interface Call {
   readonly id: number;
   readonly appendMs: number;
-  readonly journal: Journal;
+  /** The id of the run whose journal has the call's open wait. A replay takes it over. */
+  run: number;
   /** The child's app. */
   readonly appId: number;
   /** The child's shard if the call is remote, otherwise -1. */
@@ -53,12 +55,6 @@ export interface Guest {
 /** What a call has in common with the same call of a replay. See calls.proto. */
 export type Origin = Pick<taskd.Caller, 'originRun' | 'originMs'>;
 
-/** An entry whose value is an artifact of another app. That app must keep the artifact. */
-interface Loan {
-  readonly appId: number;
-  readonly at: number;
-}
-
 /** What `Calls` uses of `ShardState`. */
 interface CallState {
   readonly runs: RunTable;
@@ -72,43 +68,49 @@ interface CallState {
 }
 
 /** Maximum number of entries in one part of a checkpoint. */
-const partEntriesMax = 4_096;
+const partEntriesMax = 1_024;
+
+/** After this many changes in one turn, the relay compares everything. */
+export const changesMax = 4_096;
+
+/** The shard at the other end, or -1 for a local call. */
+export const peerOf = (end: RemoteCall | Guest): number => ('call' in end ? end.call.shard : end.shard);
 
 export const callKey = ({ shard, id, appendMs }: CallId): string => `${shard}:${id}:${appendMs}`;
 
 export class Calls {
   readonly #state: CallState;
   /** By the call's id. */
-  readonly open: Map<number, Call> = new Map<number, Call>();
+  readonly open: OffsetMap<Call> = new OffsetMap<Call>();
   /** By `callKey`. */
   readonly guests: Map<string, Guest> = new Map<string, Guest>();
   /** The guests that have not ended, by the child's id. */
   readonly liveGuests: Map<number, Guest> = new Map<number, Guest>();
   /** The other guests, by the child's id. A child that was adopted can have several. */
   readonly #endedGuests = new SetMap<number, Guest>();
-  /** The remote calls and the guests that have changed. The relay empties both lists. */
-  readonly changedCalls: RemoteCall[] = [];
-  readonly changedGuests: Guest[] = [];
-  readonly #loans = new WeakMap<Journal, Loan[]>();
+  /** The shards at the other end of remote calls and guests, also of former ones. */
+  readonly peers: Set<number> = new Set<number>();
+  /** The remote calls and the guests that have changed, up to `changesMax`. The relay empties the list. */
+  readonly changes: (RemoteCall | Guest)[] = [];
 
   constructor(state: CallState) {
     this.#state = state;
   }
 
   addCall(call: Call): void {
-    this.open.set(call.id, call);
-    if (call.shard >= 0) this.changedCalls.push(call);
+    this.open.add(call.id, call);
+    if (call.shard >= 0) this.#changed(call);
   }
 
   /** Returns the call, or undefined if it is not open. */
   removeCall(id: number): Call | undefined {
     const call = this.open.get(id);
-    if (this.open.delete(id) && call!.shard >= 0) this.changedCalls.push(call!);
+    if (this.open.delete(id) && call!.shard >= 0) this.#changed(call!);
     return call;
   }
 
   addGuest(guest: Guest): void {
-    this.changedGuests.push(guest);
+    this.#changed(guest);
     this.guests.set(callKey(guest.call), guest);
     if (guest.state === 0) this.liveGuests.set(guest.child, guest);
     else this.#endedGuests.add(guest.child, guest);
@@ -120,7 +122,7 @@ export class Calls {
     this.liveGuests.delete(guest.child);
     this.#endedGuests.add(guest.child, guest);
     this.#state.windDowns.beginLocal(guest.child);
-    this.changedGuests.push(guest);
+    this.#changed(guest);
   }
 
   /** Returns the guest, or undefined if the call has none. */
@@ -135,28 +137,25 @@ export class Calls {
 
   /** Makes the relay compare the remote calls that the wind-down concerns. */
   windDownChanged(windDown: WindDown): void {
-    if (windDown.shard >= 0) this.changedCalls.push(windDown);
-    else this.changedGuests.push(...this.#endedGuests.get(windDown.id));
+    if (windDown.shard >= 0) this.#changed(windDown);
+    else for (const guest of this.#endedGuests.get(windDown.id)) this.#changed(guest);
   }
 
   /** Ends the app's chosen guests as CANCELLED with the cause 0, also those that have ended in another way. */
-  erase(appId: number, isChosen: (run: number) => boolean): void {
-    for (const guest of this.guests.values()) {
+  erase(appId: number, isChosen: (run: number) => boolean): Sliced {
+    return eachOf(this.guests.values(), (guest) => {
       if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0);
-    }
+    });
   }
 
-  addLoan(journal: Journal, appId: number, at: number): void {
-    const loans = this.#loans.get(journal) ?? [];
-    this.#loans.set(journal, loans);
-    loans.push({ appId, at });
+  /** The name of the call's step. */
+  nameOf({ id, run }: Call): string {
+    const { runs, journals } = this.#state;
+    return journals.of(runs.find(run))?.waits?.get(id)?.name ?? '';
   }
 
-  /** Describes the run that has `journal`, for a child that it calls. */
-  callerOf(
-    { run }: Journal,
-    place?: CallerPlace,
-  ): { readonly appId: number; readonly caller: taskd.Caller.$Properties } {
+  /** Describes the run with this id, for a child that it calls. */
+  callerOf(run: number, place?: CallerPlace): { readonly appId: number; readonly caller: taskd.Caller.$Properties } {
     const { runs, queues, relations } = this.#state;
     const row = runs.find(run);
     const appId = queues.of(row).app.id;
@@ -216,22 +215,27 @@ export class Calls {
     return offsets;
   }
 
-  *saved(): Generator<taskd.SavedCalls.$Properties> {
+  *saved(rows: Uint32Array): Generator<taskd.SavedCalls.$Properties | undefined> {
     const { runs, relations } = this.#state;
     const orNull = (value: number): number | null => (value < 0 ? null : value);
     for (const calls of inParts(this.open.values(), partEntriesMax)) {
       yield {
-        open: calls.map(({ journal, shard, child, ...same }) => ({
-          ...same,
-          run: journal.run,
+        open: calls.map(({ id, appendMs, run, appId, shard, child }) => ({
+          id,
+          appendMs,
+          run,
+          appId,
           shard: orNull(shard),
           child: orNull(child),
         })),
       };
     }
     for (const guests of inParts(this.guests.values(), partEntriesMax)) yield { guests };
-    for (const callers of inParts(relations.callers, partEntriesMax)) {
-      yield { children: callers.map(([row, caller]) => ({ run: runs.id.get(row), caller })) };
+    for (const some of inParts(relations.callers.size === 0 ? [] : rows, partEntriesMax)) {
+      const children = some
+        .filter((row) => relations.callers.has(row))
+        .map((row) => ({ run: runs.id.get(row), caller: relations.callers.get(row)! }));
+      yield children.length === 0 ? undefined : { children };
     }
     for (const loans of inParts(this.#allLoans(), partEntriesMax)) yield { loans };
   }
@@ -239,9 +243,8 @@ export class Calls {
   /** Call this after the runs and the journals have been restored. */
   restore(saved: taskd.SavedCalls): void {
     const { runs, relations, journals } = this.#state;
-    const journalOf = (run: number): Journal => journals.byRow.get(runs.find(run))!;
     for (const { id, appendMs, run, appId, shard, child } of saved.open as taskd.SavedCall[]) {
-      this.addCall({ id, appendMs, journal: journalOf(run), appId, shard: shard ?? -1, child: child ?? -1 });
+      this.addCall({ id, appendMs, run, appId, shard: shard ?? -1, child: child ?? -1 });
     }
     for (const { call, appId, child, state, cause } of saved.guests as taskd.SavedGuest[]) {
       this.addGuest({ call: call as taskd.CallId, appId, child, state, cause });
@@ -249,13 +252,19 @@ export class Calls {
     for (const { run, caller } of saved.children as taskd.SavedChild[]) {
       relations.setCaller(runs, runs.find(run), caller as taskd.Caller);
     }
-    for (const { run, appId, at } of saved.loans as taskd.SavedLoan[]) this.addLoan(journalOf(run), appId, at);
+    relations.callers.packUnused();
+    for (const { run, appId, at } of saved.loans as taskd.SavedLoan[]) journals.addLoan(runs.find(run), { appId, at });
+  }
+
+  #changed(change: RemoteCall | Guest): void {
+    this.peers.add(peerOf(change));
+    if (this.changes.length < changesMax) this.changes.push(change);
   }
 
   *#allLoans(): Generator<Loan & { readonly run: number }> {
-    for (const journal of this.#state.journals.byRow.values()) {
-      const loans = this.#loans.get(journal);
-      if (loans === undefined) continue;
+    const { journals } = this.#state;
+    for (const [row, loans] of journals.loans) {
+      const journal = journals.of(row)!;
       // A replay from an earlier step drops entries, and the log then stops carrying their records.
       const kept = new Set(Array.from({ length: journal.length }, (_, index) => journal.at(index).at));
       for (const loan of loans) if (kept.has(loan.at)) yield { ...loan, run: journal.run };

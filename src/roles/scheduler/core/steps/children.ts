@@ -1,6 +1,6 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ShardState } from '../shard-state.js';
-import type { Journal } from './journal.js';
+import type { ReadonlyJournal } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { WindDownMachine } from './wind-down-machine.js';
 import type { Holder } from './wind-downs.js';
@@ -34,7 +34,7 @@ export class Children {
    */
   runEnded(row: number, cause: number, appendMs: number): void {
     const { runs, calls, journals } = this.#state;
-    const journal = journals.of(row);
+    const journal = journals.edit(row);
     if (journal !== undefined) {
       if (journal.heldCaller !== null) this.#passLateResult(row, journal.heldCaller, cause, appendMs);
       journal.stoppingChildren = 0;
@@ -52,7 +52,7 @@ export class Children {
       // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
       const at = state === taskd.RunState.CANCELLED ? id : cause;
       const hasFailed = state !== taskd.RunState.CANCELLED && state !== taskd.RunState.SUCCEEDED;
-      this.#steps.closeCall(call.journal, { at, closes: id, appendMs }, hasFailed);
+      this.#steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed);
     }
     if (!runs.isDeadLetter(row)) this.cancelOpen(journal, cause, appendMs);
   }
@@ -61,7 +61,7 @@ export class Children {
    * Cancels the children of the journal's open calls. `offset` is the record that causes this. The calls' waits stay
    * open, and the children's ends won't close them: the worker does, with the failure of a cancel.
    */
-  cancelOpen(journal: Journal | undefined, offset: number, appendMs: number): void {
+  cancelOpen(journal: ReadonlyJournal | undefined, offset: number, appendMs: number): void {
     for (const { id } of this.#windDowns.beginOpen(journal)) this.cancel(id, offset, appendMs);
   }
 
@@ -81,7 +81,7 @@ export class Children {
         windDowns.beginLocal(run, earlier);
         this.#cancelRun(run, offset, appendMs);
       } else if (runs.isDeadLetter(stray)) {
-        for (const id of journals.of(stray)?.waits?.keys() ?? []) {
+        for (const id of journals.edit(stray)?.waits?.keys() ?? []) {
           if (!calls.open.has(id)) continue;
           this.cancel(id, offset, appendMs, earlier);
           // The dead letter can still be replayed if the newer run is cancelled, and must not wait for this child then.
@@ -100,17 +100,17 @@ export class Children {
     // The owner of a remote child's shard sees that the call is gone.
     if (call.shard >= 0) return;
     this.#cancelRun(call.child, offset, appendMs);
-    const caller = runs.find(call.journal.run);
+    const caller = runs.find(call.run);
     const child = runs.find(call.child);
     if (!hasResumptions || !this.#isAtWork(child) || !runs.isLive(caller) || !runs.isCancelled(caller)) return;
-    journals.ensure(child).heldCaller = call.journal.run;
-    call.journal.stoppingChildren++;
+    journals.ensure(child).heldCaller = call.run;
+    journals.ensure(caller).stoppingChildren++;
   }
 
   /** Call this when a cancelled run may have stopped working. If it was the last child to do so, its caller compensates. */
   stopped(row: number, appendMs: number): void {
     const { runs, journals } = this.#state;
-    const journal = journals.of(row);
+    const journal = journals.edit(row);
     if (journal?.heldCaller == null || this.#isAtWork(row)) return;
     const caller = runs.find(journal.heldCaller);
     journal.heldCaller = null;

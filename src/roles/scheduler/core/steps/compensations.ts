@@ -6,8 +6,9 @@
  * deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
  * A pause postpones that limit.
  */
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { Trait } from '../runs/run-table.js';
-import type { Journals } from './journal.js';
+import type { Journals } from './journals.js';
 import { type LimitState, UndoLimits } from './undo-limits.js';
 
 /** What `Compensations` uses of `ShardState`. */
@@ -57,14 +58,16 @@ export class Compensations {
   }
 
   /** Call this when this process acquires the shard. */
-  activate(monoMs: number, logMs: number): void {
-    const begun: [row: number, sinceMs: number][] = [];
+  activate(monoMs: number, logMs: number): Sliced {
+    return this.limits.activate(monoMs, logMs, (add) => this.#findBegun(add));
+  }
+
+  *#findBegun(add: (row: number, sinceMs: number) => void): Sliced {
     for (const rows of this.#byApp.values()) {
-      for (const row of rows) {
+      yield* eachOf(rows, (row) => {
         const sinceMs = this.#state.journals.of(row)?.compensatesSinceMs ?? 0;
-        if (sinceMs !== 0) begun.push([row, sinceMs]);
-      }
+        if (sinceMs !== 0) add(row, sinceMs);
+      });
     }
-    this.limits.activate(begun, monoMs, logMs);
   }
 }

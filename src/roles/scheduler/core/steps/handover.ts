@@ -11,8 +11,12 @@ import { dropSteps, stepsToRedo } from './rewind.js';
  * `fromStep` is the id of a step (see rewind.ts). The replay then does that step and the later ones again, and is the origin.
  */
 export function handOver(state: ShardState, children: Children, dead: number, row: number, fromStep?: number): void {
-  const { runs, journals, waitTimers, compensations, appendMs } = state;
+  const { runs, journals, calls, waitTimers, compensations, appendMs } = state;
   const journal = journals.move(dead, row);
+  for (const id of journal.waits?.keys() ?? []) {
+    const call = calls.open.get(id);
+    if (call !== undefined) call.run = journal.run;
+  }
   const redone = stepsToRedo(journal);
   const waits = dropSteps(journal, (step) => (fromStep === undefined ? redone.has(step) : step >= fromStep));
   // These children are the dead letter's, so the replay waits for them like any later run of its key.
@@ -25,5 +29,5 @@ export function handOver(state: ShardState, children: Children, dead: number, ro
   journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
   if (runs.hasTrait(dead, Trait.COMPENSATES)) compensations.add(row);
-  waitTimers.armAll(journal, appendMs);
+  waitTimers.armAll(row, appendMs);
 }

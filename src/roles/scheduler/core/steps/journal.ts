@@ -2,9 +2,7 @@
  * The *journal* of a run lists its stored steps in the order of the log. It holds only offsets: names and values are read
  * from the log when someone asks for them. An entry may *open* a wait, which a later entry *closes*. See steps.proto.
  */
-import { formerRunsMax } from '../../../../model/steps.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { Flag, type RunTable } from '../runs/run-table.js';
 import type { SmallMap } from './small-map.js';
 
 export interface Entry {
@@ -28,11 +26,11 @@ export interface Wait {
   dueMs: number;
   /** For a wait with a delay: the append time at which it began. 0 for a wait until a time. */
   readonly sinceMs: number;
-  /** The handle of its timer in `WaitTimers`, or 0. Only the owner has timers. */
-  timer: number;
   /** See `Step.is_spared`. */
   isSpared?: true;
 }
+
+export type WaitTimes = Readonly<Pick<Wait, 'id' | 'dueMs' | 'sinceMs'>>;
 
 /** A signal that no wait has taken. */
 export interface Signal {
@@ -42,10 +40,8 @@ export interface Signal {
   readonly appendMs: number;
 }
 
-/** How many entries and signals a shard keeps of runs that have ended for good. Each journal, and each KiB of values, counts as one more. */
-export const retiredSizeMax = 200_000;
 const entryNumbers = 3;
-/** Below this many numbers, an array's spare room would be a large part of a waiting run's memory. */
+/** Below this many numbers, an array's spare room would be a large part of a journal's memory. */
 const exactNumbersMax = 96;
 
 export class Journal {
@@ -101,9 +97,10 @@ export class Journal {
   /** For each entry with `Step.after_entries`, by its id: how many of those entries are left. */
   places: Map<number, number> | undefined;
   /** The fields of all entries, one entry after the other. */
-  #numbers: number[] = [];
+  #numbers: number[];
 
-  constructor(run: number, createdMs: number) {
+  constructor(run: number, createdMs: number, numbers: number[] = []) {
+    this.#numbers = numbers;
     this.run = this.originRun = run;
     this.originMs = createdMs;
   }
@@ -112,10 +109,15 @@ export class Journal {
     return this.#numbers.length / entryNumbers;
   }
 
-  /** About how much memory the journal takes. */
+  /** About how much memory this object takes. */
   get memoryBytes(): number {
     const named = (this.waits?.size ?? 0) + (this.inbox?.length ?? 0) + (this.taken?.length ?? 0);
     return 600 + 32 * this.length + 256 * named;
+  }
+
+  /** True if it would take too long to unpack the journal for each of its signals and children. */
+  get isLarge(): boolean {
+    return this.memoryBytes > 64 * 1_024;
   }
 
   head(isCancelled: boolean): taskd.JournalHead.$Properties {
@@ -198,141 +200,18 @@ export class Journal {
   }
 }
 
-/** The journals of a shard's runs. A run has one only if it has stored a step, has got a signal, or is a replay or a child. */
-export class Journals {
-  /** By the run's row. */
-  readonly byRow: Map<number, Journal> = new Map<number, Journal>();
-  /** By each of `Journal.formerRuns`. */
-  readonly byFormerRun: Map<number, Journal> = new Map<number, Journal>();
-  readonly #runs: RunTable;
-  readonly #willLose: (row: number) => void;
-  /** The size of each retired journal by its row, oldest first. */
-  readonly #retired = new Map<number, number>();
-  #retiredSize = 0;
-  /** The rows of the ended runs whose journals were removed to make room. */
-  readonly forgotten: Set<number> = new Set<number>();
+type Changing = 'saw' | 'removeEntries' | 'takeSignal' | 'took' | 'add';
 
-  /** `willLose` is called before an ended run loses its journal to its replay, or to make room. */
-  constructor(runs: RunTable, willLose: (row: number) => void) {
-    this.#runs = runs;
-    this.#willLose = willLose;
-  }
+type ReadonlyField<T> =
+  T extends SmallMap<infer V>
+    ? Omit<SmallMap<Readonly<V>>, 'set' | 'delete'>
+    : T extends Map<infer K, infer V>
+      ? ReadonlyMap<K, Readonly<V>>
+      : T extends Set<infer V>
+        ? ReadonlySet<V>
+        : T extends (infer V)[]
+          ? readonly V[]
+          : T;
 
-  get size(): number {
-    return this.byRow.size;
-  }
-
-  memoryBytesOf(row: number): number {
-    return this.of(row)?.memoryBytes ?? 0;
-  }
-
-  of(row: number): Journal | undefined {
-    return this.byRow.size === 0 ? undefined : this.byRow.get(row);
-  }
-
-  /** Returns the run's journal. Creates it if there is none. */
-  ensure(row: number): Journal {
-    let journal = this.byRow.get(row);
-    if (journal === undefined) {
-      journal = new Journal(this.#runs.id.get(row), this.#runs.created.get(row));
-      this.byRow.set(row, journal);
-    }
-    return journal;
-  }
-
-  /** Moves the journal of a dead letter to its replay. Creates it if there is none. */
-  move(dead: number, row: number): Journal {
-    if (this.byRow.has(dead)) this.#willLose(dead);
-    const journal = this.ensure(dead);
-    const former = (journal.formerRuns ??= []);
-    this.byFormerRun.set(journal.run, journal);
-    if (former.push(journal.run) > formerRunsMax) this.byFormerRun.delete(former.splice(1, 1)[0]!);
-    journal.run = this.#runs.id.get(row);
-    this.byRow.delete(dead);
-    this.byRow.set(row, journal);
-    return journal;
-  }
-
-  /** Returns the row of the run with this id or, if that was replayed, of its latest replay. 0 if it is unknown. */
-  rowFor(id: number): number {
-    return this.#runs.find(this.byFormerRun.get(id)?.run ?? id);
-  }
-
-  /** Makes the ids of the chosen dead letters stop leading to their replays. `isChosen` also gets the row of the replay. */
-  dropFormerRuns(isChosen: (run: number, row: number) => boolean): void {
-    for (const [id, journal] of this.byFormerRun) {
-      if (!isChosen(id, this.#runs.find(journal.run))) continue;
-      this.byFormerRun.delete(id);
-      journal.formerRuns = journal.formerRuns!.filter((each) => each !== id);
-    }
-  }
-
-  /** True for a dead part whose parent was replayed, until the part's new run takes its journal. */
-  awaitsReplay(row: number): boolean {
-    return this.#runs.hasFlag(row, Flag.REPLAYED) && this.byRow.has(row);
-  }
-
-  /**
-   * Call this when a run has ended and is no dead letter. Its journal then only serves queries, and goes when the
-   * journals of later runs need the room.
-   */
-  retire(row: number): void {
-    const journal = this.of(row);
-    if (journal === undefined || this.awaitsReplay(row)) return;
-    const size = 1 + journal.length + (journal.inbox?.length ?? 0) + Math.floor(journal.bytes / 1_024);
-    this.#retired.set(row, size);
-    this.#retiredSize += size;
-    if (this.#retiredSize <= retiredSizeMax) return;
-    // Make room for many, because a new iterator must skip what was deleted at the front of the map.
-    for (const oldest of this.#retired.keys()) {
-      if (this.#retiredSize <= 0.9 * retiredSizeMax) break;
-      this.#willLose(oldest);
-      this.remove(oldest);
-      this.forgotten.add(oldest);
-    }
-  }
-
-  remove(row: number): void {
-    if (this.forgotten.size > 0) this.forgotten.delete(row);
-    if (this.#retired.size > 0) {
-      this.#retiredSize -= this.#retired.get(row) ?? 0;
-      this.#retired.delete(row);
-    }
-    const journal = this.of(row);
-    if (journal === undefined) return;
-    for (const id of journal.formerRuns ?? []) this.byFormerRun.delete(id);
-    this.byRow.delete(row);
-  }
-
-  /** When the run's latest attempt was due. The run table has the time of its latest resumption. */
-  dueMs(row: number): number {
-    return this.of(row)?.began?.dueMs ?? this.#runs.due.get(row);
-  }
-
-  /** When the run's latest attempt began. The run table has the time of its latest lease. */
-  startedMs(row: number): number {
-    return this.of(row)?.began?.startedMs ?? this.#runs.started.get(row);
-  }
-
-  /** True if a cancelled run is suspended until its children have stopped. */
-  awaitsChildren(row: number): boolean {
-    return this.isSuspended(row) && this.of(row)!.stoppingChildren > 0;
-  }
-
-  hasEntries(row: number): boolean {
-    return (this.of(row)?.length ?? 0) > 0;
-  }
-
-  isSuspended(row: number): boolean {
-    return this.of(row)?.isSuspended === true;
-  }
-
-  isResumed(row: number): boolean {
-    return this.of(row)?.isResumed === true;
-  }
-
-  /** True if an attempt of the run has begun and not ended: the run is leased, or is between two leases of that attempt. */
-  isUnderway(row: number): boolean {
-    return this.#runs.isLeased(row) || this.isResumed(row);
-  }
-}
+/** A journal through which nothing can be changed. */
+export type ReadonlyJournal = { readonly [Name in Exclude<keyof Journal, Changing>]: ReadonlyField<Journal[Name]> };

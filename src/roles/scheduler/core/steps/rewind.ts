@@ -2,10 +2,10 @@
  * Drops steps from the journal of a dead letter, so that its replay does them again. A step is known here by the id of its
  * first entry, and its other entries are dropped or kept with that one.
  */
-import type { Entry, Journal } from './journal.js';
+import type { Entry, Journal, ReadonlyJournal } from './journal.js';
 
 /** Returns the id of the step that has the entry `id`, or undefined if no step has such an entry. */
-export function stepWith(journal: Journal, id: number): number | undefined {
+export function stepWith(journal: ReadonlyJournal, id: number): number | undefined {
   const stepOf = stepFinder(journal);
   for (let index = 0; index < journal.length; index++) {
     const entry = journal.at(index);
@@ -60,7 +60,7 @@ export function dropSteps(journal: Journal, isDropped: (step: number) => boolean
 }
 
 /** Returns a function that gives the id of an entry's step. */
-function stepFinder({ tries }: Journal): (entry: Entry) => number {
+function stepFinder({ tries }: ReadonlyJournal): (entry: Entry) => number {
   const firstTries = new Map<number, number>();
   for (const ids of tries?.values() ?? []) for (const id of ids) firstTries.set(id, ids[0]!);
   return ({ at, closes }) => {

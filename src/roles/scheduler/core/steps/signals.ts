@@ -9,7 +9,7 @@ import { runKeyBytesMax } from '../../../../model/policy-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ShardState } from '../shard-state.js';
-import type { Journal, Wait } from './journal.js';
+import type { ReadonlyJournal, Wait } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { Refusal } from './step-rules.js';
 
@@ -49,7 +49,7 @@ export function applySignal(
   const row = journals.rowFor(signal.run);
   if (row === 0) return { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
   if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
-  const before = journals.of(row);
+  const before = journals.edit(row);
   if (before?.signalKeys?.has(idempotencyKey)) return false;
   if (!runs.isLive(row) && !runs.isDeadLetter(row) && !journals.awaitsReplay(row)) {
     const message = `the run is already ${RunState[runs.state.get(row)]}: only unfinished runs and dead letters take signals`;
@@ -70,14 +70,14 @@ export function applySignal(
   return true;
 }
 
-export function oldestWaitFor(journal: Journal | undefined, name: string): Wait | undefined {
+export function oldestWaitFor(journal: ReadonlyJournal | undefined, name: string): Wait | undefined {
   for (const wait of journal?.waits?.values() ?? []) {
     if (wait.kind === StepKind.STEP_KIND_WAIT && wait.name === name) return wait;
   }
   return undefined;
 }
 
-function limitProblem({ inbox, bytes }: Journal, valueBytes: number, needsInbox: boolean): string {
+function limitProblem({ inbox, bytes }: ReadonlyJournal, valueBytes: number, needsInbox: boolean): string {
   if (needsInbox && (inbox?.length ?? 0) >= inboxSignalsMax) {
     return `the run's inbox has ${inboxSignalsMax} signals that no wait has taken, which is the limit: check the signal's name, or send it again when the run has taken some`;
   }

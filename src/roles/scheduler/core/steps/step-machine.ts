@@ -54,7 +54,7 @@ export class StepMachine {
   due({ run, wait }: taskd.StepDue, offset: number, appendMs: number): boolean {
     const { runs, journals } = this.#state;
     const row = runs.find(run);
-    const open = row === 0 || !runs.isLive(row) ? undefined : journals.of(row)?.waits?.get(wait);
+    const open = row === 0 || !runs.isLive(row) ? undefined : journals.edit(row)?.waits?.get(wait);
     if (open === undefined || open.dueMs < 0) return false;
     if (open.kind !== StepKind.STEP_KIND_RETRY && this.waitsGetCancel(row)) return false;
     this.add(row, { at: offset, closes: wait, appendMs });
@@ -74,7 +74,7 @@ export class StepMachine {
   woken({ run, busyMs }: taskd.RunWoken, appendMs: number): boolean {
     const { runs, journals } = this.#state;
     const row = runs.find(run);
-    const journal = journals.of(row);
+    const journal = journals.edit(row);
     if (journal === undefined || !runs.isLive(row)) return false;
     if (busyMs === 0 && this.#state.rules >= replayRulesTogether) {
       if (journal.hasFailedLate) return false;
@@ -95,16 +95,18 @@ export class StepMachine {
     const { journals, waitTimers, observer } = this.#state;
     const journal = journals.ensure(row);
     const wait = journal.waits?.get(entry.closes);
-    if (wait !== undefined) waitTimers.disarm(wait);
+    if (wait !== undefined) waitTimers.disarm(row, wait);
     journal.add(entry);
     this.wake(row, entry.appendMs);
     observer.stepped(row);
   }
 
   /** Like `add`, for the end of a child. */
-  closeCall(journal: Journal, entry: Entry, hasFailed: boolean): void {
+  closeCall(caller: number, entry: Entry, hasFailed: boolean): void {
+    const row = this.#state.runs.find(caller);
+    const journal = this.#state.journals.ensure(row);
     if (hasFailed && this.#state.rules >= replayRulesTogether) (journal.failedCalls ??= []).push(entry.closes);
-    this.add(this.#state.runs.find(journal.run), entry);
+    this.add(row, entry);
   }
 
   /** Makes the run READY if it is suspended, unless its cancelled children are still at work. */
@@ -124,7 +126,7 @@ export class StepMachine {
   /** Call this when the run's attempt has failed or is lost, after its lease has ended. Its next lease is a new start. */
   attemptEnded(row: number): void {
     const { runs, journals, gates } = this.#state;
-    const journal = journals.of(row);
+    const journal = journals.edit(row);
     if (journal === undefined) return;
     runs.due.set(row, journals.dueMs(row));
     runs.started.set(row, journals.startedMs(row));
@@ -137,7 +139,7 @@ export class StepMachine {
   runEnded(row: number): void {
     this.attemptEnded(row);
     const waits = this.#state.journals.of(row)?.waits;
-    if (waits !== undefined) for (const wait of waits.values()) this.#state.waitTimers.disarm(wait);
+    if (waits !== undefined) for (const wait of waits.values()) this.#state.waitTimers.disarm(row, wait);
   }
 
   #open(row: number, journal: Journal, wait: Wait, appendMs: number): void {
@@ -148,7 +150,7 @@ export class StepMachine {
       return;
     }
     (journal.waits ??= new SmallMap()).set(wait.id, wait);
-    this.#state.waitTimers.arm(journal, wait, appendMs);
+    this.#state.waitTimers.arm(row, wait, appendMs);
   }
 }
 
@@ -168,6 +170,5 @@ function waitOf({ kind, name, signalName, untilMs, delayMs }: taskd.Step, id: nu
     name: (kind === StepKind.STEP_KIND_WAIT && signalName) || name,
     dueMs: isDelay ? appendMs + delayMs : ((isTimed ? untilMs : null) ?? -1),
     sinceMs: isDelay ? appendMs : 0,
-    timer: 0,
   };
 }

@@ -4,7 +4,7 @@ import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { openWaitsMax, stepBytesMax, stepNameLengthMax, stepsMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Journal } from './journal.js';
+import type { ReadonlyJournal } from './journal.js';
 
 const { StepKind } = taskd;
 
@@ -25,7 +25,7 @@ export interface Usage {
   waits: number;
 }
 
-export function usageOf(journal: Journal | undefined): Usage {
+export function usageOf(journal: ReadonlyJournal | undefined): Usage {
   return { steps: journal?.steps ?? 0, bytes: journal?.bytes ?? 0, waits: journal?.waits?.size ?? 0 };
 }
 

@@ -1,5 +1,6 @@
 import type { FailedAttempt, PastAttempts } from '../runs/past-attempts.js';
-import type { Entry, Journals, Signal } from './journal.js';
+import type { Entry, Signal } from './journal.js';
+import type { Journals } from './journals.js';
 
 /** A copy of what a run has besides its fields. The history stores it for each ended run. */
 export interface Timeline {

@@ -1,3 +1,5 @@
+import { NumberList } from '../../../../base/number-list.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { compensationMsMax } from '../../../../model/steps.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import type { LogClock } from '../runs/rate-window.js';
@@ -10,6 +12,9 @@ export interface LimitState {
   readonly logClock: LogClock;
 }
 
+/** For sorting, a run's remaining time and its row make one number. */
+const rowRange = Math.floor(Number.MAX_SAFE_INTEGER / (compensationMsMax + 1));
+
 /** Timers of `compensationMsMax` for unfinished runs. A pause postpones them. Only the owner of the shard has timers. */
 export class UndoLimits {
   readonly #state: LimitState;
@@ -20,10 +25,18 @@ export class UndoLimits {
     this.#state = state;
   }
 
-  /** Call this when this process acquires the shard. Treats a clock that was set back as run-waits.ts does. */
-  activate(begun: readonly (readonly [row: number, sinceMs: number])[], monoMs: number, logMs: number): void {
-    const dueMs = (sinceMs: number): number => monoMs + compensationMsMax - Math.max(0, logMs - sinceMs);
-    this.#dueMs = new Map(begun.toSorted(([, a], [, b]) => a - b).map(([row, sinceMs]) => [row, dueMs(sinceMs)]));
+  /**
+   * Call this when this process acquires the shard. `findBegun` calls `add` for each run whose time has begun. Treats a
+   * clock that was set back as run-waits.ts does.
+   */
+  *activate(monoMs: number, logMs: number, findBegun: (add: (row: number, sinceMs: number) => void) => Sliced): Sliced {
+    const dueMs = (this.#dueMs = new Map<number, number>());
+    const keys = new NumberList();
+    yield* findBegun((row, sinceMs) => {
+      const leftMs = Math.max(0, compensationMsMax - Math.max(0, logMs - sinceMs));
+      keys.push(Math.ceil(leftMs) * rowRange + row);
+    });
+    yield* eachOf(yield* keys.takeSortedSet(), (key) => dueMs.set(key % rowRange, monoMs + Math.floor(key / rowRange)));
   }
 
   /** Call this when this process loses the shard. */

@@ -4,7 +4,7 @@ import { Mark } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';
 import type { Call } from './calls.js';
-import type { Journal } from './journal.js';
+import type { ReadonlyJournal } from './journal.js';
 import { descendantOf, type Holder, type WindDown } from './wind-downs.js';
 
 /** Begins and ends wind-downs, and moves the runs that wait for them. See wind-downs.ts. */
@@ -21,7 +21,7 @@ export class WindDownMachine {
    * Call this before the journal's open calls are cancelled, while its run still has its keys. Returns these calls. Until
    * the run has ended, its spared calls are not among them.
    */
-  beginOpen(journal: Journal | undefined): Call[] {
+  beginOpen(journal: ReadonlyJournal | undefined): Call[] {
     if (journal?.waits === undefined) return [];
     const { runs, calls } = this.#state;
     const waits = [...journal.waits.values()].filter(
@@ -37,7 +37,7 @@ export class WindDownMachine {
     const { runs, windDowns, rules } = this.#state;
     const added = calls.filter(({ id }) => !windDowns.byId.has(id));
     if (rules < replayRulesTogether || added.length === 0) return;
-    const row = runs.find(added[0]!.journal.run);
+    const row = runs.find(added[0]!.run);
     let holder = windDowns.holderOf(row);
     if (earlier !== undefined) {
       const places = [...new Set([...holder.places, ...earlier.places])];
@@ -58,7 +58,7 @@ export class WindDownMachine {
   /** Call this when a call's child has ended, and has left cancelled descendants. A dead letter keeps no place for them. */
   leftBehind(call: Call): void {
     const { runs } = this.#state;
-    if (runs.isLive(runs.find(call.journal.run))) this.begin([call]);
+    if (runs.isLive(runs.find(call.run))) this.begin([call]);
   }
 
   /** Call this when any run has ended, after `beginOpen`. */

@@ -11,6 +11,7 @@
  * A remote call has a wind-down in each shard. That of the guest has the time limit, and shard/call-relay.ts makes that
  * of the caller follow it. `WindDownMachine` applies the changes.
  */
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
@@ -19,7 +20,7 @@ import type { Debounces } from '../runs/debounces.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Trait } from '../runs/run-table.js';
-import type { Journals } from './journal.js';
+import type { Journals } from './journals.js';
 import { SetMap } from './set-map.js';
 import { type LimitState, UndoLimits } from './undo-limits.js';
 
@@ -156,10 +157,13 @@ export class WindDowns {
   }
 
   /** Call this when this process acquires the shard. */
-  activate(monoMs: number, logMs: number): void {
-    const all = Array.from(this.byId.values(), ({ id, appendMs }) => [this.#liveRow(id), appendMs] as const);
-    const unfinished = all.filter(([row]) => row !== 0);
-    this.limits.activate(unfinished, monoMs, logMs);
+  activate(monoMs: number, logMs: number): Sliced {
+    return this.limits.activate(monoMs, logMs, (add) =>
+      eachOf(this.byId.values(), ({ id, appendMs }) => {
+        const row = this.#liveRow(id);
+        if (row !== 0) add(row, appendMs);
+      }),
+    );
   }
 
   /**

@@ -3,7 +3,7 @@ import { inboxSignalsMax } from '../../../../../src/model/steps.js';
 import { Principal } from '../../../../../src/net/rpc/access.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
-import { retiredSizeMax } from '../../../../../src/roles/scheduler/core/steps/journal.js';
+import { retiredSizeMax } from '../../../../../src/roles/scheduler/core/steps/journals.js';
 import { CommandCheck } from '../../../../../src/roles/scheduler/rights.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../../src/storage/batch/record.js';

@@ -5,7 +5,7 @@ import { replayRulesFullDisk } from '../../../../../src/model/replay-rules.js';
 import { openWaitsMax, stepsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { stopsMax } from '../../../../../src/roles/scheduler/core/runs/retry-policy.js';
-import { retiredSizeMax } from '../../../../../src/roles/scheduler/core/steps/journal.js';
+import { retiredSizeMax } from '../../../../../src/roles/scheduler/core/steps/journals.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
 import { canonical } from '../canonical.js';

@@ -1,0 +1,229 @@
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { formerRunsMax } from '../../../../model/steps.js';
+import { PackedRows } from '../runs/packed-rows.js';
+import { Flag, type RunTable } from '../runs/run-table.js';
+import { Journal, type ReadonlyJournal, type WaitTimes } from './journal.js';
+import {
+  addRecordsIn,
+  decodeJournal,
+  eachWaitIn,
+  encodeJournal,
+  outlineOf,
+  Summary,
+  summaryOf,
+} from './packed-journal.js';
+
+/** How many entries and signals a shard keeps of runs that have ended for good. Each journal, and each KiB of values, counts as one more. */
+export const retiredSizeMax = 200_000;
+/** A journal with fewer bytes in a checkpoint is loaded without decoding it. */
+const smallBytesMax = 4_096;
+
+/** An entry whose value is an artifact of another app. That app must keep the artifact. */
+export interface Loan {
+  readonly appId: number;
+  readonly at: number;
+}
+
+/**
+ * The journals of a shard's runs. A run has one only if it has stored a step, has got a signal, or is a replay or a child.
+ * Those of waiting runs and dead letters are packed: see packed-rows.ts, also for the rules of changing one.
+ */
+export class Journals {
+  readonly #byRow = new PackedRows<Journal, ReadonlyJournal>({
+    encode: encodeJournal,
+    decode: decodeJournal,
+    isInUse: (journal, row) => this.#runs.isLeased(row) || this.#retired.has(row) || journal.isLarge,
+    summary: summaryOf,
+  });
+  /** The journal's row, by each of `Journal.formerRuns`. */
+  readonly #byFormerRun = new Map<number, number>();
+  /** By the journal's row. Some may be about entries that a replay has dropped. */
+  readonly loans: Map<number, Loan[]> = new Map<number, Loan[]>();
+  readonly #runs: RunTable;
+  readonly #willLose: (row: number) => void;
+  /** The size of each retired journal by its row, oldest first. */
+  readonly #retired = new Map<number, number>();
+  #retiredSize = 0;
+  /** The rows of the ended runs whose journals were removed to make room. */
+  readonly forgotten: Set<number> = new Set<number>();
+
+  /** `willLose` is called before an ended run loses its journal to its replay, or to make room. */
+  constructor(runs: RunTable, willLose: (row: number) => void) {
+    this.#runs = runs;
+    this.#willLose = willLose;
+  }
+
+  get size(): number {
+    return this.#byRow.size;
+  }
+
+  has(row: number): boolean {
+    return this.#byRow.has(row);
+  }
+
+  /** May decode the journal, so prefer the other methods in a loop over all runs. */
+  of(row: number): ReadonlyJournal | undefined {
+    return this.#byRow.get(row);
+  }
+
+  edit(row: number): Journal | undefined {
+    return this.#byRow.edit(row);
+  }
+
+  /** Like `edit`. Creates the journal if there is none. */
+  ensure(row: number): Journal {
+    let journal = this.edit(row);
+    if (journal === undefined) {
+      journal = new Journal(this.#runs.id.get(row), this.#runs.created.get(row));
+      this.#byRow.set(row, journal);
+    }
+    return journal;
+  }
+
+  packUnused(): void {
+    this.#byRow.packUnused();
+  }
+
+  /** About how much memory the run's journal takes now. 0 if it has none. */
+  memoryBytesOf(row: number): number {
+    return this.#byRow.packedBytesOf(row) || (this.of(row)?.memoryBytes ?? 0);
+  }
+
+  /** See `Journal.addRecords`. */
+  addRecords(row: number, offsets: { push(offset: number): void }): void {
+    const bytes = this.#byRow.packedOf(row);
+    if (bytes === undefined) this.of(row)?.addRecords(offsets);
+    else addRecordsIn(bytes, offsets);
+  }
+
+  /** Visits the run's open waits, oldest first. `visit` must neither use journals nor keep its argument. */
+  eachWait(row: number, visit: (wait: WaitTimes) => void): void {
+    const bytes = this.#byRow.packedOf(row);
+    if (bytes === undefined) for (const wait of this.of(row)?.waits?.values() ?? []) visit(wait);
+    else eachWaitIn(bytes, visit);
+  }
+
+  saved(rows: Uint32Array): Iterable<Uint8Array | undefined> {
+    return this.#byRow.saved(rows);
+  }
+
+  /** Takes an entry of `saved`, and returns its row. */
+  restore(bytes: Uint8Array): number {
+    const { run, summary, hasFormerRuns } = outlineOf(bytes);
+    const row = this.#runs.find(run);
+    const journal = hasFormerRuns || bytes.length > smallBytesMax ? decodeJournal(bytes) : undefined;
+    if (journal?.isLarge) this.#byRow.set(row, journal);
+    else this.#byRow.addPacked(row, bytes, summary);
+    if (hasFormerRuns) for (const id of journal!.formerRuns ?? []) this.#byFormerRun.set(id, row);
+    return row;
+  }
+
+  addLoan(row: number, loan: Loan): void {
+    if (this.loans.get(row)?.push(loan) === undefined) this.loans.set(row, [loan]);
+  }
+
+  /** Moves the journal of a dead letter to its replay. Creates it if there is none. */
+  move(dead: number, row: number): Journal {
+    if (this.has(dead)) this.#willLose(dead);
+    const journal = this.ensure(dead);
+    const former = (journal.formerRuns ??= []);
+    if (former.push(journal.run) > formerRunsMax) this.#byFormerRun.delete(former.splice(1, 1)[0]!);
+    for (const id of former) this.#byFormerRun.set(id, row);
+    journal.run = this.#runs.id.get(row);
+    this.#byRow.delete(dead);
+    this.#byRow.set(row, journal);
+    const loans = this.loans.get(dead);
+    if (this.loans.delete(dead)) this.loans.set(row, loans!);
+    return journal;
+  }
+
+  /** Returns the row of the run with this id or, if that was replayed, of its latest replay. 0 if it is unknown. */
+  rowFor(id: number): number {
+    return this.#byFormerRun.get(id) ?? this.#runs.find(id);
+  }
+
+  /** Makes the ids of the chosen dead letters stop leading to their replays. `isChosen` also gets the row of the replay. */
+  dropFormerRuns(isChosen: (run: number, row: number) => boolean): Sliced {
+    return eachOf(this.#byFormerRun, ([id, row]) => {
+      if (!isChosen(id, row)) return;
+      this.#byFormerRun.delete(id);
+      const journal = this.ensure(row);
+      journal.formerRuns = journal.formerRuns!.filter((each) => each !== id);
+    });
+  }
+
+  /** True for a dead part whose parent was replayed, until the part's new run takes its journal. */
+  awaitsReplay(row: number): boolean {
+    return this.#runs.hasFlag(row, Flag.REPLAYED) && this.has(row);
+  }
+
+  /**
+   * Call this when a run has ended and is no dead letter. Its journal then only serves queries, and goes when the
+   * journals of later runs need the room.
+   */
+  retire(row: number): void {
+    const journal = this.of(row);
+    if (journal === undefined || this.awaitsReplay(row)) return;
+    const size = 1 + journal.length + (journal.inbox?.length ?? 0) + Math.floor(journal.bytes / 1_024);
+    this.#retired.set(row, size);
+    this.#retiredSize += size;
+    if (this.#retiredSize <= retiredSizeMax) return;
+    // Make room for many, because a new iterator must skip what was deleted at the front of the map.
+    for (const oldest of this.#retired.keys()) {
+      if (this.#retiredSize <= 0.9 * retiredSizeMax) break;
+      this.#willLose(oldest);
+      this.remove(oldest);
+      this.forgotten.add(oldest);
+    }
+  }
+
+  remove(row: number): void {
+    if (this.forgotten.size > 0) this.forgotten.delete(row);
+    if (this.#retired.size > 0) {
+      this.#retiredSize -= this.#retired.get(row) ?? 0;
+      this.#retired.delete(row);
+    }
+    if (this.#byFormerRun.size > 0) for (const id of this.of(row)?.formerRuns ?? []) this.#byFormerRun.delete(id);
+    if (this.loans.size > 0) this.loans.delete(row);
+    this.#byRow.delete(row);
+  }
+
+  /** When the run's latest attempt was due. The run table has the time of its latest resumption. */
+  dueMs(row: number): number {
+    return this.#began(row)?.dueMs ?? this.#runs.due.get(row);
+  }
+
+  /** When the run's latest attempt began. The run table has the time of its latest lease. */
+  startedMs(row: number): number {
+    return this.#began(row)?.startedMs ?? this.#runs.started.get(row);
+  }
+
+  #began(row: number): Journal['began'] {
+    const bytes = this.#byRow.packedOf(row);
+    if (bytes === undefined) return this.of(row)?.began;
+    const outline = outlineOf(bytes);
+    return outline.startedMs === 0 ? undefined : outline;
+  }
+
+  /** True if a cancelled run is suspended until its children have stopped. */
+  awaitsChildren(row: number): boolean {
+    return this.isSuspended(row) && (this.#byRow.summaryOf(row) & Summary.CHILDREN_STOP) !== 0;
+  }
+
+  hasEntries(row: number): boolean {
+    return (this.#byRow.summaryOf(row) & Summary.ENTRIES) !== 0;
+  }
+
+  isSuspended(row: number): boolean {
+    return (this.#byRow.summaryOf(row) & Summary.SUSPENDED) !== 0;
+  }
+
+  isResumed(row: number): boolean {
+    return (this.#byRow.summaryOf(row) & Summary.RESUMED) !== 0;
+  }
+
+  /** True if an attempt of the run has begun and not ended: the run is leased, or is between two leases of that attempt. */
+  isUnderway(row: number): boolean {
+    return this.#runs.isLeased(row) || this.isResumed(row);
+  }
+}

@@ -1,0 +1,203 @@
+/** A journal as the bytes of a `SavedJournal`. What is needed of all journals at once is read without decoding them. */
+import { FieldReader, range } from '../../../../net/wire/fields.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Writer } from '../../../../net/wire/protobuf.js';
+import { packNumbers, unpackNumbersInto } from '../checkpoints/packed-numbers.js';
+import { Journal, type Signal, type Wait, type WaitTimes } from './journal.js';
+import { SmallMap } from './small-map.js';
+
+export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8 } as const;
+
+// biome-ignore format: a table
+const Tag = {
+  RUN: 1 * 8, ENTRIES: 4 * 8 + 2, WAITS: 5 * 8 + 2, INBOX: 6 * 8 + 2, IS_SUSPENDED: 7 * 8, IS_RESUMED: 8 * 8,
+  STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2,
+  WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
+  SIGNAL_AT: 1 * 8,
+} as const;
+
+const reader = new FieldReader();
+const inner = new FieldReader();
+const field = range();
+const times = { id: 0, dueMs: 0, sinceMs: 0 };
+
+/** Reused arrays by their length, because making a typed array takes longer than reading a short journal. */
+const arrays: Float64Array[] = [];
+const arrayOf = (length: number): Float64Array =>
+  length > 192 ? new Float64Array(length) : (arrays[length] ??= new Float64Array(length));
+
+export function summaryOf({ length, isSuspended, isResumed, stoppingChildren }: Journal): number {
+  return (
+    (length > 0 ? Summary.ENTRIES : 0) |
+    (isSuspended ? Summary.SUSPENDED : 0) |
+    (isResumed ? Summary.RESUMED : 0) |
+    (stoppingChildren > 0 ? Summary.CHILDREN_STOP : 0)
+  );
+}
+
+export interface Outline extends Pick<taskd.SavedJournal, 'run' | 'startedMs' | 'dueMs'> {
+  summary: number;
+  hasFormerRuns: boolean;
+}
+
+/** Throws a RangeError if the message is malformed. */
+export function outlineOf(bytes: Uint8Array): Outline {
+  const outline: Outline = { run: 0, startedMs: 0, dueMs: 0, summary: 0, hasFormerRuns: false };
+  for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+    const tag = reader.number();
+    if (tag === Tag.RUN) outline.run = reader.number();
+    else if (tag === Tag.STARTED_MS) outline.startedMs = reader.number();
+    else if (tag === Tag.DUE_MS) outline.dueMs = reader.number();
+    else if (tag === Tag.IS_SUSPENDED) outline.summary |= reader.number() && Summary.SUSPENDED;
+    else if (tag === Tag.IS_RESUMED) outline.summary |= reader.number() && Summary.RESUMED;
+    else if (tag === Tag.STOPPING_CHILDREN) outline.summary |= reader.number() && Summary.CHILDREN_STOP;
+    else if (tag === Tag.ENTRIES) {
+      reader.range(field);
+      // An empty list has only its length.
+      if (field.end - field.start > 1) outline.summary |= Summary.ENTRIES;
+    } else {
+      if (tag === Tag.FORMER_RUNS) outline.hasFormerRuns = true;
+      reader.skip(tag);
+    }
+  }
+  if (!reader.isWhole) throw new RangeError('a journal is cut off');
+  return outline;
+}
+
+export function addRecordsIn(bytes: Uint8Array, offsets: { push(offset: number): void }): void {
+  for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+    const tag = reader.number();
+    if (tag === Tag.ENTRIES) {
+      reader.range(field);
+      const numbers = unpackNumbersInto(bytes.subarray(field.start, field.end), arrayOf);
+      for (let i = 0; i < numbers.length / 3; i++) offsets.push(numbers[i]!);
+    } else if (tag === Tag.INBOX) {
+      for (enter(bytes); inner.hasMore; ) {
+        const innerTag = inner.number();
+        if (innerTag === Tag.SIGNAL_AT) offsets.push(inner.number());
+        else inner.skip(innerTag);
+      }
+    } else reader.skip(tag);
+  }
+}
+
+export function eachWaitIn(bytes: Uint8Array, visit: (wait: WaitTimes) => void): void {
+  for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+    const tag = reader.number();
+    if (tag === Tag.WAITS) visit(readWait(bytes));
+    else reader.skip(tag);
+  }
+}
+
+function readWait(bytes: Uint8Array): WaitTimes {
+  times.id = times.sinceMs = 0;
+  times.dueMs = -1;
+  for (enter(bytes); inner.hasMore; ) {
+    const tag = inner.number();
+    if (tag === Tag.WAIT_ID) times.id = inner.number();
+    else if (tag === Tag.WAIT_DUE_MS) times.dueMs = inner.number();
+    else if (tag === Tag.WAIT_SINCE_MS) times.sinceMs = inner.number();
+    else inner.skip(tag);
+  }
+  return times;
+}
+
+/** Makes `inner` read the nested message at which `reader` stands. */
+function enter(bytes: Uint8Array): void {
+  reader.range(field);
+  inner.begin(bytes, field.start, field.end);
+}
+
+export function encodeJournal(journal: Journal, writer: Writer): void {
+  const { run, length } = journal;
+  const numbers = arrayOf(3 * length);
+  for (let i = 0; i < length; i++) {
+    const { at, closes, appendMs } = journal.at(i);
+    numbers[i] = at;
+    numbers[length + i] = closes;
+    numbers[2 * length + i] = appendMs;
+  }
+  const waits: taskd.SavedWait.$Properties[] = [];
+  for (const { id, kind, name, dueMs, sinceMs, isSpared = null } of journal.waits?.values() ?? []) {
+    waits.push({ id, kind, name, dueMs: dueMs < 0 ? null : dueMs, sinceMs, isSpared });
+  }
+  const saved: taskd.SavedJournal.$Properties = {
+    run,
+    entries: packNumbers(numbers),
+    waits,
+    inbox: journal.inbox ?? null,
+    signalKeys: journal.signalKeys === undefined ? null : [...journal.signalKeys],
+    seenEntries: journal.seenEntries,
+    dueMs: journal.began?.dueMs ?? null,
+    startedMs: journal.began?.startedMs ?? null,
+    originRun: journal.originRun,
+    originMs: journal.originMs,
+    isSuspended: journal.isSuspended,
+    isResumed: journal.isResumed,
+    idleSuspensions: journal.idleSuspensions,
+    steps: journal.steps,
+    hasFailedLate: journal.hasFailedLate,
+    bytes: journal.bytes,
+    busyMs: journal.busyMs,
+    isWoken: journal.isWoken,
+    stoppingChildren: journal.stoppingChildren,
+    compensatesSinceMs: journal.compensatesSinceMs,
+    answeredEntries: journal.answeredEntries,
+    heldCaller: journal.heldCaller,
+    stored: journal.stored ?? null,
+    redoSteps: journal.redoSteps ?? null,
+    redoIfFailed: journal.redoIfFailed ?? null,
+    failedCalls: journal.failedCalls ?? null,
+    formerRuns: journal.formerRuns ?? null,
+    places: journal.places === undefined ? null : [...journal.places].flat(),
+    taken: journal.taken ?? null,
+    tries: journal.tries === undefined ? null : Array.from(journal.tries, ([name, ids]) => ({ name, ids })),
+  };
+  taskd.SavedJournal.encode(saved, writer);
+}
+
+export function decodeJournal(bytes: Uint8Array): Journal {
+  const saved = taskd.SavedJournal.decode(bytes);
+  const numbers = unpackNumbersInto(saved.entries, arrayOf);
+  const length = numbers.length / 3;
+  const entries: number[] = [];
+  for (let i = 0; i < length; i++) entries.push(numbers[i]!, numbers[length + i]!, numbers[2 * length + i]!);
+  const journal = new Journal(saved.run, saved.originMs, entries);
+  for (const { id, kind, name, dueMs, sinceMs, isSpared } of saved.waits as taskd.SavedWait[]) {
+    const wait: Wait = { id, kind, name, dueMs: dueMs ?? -1, sinceMs };
+    if (isSpared) wait.isSpared = true;
+    (journal.waits ??= new SmallMap()).set(id, wait);
+  }
+  journal.inbox = restoredSignals(saved.inbox);
+  journal.taken = restoredSignals(saved.taken);
+  for (const { name, ids } of saved.tries as taskd.SavedTries[]) (journal.tries ??= new Map()).set(name, ids);
+  const { places } = saved;
+  for (let i = 0; i < places.length; i += 2) (journal.places ??= new Map()).set(places[i]!, places[i + 1]!);
+  if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
+  if (saved.redoSteps.length > 0) journal.redoSteps = saved.redoSteps;
+  if (saved.redoIfFailed.length > 0) journal.redoIfFailed = saved.redoIfFailed;
+  if (saved.failedCalls.length > 0) journal.failedCalls = saved.failedCalls;
+  if (saved.signalKeys.length > 0) journal.signalKeys = new Set(saved.signalKeys);
+  if (saved.stored.length > 0) journal.stored = saved.stored;
+  journal.originRun = saved.originRun;
+  journal.isSuspended = saved.isSuspended;
+  journal.isResumed = saved.isResumed;
+  journal.idleSuspensions = saved.idleSuspensions;
+  journal.steps = saved.steps;
+  journal.hasFailedLate = saved.hasFailedLate;
+  journal.bytes = saved.bytes;
+  journal.busyMs = saved.busyMs;
+  journal.isWoken = saved.isWoken;
+  journal.stoppingChildren = saved.stoppingChildren;
+  journal.compensatesSinceMs = saved.compensatesSinceMs;
+  journal.answeredEntries = saved.answeredEntries;
+  journal.seenEntries = saved.seenEntries ?? null;
+  if (saved.startedMs !== 0) journal.began = { dueMs: saved.dueMs, startedMs: saved.startedMs };
+  journal.heldCaller = saved.heldCaller ?? null;
+  return journal;
+}
+
+function restoredSignals(saved: readonly taskd.SavedSignal.$Properties[]): Signal[] | undefined {
+  if (saved.length === 0) return undefined;
+  return (saved as taskd.SavedSignal[]).map(({ at, name, appendMs }) => ({ at, name, appendMs }));
+}
