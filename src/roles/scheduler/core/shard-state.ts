@@ -207,7 +207,7 @@ export class ShardState {
   readonly compensations: Compensations = new Compensations(this);
   readonly waitTimers: WaitTimers = new WaitTimers(this.runs, this.journals);
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
-  readonly traces: Traces = new Traces();
+  readonly traces: Traces = new Traces(this.runs);
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
   readonly outputs: RunOutputs = new RunOutputs(this);
   readonly logClock: LogClock = new LogClock();

@@ -27,7 +27,7 @@ import { appSection, idempotencyKeySection } from '../saved-apps.js';
 import type { ShardState } from '../shard-state.js';
 import { journalSection } from '../steps/saved-journals.js';
 import type { LogSpace } from './log-space.js';
-import { type Loading, type Section, textSection } from './section.js';
+import type { Loading, Section } from './section.js';
 
 /** The state is encoded in parts, to limit memory use. This is the default of `Section.partEntriesMax`. */
 const partEntriesMax = 256;
@@ -72,7 +72,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     runKeys: runKeySection(state),
     attempts: state.pastAttempts,
     outputs: state.outputs,
-    traces: textSection(state.traces.byRun),
+    traces: state.traces,
     problems: problemSection(state),
     requestIds: state.requests,
     audit: state.audit,

@@ -36,16 +36,6 @@ export interface Loading {
 
 export type IndexColumn = 'queue' | 'spec' | 'policy' | 'worker' | 'job';
 
-/** The section of a map from run ids to texts. */
-export function textSection(texts: Map<number, string>): Section<taskd.SavedText.$Properties> {
-  return {
-    *saved() {
-      for (const [offset, text] of texts) yield { offset, text };
-    },
-    restore: ({ offset, text }: taskd.SavedText) => texts.set(offset, text),
-  };
-}
-
 /** Copies the fields that a state and its message have in common, in either direction. Returns `to`. */
 export function copyFields<To, Name extends keyof To>(
   names: readonly Name[],

@@ -1,3 +1,8 @@
+import { isBreak } from '../../../../base/sliced.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { RowBytes } from './row-bytes.js';
+import type { RunTable } from './run-table.js';
+
 /** A W3C traceparent has 55 characters. The limit leaves room for future versions. */
 const lengthMax = 200;
 const runsMax = 100_000;
@@ -5,26 +10,51 @@ const fromUtf8 = new TextDecoder();
 
 /** Trace contexts of unfinished runs. Holds at most `runsMax` contexts, and ignores new ones when full. */
 export class Traces {
-  readonly byRun: Map<number, string> = new Map<number, string>();
+  readonly #runs: RunTable;
+  readonly #byRow = new RowBytes();
+
+  constructor(runs: RunTable) {
+    this.#runs = runs;
+  }
 
   /** Like `offer`, for the context in `bytes` from `start` to `end`. */
   add(run: number, bytes: Uint8Array, { start, end }: { readonly start: number; readonly end: number }): void {
-    if (start === end || end - start > lengthMax || this.byRun.size >= runsMax) return;
-    this.offer(run, fromUtf8.decode(bytes.subarray(start, end)));
+    const row = this.#rowFor(run, end - start);
+    if (row !== 0) this.#byRow.add(row, bytes.subarray(start, end));
   }
 
   /** Stores the run's context, unless it has one. Ignores an empty or overlong context. */
   offer(run: number, traceparent: string): void {
-    if (traceparent === '' || traceparent.length > lengthMax || this.byRun.size >= runsMax) return;
-    if (!this.byRun.has(run)) this.byRun.set(run, traceparent);
+    const row = this.#rowFor(run, traceparent.length);
+    if (row !== 0) this.#byRow.add(row, Buffer.from(traceparent));
   }
 
   /** The run's trace context, or an empty string. */
   of(run: number): string {
-    return this.byRun.size === 0 ? '' : (this.byRun.get(run) ?? '');
+    const bytes = this.#byRow.size === 0 ? undefined : this.#byRow.get(this.#runs.find(run));
+    return bytes === undefined ? '' : fromUtf8.decode(bytes);
   }
 
   ended(run: number): void {
-    if (this.byRun.size > 0) this.byRun.delete(run);
+    if (this.#byRow.size > 0) this.#byRow.delete(this.#runs.find(run));
+  }
+
+  *saved(rows: Uint32Array): Generator<taskd.SavedText.$Properties | undefined> {
+    for (let index = 0; this.#byRow.size > 0 && index < rows.length; index++) {
+      const bytes = this.#byRow.get(rows[index]!);
+      if (bytes !== undefined) yield { offset: this.#runs.id.get(rows[index]!), text: fromUtf8.decode(bytes) };
+      if (isBreak(index)) yield;
+    }
+  }
+
+  restore({ offset, text }: taskd.SavedText): void {
+    this.offer(offset, text);
+  }
+
+  /** Returns the run's row if it takes a context of this length, otherwise 0. */
+  #rowFor(run: number, length: number): number {
+    if (length === 0 || length > lengthMax || this.#byRow.size >= runsMax) return 0;
+    const row = this.#runs.find(run);
+    return this.#byRow.has(row) ? 0 : row;
   }
 }

@@ -37,6 +37,9 @@ t.test('a packed journal keeps its records, and each of its waits is closed once
     t.same(closed(), [ids[2]]);
     shard.pass(301);
     t.same(closed(), [ids[2], ids[3], ids[1]]);
-    t.equal(shard.log.flatMap(({ records }) => records).filter(({ type }) => type === taskd.RecordType.STEP_DUE).length, 2);
+    t.equal(
+      shard.log.flatMap(({ records }) => records).filter(({ type }) => type === taskd.RecordType.STEP_DUE).length,
+      2,
+    );
   }
 });
