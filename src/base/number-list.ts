@@ -37,6 +37,13 @@ export class NumberList {
     return values;
   }
 
+  /** Like `takeSortedSet`, but leaves the list as it is. */
+  *sortedSet(): Sliced<Float64Array> {
+    const copy = new NumberList();
+    yield* this.each((value) => copy.push(value));
+    return yield* copy.takeSortedSet();
+  }
+
   /** Returns the numbers in ascending order, without repeats and negative numbers. Leaves the list empty. */
   *takeSortedSet(): Sliced<Float64Array> {
     const length = this.#length;

@@ -23,7 +23,14 @@ function stage(shardNumber = 0) {
   const runtime = { clock, logger: silentLogger } as unknown as Runtime;
   const shard = new TwinShard();
   const log = { append: async (records: NewRecord[]) => [shard.append(records, BatchClass.OWNER)] };
-  const fake = { shard: shardNumber, state: 'active', core: shard.core, log, planEffects() {} };
+  const fake = {
+    shard: shardNumber,
+    state: 'active',
+    core: shard.core,
+    log,
+    standstill: { isOn: false },
+    planEffects() {},
+  };
   return { clock, runtime, logs: new MemoryLogs(runtime), shard, log, fake, driver: fake as unknown as ShardDriver };
 }
 

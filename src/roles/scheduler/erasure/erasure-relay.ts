@@ -10,8 +10,6 @@
 
 import { digestBytes, digestsIn } from '../../../base/digest.js';
 import { loggedText } from '../../../base/logged-error.js';
-import { NumberList } from '../../../base/number-list.js';
-import type { Sliced } from '../../../base/sliced.js';
 import { historyTopicBytes } from '../../../model/history-limits.js';
 import { historyTopicName } from '../../../model/system-topics.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -129,7 +127,7 @@ export class ErasureRelay {
           part.map((each) => ({ ...about(entry), ...each })),
         );
       }
-      const offsets = await inSlices(this.#runtime.clock, sortedCopy(entry.records));
+      const offsets = await inSlices(this.#runtime.clock, entry.records.sortedSet());
       for await (const artifacts of artifactsIn(driver, offsets)) {
         await this.#append(driver, [{ ...about(entry), artifacts, artifactsMs: entry.appendMs }]);
       }
@@ -167,12 +165,6 @@ function* byTime(digests: readonly DatedDigest[]): Generator<Pick<Erasure, 'arti
     for (const part of inParts(hexes, recordDigestsMax))
       yield { artifacts: Buffer.from(part.join(''), 'hex'), artifactsMs };
   }
-}
-
-function* sortedCopy(offsets: NumberList): Sliced<Float64Array> {
-  const copy = new NumberList();
-  yield* offsets.each((offset) => copy.push(offset));
-  return yield* copy.takeSortedSet();
 }
 
 /** Yields the digests that the records at these offsets name, joined in parts. */

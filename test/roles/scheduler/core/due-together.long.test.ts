@@ -94,3 +94,17 @@ t.test("an app's first use of overlap is replayed with breaks, and finds the ear
   t.equal(h.state(earlier), RunState.CANCELLED);
   t.notOk(batches.some((batch) => h.core.mayTakeLong(batch)));
 });
+
+t.test('of very many ordered keys, the stats find the run that has waited longest, and keep it', async (t) => {
+  const h = owning();
+  const ordered = (key: number) => encode.submit({ processor: 'unserved', policy: { key: `${key}`, ordered: true } });
+  const keys = Array.from({ length: 4 * count }, (_, key) => key);
+  const firsts = [...keys, -1].map((key) => encode.submit({ delayMs: 1e9, policy: { key: `${key}`, ordered: true } }));
+  h.append(firsts, BatchClass.CLIENT);
+  const dueMs = h.wallMs;
+  h.append([ordered(-1)], BatchClass.CLIENT);
+  h.nowMs += 1_000;
+  h.append(keys.map(ordered), BatchClass.CLIENT);
+  const oldest = Array.from({ length: 8 }, () => [...h.core.facts.queues()][0]!.oldestDueMs);
+  t.same(oldest.slice(3), new Array(5).fill(dueMs));
+});

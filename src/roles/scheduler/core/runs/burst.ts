@@ -1,5 +1,6 @@
 import { NumberList } from '../../../../base/number-list.js';
 import type { Sliced } from '../../../../base/sliced.js';
+import { lastAtMost } from '../checkpoints/log-space.js';
 
 /** The ids of many runs of one app that the record at the offset `cause` has ended. See `EndedRuns`. */
 export class Burst {
@@ -29,20 +30,11 @@ export class Burst {
 
   /** Call this when the record is completely replayed. */
   *sorting(): Sliced {
-    const copy = new NumberList();
-    yield* this.ids.each((id) => copy.push(id));
-    this.#sorted = yield* copy.takeSortedSet();
+    this.#sorted = yield* this.ids.sortedSet();
   }
 
   /** The ids above `run`, in ascending order. The burst must be sorted. */
   above(run: number): Float64Array {
-    const sorted = this.#sorted!;
-    let low = 0;
-    for (let high = sorted.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if (sorted[middle]! <= run) low = middle + 1;
-      else high = middle;
-    }
-    return sorted.subarray(low);
+    return this.#sorted!.subarray(lastAtMost(this.#sorted!, run) + 1);
   }
 }

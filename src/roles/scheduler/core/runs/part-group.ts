@@ -15,6 +15,7 @@
  * of them succeeds, the group is *repaired*, and the owner replays the parent (ParentReplay).
  */
 
+import { LargeMap } from '../../../../base/large-map.js';
 import { hasParts } from '../../../../model/policy-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { OptionalColumn } from './columns.js';
@@ -160,7 +161,7 @@ export class RunRelations {
   /** For a replay: see `RunLinks.originals`. */
   readonly originals: Map<number, readonly number[]> = new Map<number, readonly number[]>();
   /** The row of each call's latest run, by `Caller.originRun`. Replay must not read it, because it has ended runs. */
-  readonly latestChildren: Map<number, number> = new Map<number, number>();
+  readonly latestChildren: LargeMap<number, number> = new LargeMap<number, number>();
 
   /**
    * For each run that was created for a fire of a job: the planned time of that fire. The run's due time can't serve

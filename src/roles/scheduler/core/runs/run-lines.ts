@@ -30,12 +30,17 @@ interface LineState {
   readonly relations: RunRelations;
 }
 
+const visitedLinesMax = 16_384;
+
 /** The lines of one kind. */
 class Lines {
   readonly #nameOf: (row: number) => string;
   readonly #lists = new NamedLists();
   /** The second run of each line that has one, by itself. */
-  readonly seconds = new LargeMap<number, number>();
+  readonly #seconds = new LargeMap<number, number>();
+  #cursor: Iterator<number, undefined> | undefined;
+  /** `someSeconds` always includes these rows, while they are second. */
+  oldest: readonly number[] = [];
 
   constructor(nameOf: (row: number) => string) {
     this.#nameOf = nameOf;
@@ -68,14 +73,28 @@ class Lines {
     const previous = lists.previous(row);
     const next = lists.next(row);
     lists.remove(row);
-    this.seconds.delete(previous === 0 ? next : row);
+    this.#seconds.delete(previous === 0 ? next : row);
     this.#noteIfSecond(previous === 0 ? lists.next(next) : next);
     return previous === 0 ? next : 0;
   }
 
+  someSeconds(): Iterable<number> {
+    if (this.#seconds.size <= visitedLinesMax) {
+      this.#cursor = undefined;
+      return this.#seconds.values();
+    }
+    const rows = new Set(this.oldest.filter((row) => this.#seconds.get(row) !== undefined));
+    for (let i = 0; i < visitedLinesMax; i++) {
+      const row = this.#cursor?.next().value;
+      if (row === undefined) this.#cursor = this.#seconds.values();
+      else rows.add(row);
+    }
+    return rows;
+  }
+
   #noteIfSecond(row: number): void {
     const previous = this.previous(row);
-    if (previous !== 0 && this.previous(previous) === 0) this.seconds.set(row, row);
+    if (previous !== 0 && this.previous(previous) === 0) this.#seconds.set(row, row);
   }
 }
 
@@ -135,12 +154,21 @@ export class RunLines {
     return { code, run: this.#state.runs.id.get(lines.first(row)), key: this.#keyOf(row) };
   }
 
-  /** Visits the due runs that wait only for the first run of a line. Each stands for the rest of its line. */
+  /**
+   * Visits the due runs that wait only for the first run of a line. Each stands for the rest of its line. Of very many
+   * lines, each call visits the next `visitedLinesMax`, and the oldest run of each ready queue that earlier calls have seen.
+   */
   eachNext(visit: (row: number) => void): void {
+    const { runs } = this.#state;
     for (const lines of [this.#ordered, this.#rivals]) {
-      for (const row of lines.seconds.values()) {
-        if (this.#state.runs.hasPlace(row, Place.HELD) && this.#blocking(row) === lines) visit(row);
+      const oldest = new Map<number, number>();
+      for (const row of lines.someSeconds()) {
+        if (!runs.hasPlace(row, Place.HELD) || this.#blocking(row) !== lines) continue;
+        const before = oldest.get(runs.queue.get(row));
+        if (before === undefined || runs.due.get(row) < runs.due.get(before)) oldest.set(runs.queue.get(row), row);
+        visit(row);
       }
+      lines.oldest = [...oldest.values()];
     }
   }
 

@@ -361,11 +361,6 @@ export class RunTable {
     this.places.set(row, this.places.get(row) & ~place);
   }
 
-  /** Calls `visit` with each run, in no particular order. */
-  each(visit: (row: number) => void): void {
-    for (let row = 1; row < this.#used; row++) if (this.id.get(row) >= 0) visit(row);
-  }
-
   /** Calls `visit` with each run, in no particular order. It may miss runs that are added meanwhile. */
   eachRow(visit: (row: number) => void): Sliced {
     return eachBelow(this.#used, (row) => {

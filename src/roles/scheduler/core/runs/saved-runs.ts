@@ -8,10 +8,8 @@ import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { IndexColumn, Loading, Section } from '../checkpoints/section.js';
-import { inParts } from '../checkpoints/section.js';
 import { linkJob } from '../jobs/saved-jobs.js';
 import { runPayload, type ShardState } from '../shard-state.js';
-import { chunkRows } from './columns.js';
 import type { PolicyTable } from './policy-table.js';
 import { Flag, Mark, Place, type RunTable, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
@@ -184,27 +182,34 @@ function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.Save
     const stage = runs.hasPlace(head, Place.AT_GATE) ? 3 : runs.hasPlace(head, Place.BEHIND_KEY) ? 2 : 1;
     heads[runs.hasMark(head, Mark.OFF_QUEUE) ? 0 : stage]!.push(head);
   });
-  let due: number[] = [];
+  const due: number[] = [];
+  const endedIds: number[] = [];
+  // Schedulers with earlier rules take only one entry.
+  const idsMax = state.rules < replayRulesTogether ? Number.POSITIVE_INFINITY : partRunsMax;
   for (const stage of heads) {
     for (let i = 0; i < stage.length; i++) {
       for (let row = stage.at(i); row !== 0; row = runs.next.get(row)) {
         if (isBreak(due.push(runs.id.get(row)))) yield;
-        // Schedulers with earlier rules take only one such entry.
-        if (due.length < partRunsMax || state.rules < replayRulesTogether) continue;
-        yield { due: packNumbers(due) };
-        due = [];
+        if (due.length === idsMax) yield { due: packNumbers(due.splice(0)) };
       }
     }
   }
-  const oldestFirst = (list: { walkBack(visit: (row: number) => boolean): void }): Uint8Array => {
+  for (const id of ended.inBursts()) {
+    if (isBreak(endedIds.push(id))) yield;
+    if (endedIds.length === idsMax) yield { ended: packNumbers(endedIds.splice(0)) };
+  }
+  const oldestFirst = (list: { walkBack(visit: (row: number) => boolean): void }): number[] => {
     const ids: number[] = [];
     list.walkBack((row) => ids.push(runs.id.get(row)) > 0);
-    return packNumbers(ids.reverse());
+    return ids.reverse();
   };
-  for (const ids of inParts(ended.inBursts(), chunkRows)) yield { ended: packNumbers(ids) };
   const forgotten = Array.from(journals.forgotten, (row) => runs.id.get(row));
-  const forgottenJournals = forgotten.length === 0 ? null : packNumbers(forgotten);
-  yield { due: packNumbers(due), dead: oldestFirst(deadLetters), ended: oldestFirst(ended), forgottenJournals };
+  yield {
+    due: packNumbers(due),
+    dead: packNumbers(oldestFirst(deadLetters)),
+    ended: packNumbers(endedIds.concat(oldestFirst(ended))),
+    forgottenJournals: forgotten.length === 0 ? null : packNumbers(forgotten),
+  };
 }
 
 function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly taskd.SavedOrder[]): Sliced {
