@@ -24,7 +24,8 @@ import { TrimmedLogs } from './trimmed-logs.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
 const shards = 2;
-const apps = ['alpha', 'beta'];
+/** One more than there are shards, so that two apps share one. */
+const apps = ['alpha', 'beta', 'gamma'];
 
 /** The arguments of a run. They say how its processor must behave. */
 interface Task {

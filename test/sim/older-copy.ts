@@ -12,13 +12,15 @@ const address = { host: '127.0.0.1', port: 7400 };
 const servers = [address];
 const stepMs = 120_000;
 
-/** A simulated cluster with one shard, in which a test copies the broker's data folder and puts the copy back. */
+/** A simulated cluster in which a test copies the broker's data folder and puts the copy back. */
 export class CopiedCluster {
   readonly world: SimWorld = new SimWorld(1);
+  readonly #shards: number;
   #dataFolder = '/data';
 
   /** `isApart`: the scheduler has its own process. */
-  constructor(isApart: boolean) {
+  constructor(isApart: boolean, shards = 1) {
+    this.#shards = shards;
     this.#serve('server', ['nameserver', 'broker', ...(isApart ? [] : (['scheduler'] as const))], address.port);
     if (isApart) this.#serve('scheduler', ['scheduler'], address.port + 1);
   }
@@ -87,7 +89,13 @@ export class CopiedCluster {
 
   #serve(name: string, roles: readonly Role[], port: number): void {
     this.world.process(name).start(async (runtime) => {
-      const options = { nameServers: servers, nodeId: undefined, listen: { ...address, port }, roles, shards: 1 };
+      const options = {
+        nameServers: servers,
+        nodeId: undefined,
+        listen: { ...address, port },
+        roles,
+        shards: this.#shards,
+      };
       await startRoles(runtime, { ...options, dataFolder: this.#dataFolder }, new MetricSet());
     });
   }

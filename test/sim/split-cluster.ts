@@ -20,6 +20,7 @@ import { OneRunEach } from './one-run-each.js';
 const shards = 3;
 const slots = 3;
 const app = 'hot';
+/** All shards are empty when the app is created, so the hash decides. */
 const home = keyPartition(Buffer.from(app), shards);
 
 /** The arguments of a run. They say how its processor must behave. */

@@ -101,8 +101,9 @@ export class ShardSet {
     const leasesTotal = (shard: number): number => this.drivers[shard]?.core.leasesTotal ?? 0;
     const group = deps.group({ nodeId: host.nodeId, jobsTopic: jobsTopicName, jobsTopicId, leasesTotal });
     const check = knownTypes(runtime, 'the list of apps', taskd.RecordType);
-    const apps = new AppDirectory(deps.taskLog(topics.apps.topicId, 0), partitions, check);
+    const apps = new AppDirectory(runtime.clock, deps.taskLog(topics.apps.topicId, 0), partitions, check);
     apps.onReplaced = host.logReplaced;
+    apps.isRemoved = ({ shard, appId }) => this.drivers[shard]!.core.views.app(appId)?.isDeleted === true;
     apps.admit = (count) => options.memory?.admitApp(count);
     this.topics = topics;
     this.apps = apps;

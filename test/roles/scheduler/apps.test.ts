@@ -51,10 +51,10 @@ t.test('replay never throws, even for random bytes', (t) => {
   t.end();
 });
 
-t.test('two directories on the same log agree, and each writes one record for simultaneous calls', async (t) => {
+t.test('two directories on the same log agree, and simultaneous calls share their records', async (t) => {
   const clock = new ManualClock();
   const log = new MemoryTaskLog(clock);
-  const [one, two] = [new AppDirectory(log, 8), new AppDirectory(log, 8)];
+  const [one, two] = [new AppDirectory(clock, log, 8), new AppDirectory(clock, log, 8)];
   await t.rejects(one.resolve('shop', true), { code: ErrorCode.NOT_READY });
   one.start();
   two.start();
@@ -66,12 +66,11 @@ t.test('two directories on the same log agree, and each writes one record for si
   const answers = await Promise.all(asked);
   t.same(answers[0], answers[1]);
   t.same(answers[0], answers[2]);
-  t.equal(log.nextOffset, 2, 'one record from each directory');
-  t.equal(answers[0]!.shard, taskd.AppBind.decode(appBind('shop', 8).value!).shard);
+  t.equal(log.nextOffset, 4, 'a reservation and a binding from each directory');
   t.same(await two.resolve('shop', false), answers[0]);
   t.same(one.list(), [answers[0]]);
   t.equal(one.nameOf(answers[0]!.appId), 'shop');
-  const late = new AppDirectory(log, 16);
+  const late = new AppDirectory(clock, log, 16);
   late.start();
   await clock.settle();
   t.same(await late.resolve('shop', false), answers[0], 'the app keeps its shard, although there are more shards now');
@@ -82,9 +81,9 @@ t.test('two directories on the same log agree, and each writes one record for si
 t.test('a name with outer white space creates no app, but a stored app with such a name still works', async (t) => {
   const clock = new ManualClock();
   const log = new MemoryTaskLog(clock);
-  const directory = new AppDirectory(log, 8);
+  const directory = new AppDirectory(clock, log, 8);
   t.teardown(() => directory.stop());
-  void log.append([appBind('mail ', 8)], BatchClass.OWNER);
+  void log.append([appBind('mail ', 3)], BatchClass.OWNER);
   directory.start();
   await clock.settle();
   t.match(await directory.resolve('mail ', true), { name: 'mail ' });

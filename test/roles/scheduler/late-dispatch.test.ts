@@ -5,7 +5,7 @@ import { appStats } from '../../../src/net/wire/methods.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
 import type { LogReader } from '../../../src/storage/state-machine/task-log.js';
 import t from '../../support/tap.js';
-import { Rig } from './rig.js';
+import { firstAppId, Rig } from './rig.js';
 
 t.test('a run that is cancelled while its arguments are read from the log never starts', async (t) => {
   const rig = new Rig();
@@ -63,7 +63,7 @@ t.test('a run that is cancelled while its arguments are read from the log never 
   const [offset] = await log.append([cancel], BatchClass.CLIENT);
   const connection = await dial(rig.runtime, rig.address!, { clientId: 'asker', kind: 'client' });
   t.teardown(() => connection.close());
-  await connection.call(appStats, { shard, appId: 0, atLeast: offset! });
+  await connection.call(appStats, { shard, appId: firstAppId, atLeast: offset! });
   isOpen = true;
   for (const release of held.splice(0)) release();
   const { state } = await client.runs.result(formatRunId(shard, run!), 5_000);

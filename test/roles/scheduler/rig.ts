@@ -24,6 +24,8 @@ import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { MemoryTaskLog } from '../../support/memory-task-log.js';
 
 export const shards = 4;
+/** The binding of the first app follows its reservation. */
+export const firstAppId = 1;
 const appsTopicId = 1;
 const jobsTopicId = 2;
 const runLogsTopicId = 3;

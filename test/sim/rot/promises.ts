@@ -5,7 +5,8 @@ import type { Random } from '../../../src/runtime/random.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import type { Loss } from '../../../src/storage/state-machine/damaged-log.js';
 
-export const apps: readonly string[] = ['alpha', 'beta'];
+/** One more than there are shards, so that two apps share one. */
+export const apps: readonly string[] = ['alpha', 'beta', 'gamma'];
 const dayMs = 86_400_000;
 
 export interface Task {

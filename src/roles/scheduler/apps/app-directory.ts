@@ -2,12 +2,14 @@ import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../../base/err
 import { nameLengthMax } from '../../../base/limits.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import type { Clock } from '../../../runtime/clock.js';
+import { inSlices } from '../../../runtime/slices.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { RecordHeader } from '../../../storage/batch/record.js';
 import { type Shard, ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import { needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { BatchCheck } from '../../../storage/state-machine/unknown-records.js';
-import { AppTable, appBind, appsMax, type BoundApp, isAppName } from './app-table.js';
+import { AppTable, appBind, appReservation, appsMax, type BoundApp, isAppName } from './app-table.js';
 import { SplitTable } from './split-table.js';
 
 /** Looks up and creates apps in the topic taskd.apps, which assigns each app to its shards. */
@@ -16,19 +18,23 @@ export class AppDirectory {
   onReplaced: () => void = () => {};
   /** Gets the number of apps, and throws if there is no memory for another. */
   admit: (count: number) => void = () => {};
+  /** Only its shard knows whether an app was removed. Such an app doesn't count when a new one is placed. */
+  isRemoved: (app: BoundApp) => boolean = () => false;
   readonly splits: SplitTable;
   readonly #table: AppTable;
   readonly #runtime: ShardRuntime<BoundApp | undefined>;
-  readonly #shards: number;
+  readonly #clock: Clock;
   /** The append time of each app's `AppBind` record, by app id. */
   readonly #createdMs = new Map<number, number>();
   /** `AppBind` writes in flight, by app name. Concurrent `resolve` calls for the same name share one promise. */
   readonly #binding: Map<string, Promise<BoundApp>> = new Map<string, Promise<BoundApp>>();
+  /** The count of removed apps that is in progress. Concurrent creations share it. */
+  #counting: Promise<number[]> | undefined;
   /** Why the topic can't be read, if it needs a repair. */
   #damage: TaskdError | undefined;
 
-  constructor(log: TaskLog, shards: number, check?: BatchCheck) {
-    this.#shards = shards;
+  constructor(clock: Clock, log: TaskLog, shards: number, check?: BatchCheck) {
+    this.#clock = clock;
     this.#table = new AppTable(shards);
     this.splits = new SplitTable(shards, (appId) => this.withId(appId));
     const shard: Shard<BoundApp | undefined> = {
@@ -125,12 +131,21 @@ export class AppDirectory {
 
   async #bind(name: string): Promise<BoundApp> {
     try {
-      const [app] = await this.#runtime.write([appBind(name, this.#shards)], BatchClass.OWNER);
+      await this.#runtime.write([appReservation(name, await this.#countRemoved())], BatchClass.OWNER);
+      const shard = this.#table.reservedShard(name);
+      if (shard !== undefined) await this.#runtime.write([appBind(name, shard)], BatchClass.OWNER);
+      const app = this.#table.app(name);
       if (app !== undefined) return app;
       throw new TaskdError(ErrorCode.QUOTA, `cannot create the app: the limit of ${appsMax} apps has been reached`);
     } finally {
       this.#binding.delete(name);
     }
+  }
+
+  #countRemoved(): Promise<number[]> {
+    return (this.#counting ??= inSlices(this.#clock, this.#table.countByShard(this.isRemoved)).finally(() => {
+      this.#counting = undefined;
+    }));
   }
 
   /** Throws NOT_READY until the topic has been read to its end once, or STORAGE_FAILED if damage prevents that. */

@@ -9,6 +9,7 @@ import { type DamagedLog, isLost, type Loss, type NewLog } from '../../../storag
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { AppTable } from '../apps/app-table.js';
 import { SplitTable } from '../apps/split-table.js';
+import { tryDecode } from '../core/hot-records.js';
 import { recordAt } from './bridges.js';
 
 const { RecordType } = taskd;
@@ -27,6 +28,12 @@ export interface SalvagedApps {
   readonly losses: readonly Loss[];
 }
 
+/** Returns "APP_ID SHARD" for each shard of an AppSplit. None of these is the app's home shard. */
+function extraShardsIn({ type, value }: StoredRecord): string[] {
+  const split = type === RecordType.APP_SPLIT && value !== undefined ? tryDecode(taskd.AppSplit, value) : undefined;
+  return split?.shards.map((shard) => `${split.appId} ${shard}`) ?? [];
+}
+
 export async function salvageApps(log: DamagedLog, shards: number, used: readonly UsedApp[]): Promise<SalvagedApps> {
   const batches: CommittedBatch[] = [];
   const losses: Loss[] = [];
@@ -34,12 +41,14 @@ export async function salvageApps(log: DamagedLog, shards: number, used: readonl
     batches.push({ baseOffset: record.offset, appendTimestampMs: 0, batchClass: BatchClass.OWNER, records: [record] });
   // A running scheduler notices the other append time, and reads the log again.
   for await (const batch of log.batches()) batches.push({ ...batch, appendTimestampMs: batch.appendTimestampMs + 1 });
+  const extraShards = new Set(batches.flatMap(({ records }) => records.flatMap(extraShardsIn)));
   for (const appId of new Set(used.map((app) => app.appId).filter((id) => isLost(log, id)))) {
     const places = used.filter((app) => app.appId === appId);
     const known = places.find((app) => app.name !== '')?.name;
+    const homes = places.filter(({ shard }) => !extraShards.has(`${appId} ${shard}`));
     const bind = {
       name: known ?? `recovered-${appId}`,
-      shard: (places.find((app) => app.hasJobs) ?? places[0]!).shard,
+      shard: (places.find((app) => app.hasJobs) ?? homes[0] ?? places[0]!).shard,
     };
     add(recordAt(appId, RecordType.APP_BIND, taskd.AppBind.encode(bind).finish()));
     const effect =

@@ -1,6 +1,7 @@
 import { ErrorCode, TaskdError } from '../../../../src/base/errors.js';
 import { AppDirectory } from '../../../../src/roles/scheduler/apps/app-directory.js';
 import type { LogReader, TaskLog } from '../../../../src/storage/state-machine/task-log.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import t from '../../../support/tap.js';
 
 function started(): { apps: AppDirectory; reader: LogReader } {
@@ -9,7 +10,7 @@ function started(): { apps: AppDirectory; reader: LogReader } {
     reader = given;
     return { hold() {}, poke() {}, close() {} };
   };
-  const apps = new AppDirectory({ read } as TaskLog, 2);
+  const apps = new AppDirectory(new ManualClock(), { read } as TaskLog, 2);
   apps.start();
   return { apps, reader };
 }

@@ -5,7 +5,7 @@ import { readLog } from '../../../../src/roles/scheduler/shard/shard-loader.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import { poll } from '../../../support/poll.js';
 import t from '../../../support/tap.js';
-import { Rig } from '../rig.js';
+import { firstAppId, Rig } from '../rig.js';
 
 t.test(
   'the next owner relays an erasure that an older broker would have skipped, with the artifacts of its run',
@@ -19,7 +19,7 @@ t.test(
     const digest = digestOf(Buffer.from('a file'));
     const { id } = await client.runs.submit('shop', { processor: 'p', arguments: formatDigest(digest) });
     const { shard, run } = parseRunId(id);
-    const value = taskd.RunErase.encode({ appId: 0, runs: [run] }).finish();
+    const value = taskd.RunErase.encode({ appId: firstAppId, runs: [run] }).finish();
     const [cause] = await rig.logs.jobs[shard]!.append(
       [{ type: taskd.RecordType.RUN_ERASE, value }],
       BatchClass.CLIENT,

@@ -9,7 +9,7 @@ import type { MemoryTaskLog } from '../../../support/memory-task-log.js';
 import { poll } from '../../../support/poll.js';
 import t from '../../../support/tap.js';
 import { encode, everyPlanner } from '../core/harness.js';
-import { Rig } from '../rig.js';
+import { firstAppId, Rig } from '../rig.js';
 
 const { RecordType } = taskd;
 const eager = { checkMs: 20, roundMs: 0, records: -1e9, bytes: 0, gainBytes: 1, freedPerCopied: 0, pieceBytes: 256 };
@@ -75,7 +75,7 @@ t.test('runs that a shard has forgotten reach the history before their records a
   const count = 25_000;
   for (let i = 0; i < count; i += 1_000) {
     const submits = Array.from({ length: 1_000 }, (_, j) =>
-      encode.submit({ appId: 0, arguments: Buffer.from(`${i + j}`) }),
+      encode.submit({ appId: firstAppId, arguments: Buffer.from(`${i + j}`) }),
     );
     await log.append((await log.append(submits, BatchClass.CLIENT)).map(encode.cancel), BatchClass.CLIENT);
   }
