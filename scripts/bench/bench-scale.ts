@@ -1,8 +1,8 @@
 /**
- * Fills a real server with 2,000 apps, 1,000,000 pending runs, 10,000 dead letters and 100,000 cron jobs that are due at
- * the same second. Then it kills the server, and measures the start, the first page of each list, the fires of all jobs,
- * and the peak of the resident memory. A list's figure is the median of five requests; `coldListMs` is the slowest of
- * all requests.
+ * Fills a real server with 2,000 apps, 100,000 sleeping flows with labels and keys, 1,000,000 plain pending runs, 10,000
+ * dead letters and 100,000 cron jobs that are due at the same second. Then it kills the server, and measures the start,
+ * the first page of each list, the fires of all jobs, and the peak of the resident memory. A list's figure is the median
+ * of five requests; `coldListMs` is the slowest of all requests.
  *   --size S   a share of these numbers. Default: 0.1, then 1, and the growth of each figure; linear growth is 10
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -14,6 +14,7 @@ import { Worker } from '../../src/worker/worker.js';
 import { freePort, runProgram, startTaskd } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { appName, fill, jobApps, largeApp, type Sizes, sizesOf } from './scale-data.js';
+import { executeFlows } from './sleeping-flows.js';
 import { percentile } from './steady-load.js';
 
 type Figures = Record<string, number>;
@@ -33,6 +34,8 @@ const lists: Readonly<Record<string, string>> = {
 };
 /** Number of apps whose statistics the console's overview loads. */
 const overviewApps = 30;
+
+const flowsOf = (size: number): number => Math.round(100_000 * size);
 
 async function timed(action: () => Promise<unknown>): Promise<number> {
   const beganMs = performance.now();
@@ -116,7 +119,8 @@ async function measure(size: number): Promise<Figures> {
   const argv = ['standalone', '--data', folder, '--port', '0', '--admin-port', adminPort];
   let server = await startTaskd(argv);
   try {
-    const dueMs = await fill(server.listen, sizes);
+    await executeFlows(server.listen, largeApp, flowsOf(size));
+    const dueMs = await fill(server.listen, sizes, 4_000 + sizes.jobs / 7 + flowsOf(size) / 10);
     const fillMb = peakMb(server.program.pid);
     await server.program.stop('SIGKILL');
     const killedMs = performance.now();
@@ -154,5 +158,5 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   if (tenth !== undefined) {
     for (const [name, value] of Object.entries(metrics)) metrics[`growth.${name}`] = value / tenth[name]!;
   }
-  return { name: 'scale', metrics, config: { ...sizesOf(size) } };
+  return { name: 'scale', metrics, config: { ...sizesOf(size), flows: flowsOf(size) } };
 }

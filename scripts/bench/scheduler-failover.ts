@@ -31,13 +31,17 @@ export interface Start {
   readonly wallMs: number;
 }
 
-/** Asks the scheduler at `listen` for the shard of an app, and for its owner. */
-export async function locateApp(listen: string, name: string): Promise<taskd.ResolveAppResponse> {
+/** Asks the scheduler at `listen` for the shard of an app, and for the owner of that shard or of `shard`. */
+export async function locateApp(
+  listen: string,
+  name: string,
+  shard: number | null = null,
+): Promise<taskd.ResolveAppResponse> {
   const [host = '', port] = listen.split(':');
   const address = { host, port: Number(port) };
   const connection = await dial(nodeRuntime(silentLogger), address, { clientId: 'bench', kind: 'client' });
   try {
-    return (await connection.call(resolveApp, { app: name, create: false })).message;
+    return (await connection.call(resolveApp, { app: name, create: false, shard })).message;
   } finally {
     connection.close();
   }
