@@ -2,7 +2,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, type Taskd, whenReady } from '../programs.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { dial } from '../../src/net/rpc/connection.js';
+import { listApps } from '../../src/net/wire/methods.js';
+import { parseAddress } from '../../src/runtime/net.js';
+import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import { Program, root, type Taskd, whenReady } from '../programs.js';
 import { until } from '../until.js';
 import { locateApp } from './scheduler-failover.js';
 
@@ -22,6 +27,16 @@ function ask<T>({ program }: Taskd, signal: NodeJS.Signals): Promise<T> {
   return program.waitFor('its probe answered', (line) => fieldsOf(line)['probe'] as T | undefined);
 }
 
+/** Rejects while a shard is loading. */
+async function hasLoaded({ listen }: Taskd): Promise<true> {
+  const connection = await dial(nodeRuntime(silentLogger), parseAddress(listen)!, {
+    clientId: 'bench',
+    kind: 'client',
+  });
+  await connection.call(listApps, {}).finally(() => connection.close());
+  return true;
+}
+
 export class ProbedServers {
   /** The address of the broker, which is also the name server. */
   address = '';
@@ -38,13 +53,12 @@ export class ProbedServers {
   }
 
   async startBroker(): Promise<void> {
-    this.address = (await this.#start('--role=nameserver,broker', '--data', this.#folder, '--admin-port=0')).listen;
+    this.address = (await this.#start('--role=nameserver,broker', '--data', this.#folder)).listen;
   }
 
-  /** Resolves when the scheduler has loaded all shards. */
+  /** Resolves when the scheduler has loaded the shards of all apps. */
   async startScheduler(): Promise<void> {
-    const port = await freePort();
-    const scheduler = await this.#start('--role=scheduler', '--name-servers', this.address, `--admin-port=${port}`);
+    const scheduler = await this.#start('--role=scheduler', '--name-servers', this.address);
     const { program } = scheduler;
     this.#schedulers.add(scheduler);
     const ended = program.waitFor('it had loaded the shards', (line) => {
@@ -52,7 +66,7 @@ export class ProbedServers {
       if (typeof shard === 'number' && typeof from === 'string') this.takeovers.push(shard);
       if (level === 'warn' || level === 'error') process.stderr.write(`${line}\n`);
     });
-    const isReady = async (): Promise<boolean> => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok;
+    const isReady = (): Promise<boolean> => hasLoaded(scheduler);
     await Promise.race([ended, until('a scheduler had loaded the shards', isReady, patienceMs)]);
   }
 
@@ -95,7 +109,13 @@ export class ProbedServers {
 
   #start(...argv: string[]): Promise<Taskd> {
     const probe = `--import=${new URL('turn-probe.js', import.meta.url)}`;
-    const taskd = [join(root, 'bin', 'taskd.cjs'), '--listen=127.0.0.1:0', '--log-format=json', ...argv];
+    const taskd = [
+      join(root, 'bin', 'taskd.cjs'),
+      '--listen=127.0.0.1:0',
+      '--admin-port=0',
+      '--log-format=json',
+      ...argv,
+    ];
     const program = new Program('taskd', probe, ['--expose-gc', ...this.#nodeFlags, ...taskd]);
     this.#programs.push(program);
     return whenReady(program);

@@ -113,6 +113,13 @@ function lastAcquire(log: TaskLog): Promise<taskd.Acquire> {
   });
 }
 
+function stepsOf(customer: number): taskd.IStep[] {
+  return [
+    ...stepNames.map((name, i) => ({ kind: StepKind.STEP_KIND_RESULT, name, value: Buffer.from(`${customer + i}`) })),
+    { kind: StepKind.STEP_KIND_WAIT, name: signalName, delayMs: timeoutMs },
+  ];
+}
+
 async function writeChunk(
   log: TaskLog,
   appId: number,
@@ -141,22 +148,15 @@ async function writeChunk(
   const tokens = await forEach(RecordType.RUN_LEASED, (i) =>
     taskd.RunLeased.encode({ epoch, run: runs[i]!, attempt: 1, workerId: 'bench', incarnation: 1 }),
   );
-  const steps: ((i: number) => taskd.IStep)[] = [
-    ...stepNames.map((name, at) => (i: number) => ({
-      kind: StepKind.STEP_KIND_RESULT,
-      name,
-      value: Buffer.from(`${customers[i]! + at}`),
-    })),
-    () => ({ kind: StepKind.STEP_KIND_WAIT, name: signalName, delayMs: timeoutMs }),
-  ];
-  for (const [at, stepOf] of steps.entries()) {
-    await forEach(RecordType.RUN_STEP, (i) =>
-      taskd.RunStep.encode({ run: runs[i]!, token: tokens[i]!, sequence: at + 1, step: stepOf(i) }),
-    );
-  }
+  const steps = customers.flatMap((customer, i) =>
+    stepsOf(customer).map((step, at) =>
+      taskd.RunStep.encode({ run: runs[i]!, token: tokens[i]!, sequence: at + 1, step }).finish(),
+    ),
+  );
+  await append(log, RecordType.RUN_STEP, steps);
   const outcome = taskd.Outcome.OUTCOME_SUSPENDED;
   await forEach(RecordType.RUN_REPORT, (i) =>
-    taskd.RunReport.encode({ run: runs[i]!, token: tokens[i]!, outcome, knownEntries: steps.length }),
+    taskd.RunReport.encode({ run: runs[i]!, token: tokens[i]!, outcome, knownEntries: stepNames.length + 1 }),
   );
   return runs;
 }

@@ -1,6 +1,6 @@
 /**
  * Preloaded into the servers of probed-servers.ts. Measures the CPU time of the main thread in each turn of the event
- * loop, which other load on the machine doesn't change. It begins when the server listens, so loading code doesn't count.
+ * loop, which other load on the machine doesn't change. It begins when the server listens.
  *
  * - SIGUSR2 prints the longest turn since the last such signal.
  * - SIGURG collects garbage, and prints the used memory. These collections count for no turn.
