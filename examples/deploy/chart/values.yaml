@@ -11,7 +11,7 @@ storage:
   size: 20Gi
   className: ""
 
-# For each server. docs/operate/memory.md says how much memory a backlog needs.
+# For each server. docs/operate/sizing.md says how much memory a backlog needs.
 resources:
   requests:
     cpu: 250m
