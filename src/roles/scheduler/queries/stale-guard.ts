@@ -32,6 +32,8 @@ const silentMs = 2_000;
  * different record.
  */
 export class StaleGuard {
+  /** True while a record is half applied. There is no last known state then, so queries wait even without the log. */
+  isInRecord = false;
   readonly #clock: Clock;
   readonly #checkLog: () => void;
   /** When the last completed check of the log began. */
@@ -72,7 +74,7 @@ export class StaleGuard {
    * `namesRecord` is true if the query names a record by its offset.
    */
   whenFresh(answer: () => void, namesRecord: boolean): void {
-    if (this.#isFresh() || (this.#isLogAway && !namesRecord)) {
+    if (this.#isFresh() || (this.#isLogAway && !namesRecord && !this.isInRecord)) {
       answer();
       return;
     }
@@ -90,7 +92,7 @@ export class StaleGuard {
    * the broker seems down, or after `waitMs`, it passes false: there is only the last known state.
    */
   whenChecked(answer: (isChecked: boolean) => void): void {
-    if (this.#isLogAway) {
+    if (this.#isLogAway && !this.isInRecord) {
       answer(false);
       return;
     }
@@ -142,7 +144,7 @@ export class StaleGuard {
 
   #giveUpAfter(delayMs: number, giveUp: () => void): Timer {
     const check = (): void => {
-      if (this.isBehind) timer = this.#clock.timer(waitMs, check);
+      if (this.isBehind || this.isInRecord) timer = this.#clock.timer(waitMs, check);
       else giveUp();
     };
     let timer = this.#clock.timer(delayMs, check);

@@ -56,13 +56,14 @@ export class LogRewrite {
   }
 
   get isOwner(): boolean {
-    return this.#driver.state === 'active' && this.#driver.core.epoch === this.epoch;
+    const { state, core, standstill } = this.#driver;
+    return state === 'active' && core.epoch === this.epoch && !standstill.isAcquireAhead;
   }
 
   /** Does sliced work, and rejects as soon as another scheduler has taken the shard. */
   inSlices<T>(work: Sliced<T>): Promise<T> {
     return inSlices(this.#clock, work, () => {
-      if (!this.isOwner || this.#driver.standstill.isAcquireAhead) throw this.#driver.notOwner();
+      if (!this.isOwner) throw this.#driver.notOwner();
     });
   }
 

@@ -319,6 +319,7 @@ export class ShardDriver {
     this.steps.failAll(this.notOwner());
     this.sessions.endAll(this.notOwner());
     this.waiters.failAll(this.notOwner());
+    this.staleGuard.isInRecord = false;
     this.staleGuard.release();
     const last = release === undefined ? reports : [...reports, release];
     try {
@@ -440,11 +441,13 @@ export class ShardDriver {
   /** Begins a standstill unless the first slice is enough. */
   #replayInSlices(batch: CommittedBatch): void {
     const { clock } = this.#runtime;
-    let [isDone, isStill] = [false, false];
+    let isDone = false;
     const onDone = (): void => {
       isDone = true;
       this.#replayed(batch);
-      if (isStill) this.standstill.end();
+      if (!this.staleGuard.isInRecord) return;
+      this.staleGuard.isInRecord = false;
+      this.standstill.end();
     };
     const onError = (error: unknown): void => {
       if (this.#state !== 'stopped') throw error;
@@ -453,8 +456,9 @@ export class ShardDriver {
       this.#assertRunning();
       this.#planTurn();
     });
-    isStill = !isDone;
-    if (isStill) this.standstill.begin();
+    if (isDone) return;
+    this.staleGuard.isInRecord = true;
+    this.standstill.begin();
   }
 
   #assertRunning(): void {
@@ -645,7 +649,7 @@ export class ShardDriver {
     if (shortage !== undefined && this.#state !== 'following') this.core.sawLowDisk(clock.wallMs());
     this.sessions.flush();
     if (this.dispatchesTotal > dispatchesTotal) this.onDispatched();
-    this.waiters.applied(this.core.nextOffset);
+    if (!this.staleGuard.isInRecord) this.waiters.applied(this.core.nextOffset);
     this.records.forgetReplayed();
     if (this.#state === 'active') this.#warnings.check(this.core);
     if (mayDecide) this.#arm();
