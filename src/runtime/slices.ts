@@ -38,3 +38,16 @@ export function runSlices<T>(
 export function inSlices<T>(clock: Clock, work: Sliced<T>, check?: () => void): Promise<T> {
   return new Promise((resolve, reject) => runSlices(clock, work, resolve, reject, check));
 }
+
+const longTurnMs = 25;
+/** When `isTurnLong` was first called in the current turn. */
+const turnsBeganMs = new WeakMap<Clock, number>();
+
+/** For work that arrives in parts, such as batches: true if the next part should wait for a later turn. */
+export function isTurnLong(clock: Clock): boolean {
+  const beganMs = turnsBeganMs.get(clock);
+  if (beganMs !== undefined) return clock.monotonicMs() - beganMs >= longTurnMs;
+  turnsBeganMs.set(clock, clock.monotonicMs());
+  clock.defer(() => turnsBeganMs.delete(clock));
+  return false;
+}

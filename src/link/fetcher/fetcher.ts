@@ -68,6 +68,8 @@ export interface FetchEvents {
 export interface FetcherOptions {
   /** Maximum size of an answer in bytes. Default 1 MiB. */
   readonly bytesMax?: number;
+  /** See `LogReader.firstBytes`. No fetch is sent ahead until they have grown to `bytesMax`. */
+  readonly firstBytes?: number | undefined;
   /** How long the broker delays an empty answer to wait for records. Default 500 ms. */
   readonly waitMs?: number;
   /** If true, records whose loss a repair has accepted are skipped without a call of `lost`. */
@@ -99,6 +101,7 @@ export class Fetcher {
   readonly #partition: number;
   readonly #events: FetchEvents;
   readonly #bytesMax: number;
+  #nextBytes: number;
   readonly #waitMs: number;
   readonly #skipsGivenUp: boolean;
   readonly #marks: ReaderMarks;
@@ -149,6 +152,7 @@ export class Fetcher {
     this.#marks = new ReaderMarks(start.topicId, start.partition);
     this.#events = events;
     this.#bytesMax = options.bytesMax ?? 1024 * 1024;
+    this.#nextBytes = options.firstBytes ?? this.#bytesMax;
     this.#waitMs = options.waitMs ?? 500;
     this.#skipsGivenUp = options.skipsGivenUp ?? false;
     runtime.clock.defer(() => void this.#run());
@@ -252,9 +256,11 @@ export class Fetcher {
 
   #ask(leader: Address, offset: number): SentFetch {
     const beganMs = this.#runtime.clock.monotonicMs();
+    const bytesMax = Math.min(this.#nextBytes, this.#bytesMax);
+    this.#nextBytes = 4 * bytesMax;
     let isNextAsked = false;
     const askNext = (nextOffset: number): void => {
-      if (this.#isHeld || isNextAsked || nextOffset <= offset) return;
+      if (this.#isHeld || isNextAsked || nextOffset <= offset || bytesMax < this.#bytesMax) return;
       isNextAsked = true;
       this.#next = this.#ask(leader, nextOffset);
     };
@@ -281,7 +287,7 @@ export class Fetcher {
     });
     this.#latest = answer;
     const start = { topicId: this.#topicId, partition: this.#partition, offset };
-    const limits = { bytesMax: this.#bytesMax, bytesMin: 1, waitMs: this.#waitMs };
+    const limits = { bytesMax, bytesMin: 1, waitMs: this.#waitMs };
     const request = { partitions: [start], ...limits, checked: this.#mustCheck };
     const options = { deadlineMs: this.#waitMs + answerMarginMs, sink: answer };
     const over = this.#callers.to(leader, 'bulk').call(fetch, request, options);

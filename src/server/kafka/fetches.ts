@@ -16,7 +16,7 @@ const answerMs = 10_000;
  * Soft limit on the bytes fetched from one partition. Kafka always includes the first batch in its response, even if
  * that batch exceeds the limits. So a reader never gets stuck at a large batch.
  */
-const partitionBytesMax = 1024 * 1024;
+export const partitionBytesMax: number = 1024 * 1024;
 /** Soft limit on the bytes of a whole response. */
 const answerBytesMax = 8 * 1024 * 1024;
 

@@ -11,7 +11,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { elapse } from '../../runtime/waiting.js';
 import { batchFrom, type LogReader, type LogSubscription } from '../../storage/state-machine/task-log.js';
 import type { KafkaPartition } from './brokers.js';
-import type { Fetched } from './fetches.js';
+import { type Fetched, partitionBytesMax } from './fetches.js';
 import type { KafkaClient } from './kafka-client.js';
 import { fromKafka, toKafka } from './offset-map.js';
 
@@ -92,6 +92,7 @@ export class KafkaLogReader implements LogSubscription {
     const { fetches, brokers } = this.#client;
     const partition = this.#partition;
     const isClosed = (): boolean => this.#isClosed;
+    let bytes = this.#reader.firstBytes ?? partitionBytesMax;
     while (!this.#isClosed) {
       if (this.#isHeld) {
         await new Promise<void>((resume) => (this.#resume = resume));
@@ -103,7 +104,7 @@ export class KafkaLogReader implements LogSubscription {
         if (!this.isVerified) await this.verify();
         fetched = await (this.#hasReachedEnd
           ? fetches.next(partition, this.#offset, isClosed)
-          : fetches.now(partition, this.#offset));
+          : fetches.now(partition, this.#offset, bytes));
         // If the leader has changed during the fetch, discard the result and verify the log first.
         if (fetched.epoch !== this.#verifiedEpoch && this.#mark !== undefined) continue;
       } catch (error) {
@@ -111,6 +112,7 @@ export class KafkaLogReader implements LogSubscription {
         await brokers.pause();
         continue;
       }
+      bytes = Math.min(4 * bytes, partitionBytesMax);
       this.#take(fetched);
     }
   }

@@ -25,6 +25,8 @@ export interface LogReader {
    * are still delivered immediately.
    */
   readonly isSlow?: boolean;
+  /** For a reader that may need only a few records: the size of its first read. Each later one is four times as large. */
+  readonly firstBytes?: number | undefined;
   batch(batch: CommittedBatch): void;
   /**
    * Optional: receives a client's batch before it is committed. Only a log in the same process calls this, and only if

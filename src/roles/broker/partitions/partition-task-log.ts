@@ -185,6 +185,8 @@ class TaskLogReader implements LogSubscription {
   readonly #partition: Partition;
   readonly #reader: LogReader;
   #offset: number;
+  /** The size of the next read from the disk. */
+  #coldBytes: number;
   #isAwake = false;
   #isReading = false;
   #isClosed = false;
@@ -199,6 +201,7 @@ class TaskLogReader implements LogSubscription {
     this.#partition = partition;
     this.#offset = offset;
     this.#reader = reader;
+    this.#coldBytes = reader.firstBytes ?? readBytes;
     partition.listen(this);
     this.#scheduleCheck();
     this.poke();
@@ -303,10 +306,11 @@ class TaskLogReader implements LogSubscription {
 
   #readCold(): void {
     this.#isReading = true;
-    this.#partition.log.read(this.#offset, readBytes).then(
+    this.#partition.log.read(this.#offset, this.#coldBytes).then(
       (chunks) => {
         this.#isReading = false;
         this.#coldChunks = chunks;
+        this.#coldBytes = Math.min(4 * this.#coldBytes, readBytes);
         this.poke();
       },
       (error) => {

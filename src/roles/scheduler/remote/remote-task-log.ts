@@ -104,7 +104,10 @@ export class RemoteTaskLog implements TaskLog {
         reader.trouble?.(error);
       },
     };
-    const fetcher = new Fetcher(this.#runtime, callers, topics, position, events, { skipsGivenUp: true });
+    const fetcher = new Fetcher(this.#runtime, callers, topics, position, events, {
+      skipsGivenUp: true,
+      firstBytes: reader.firstBytes,
+    });
     this.#readers.add(fetcher);
     return {
       isRemote: true,

@@ -117,7 +117,7 @@ export class LogRewrite {
     if (!this.isOwner) throw this.#driver.notOwner();
     this.beforeAppend();
     const offsets = await this.#driver.log.append(records, BatchClass.OWNER);
-    this.writtenTo = offsets.at(-1)! + 1;
+    this.writtenTo = Math.max(this.writtenTo, offsets.at(-1)! + 1);
     return offsets;
   }
 
@@ -171,7 +171,8 @@ export class LogRewrite {
         if (bytes >= pieceBytes) close();
       }
       if (next === offsets.length) close();
-      if (carries.length > 0) await this.append(carries);
+      // A reader gets whole batches, so one batch for all would make each later read of a copy as large.
+      await Promise.all(carries.map((carry) => this.append([carry])));
       carries = [];
     }
     return count;

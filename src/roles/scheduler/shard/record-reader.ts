@@ -21,6 +21,10 @@ const copiesMax = 16_384;
 /** About the size of the buffer into which a pass reads. */
 const passBytes = 1024 * 1024;
 
+/** A pass that may end after this many records begins with a small read. */
+const fewRecords = 64;
+const firstBytes = 64 * 1024;
+
 /** Maximum number of batches that `justReplayed` searches. */
 const replayedMax = 16;
 
@@ -54,6 +58,8 @@ export class RecordReader {
   #replayed: CommittedBatch[] = [];
   /** True while a pass for `#requests` is scheduled or in progress. */
   #isBusy = false;
+  /** The next such pass begins above this place if it can, so that requests for old records don't starve the others. */
+  #servedAt = -1;
   #isClosed = false;
 
   constructor(log: TaskLog, clock: Clock, space: Pick<LogSpace, 'base' | 'placeOf'>, server: MemoryLimited = {}) {
@@ -130,6 +136,12 @@ export class RecordReader {
     room: { bytes: number } = { bytes: Number.POSITIVE_INFINITY },
   ): Promise<(StoredRecord | undefined)[]> {
     return this.#turns?.use(passBytes, () => this.#all(offsets, room)) ?? this.#all(offsets, room);
+  }
+
+  /** Like `all`, for a read of which there may be thousands at once. If it is short, it shares the passes of `at`. */
+  shared(offsets: readonly number[]): Promise<(StoredRecord | undefined)[]> {
+    const isShared = offsets.length <= fewRecords && this.#turns === undefined && this.requestCount < requestsMax / 2;
+    return isShared ? Promise.all(offsets.map((offset) => this.at(offset))) : this.all(offsets);
   }
 
   async #all(offsets: readonly number[], room: { bytes: number }): Promise<(StoredRecord | undefined)[]> {
@@ -221,7 +233,10 @@ export class RecordReader {
       this.#plan();
     };
     this.#clock.defer(() => {
-      this.#pass(new Float64Array(this.#requests.keys()).sort(), (offset, record) => {
+      const sorted = new Float64Array(this.#requests.keys()).sort();
+      const from = lastAtMost(sorted, this.#servedAt) + 1;
+      this.#pass(sorted.subarray(from < sorted.length ? from : 0), (offset, record) => {
+        this.#servedAt = offset;
         for (const { resolve } of this.#requests.get(offset) ?? []) resolve(record);
         this.#requests.delete(offset);
         return true;
@@ -253,7 +268,9 @@ export class RecordReader {
         this.#passes.delete(subscription);
         resolve(problem);
       };
+      const isShort = targets.length <= fewRecords || targets[fewRecords]! - targets[0]! > gapMax;
       const subscription = this.#log.read(targets[0]!, {
+        firstBytes: isShort ? firstBytes : undefined,
         batch: ({ baseOffset, records }) => passed(baseOffset + records.length, records, false),
         // The pass has reached the end of the log, so records that weren't found don't exist.
         caughtUp: () => passed(Number.POSITIVE_INFINITY, [], true),

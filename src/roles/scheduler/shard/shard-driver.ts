@@ -36,12 +36,7 @@ import { runSlices } from '../../../runtime/slices.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
-import {
-  type CommittedBatch,
-  type LogReader,
-  needsRepair,
-  type TaskLog,
-} from '../../../storage/state-machine/task-log.js';
+import { type CommittedBatch, needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
 import { type BatchCheck, knownTypes, stopAtNewerData } from '../../../storage/state-machine/unknown-records.js';
 import type { ShardAssignment } from '../assignment/shard-assignment.js';
 import type { DispatchEffect, Effect, WarningEffect } from '../core/effects.js';
@@ -59,7 +54,7 @@ import { LazySubscription } from './lazy-subscription.js';
 import { RecordReader } from './record-reader.js';
 import { loadCheckpoint } from './shard-loader.js';
 import { ShardWarnings } from './shard-warnings.js';
-import { Standstill } from './standstill.js';
+import { type ShardReader, Standstill } from './standstill.js';
 import { WriteBlock } from './write-block.js';
 
 /** Maximum number of appends in flight. At the limit, further decisions wait and are batched into one append. */
@@ -183,6 +178,7 @@ export class ShardDriver {
     this.staleGuard = new StaleGuard(runtime.clock, () => this.#subscription?.poke());
     this.standstill = new Standstill(runtime.clock, log, {
       nextOffset: () => this.core.nextOffset,
+      isLoaded: () => !this.isLoading,
       began: () => this.staleGuard.fallsBehind(),
       lookedAhead: (beganMs) => this.#lookedAhead(beganMs),
       ended: () => this.#planTurn(),
@@ -382,7 +378,7 @@ export class ShardDriver {
 
   // ---- the log
 
-  #reader(): Required<LogReader> {
+  #reader(): ShardReader {
     return {
       isSlow: true,
       batch: (batch) => {

@@ -4,18 +4,26 @@
  *
  * A standstill can last longer than a lease, and a ping may be answered only if no other scheduler has taken the shard.
  * So a second subscription, the *lookout*, reads ahead and keeps nothing. It ends when the reader has caught up again.
+ *
+ * The log is also kept back until the next turn of the event loop, when the shards have replayed for long in this one.
  */
+
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
+import { isTurnLong } from '../../../runtime/slices.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { LogReader, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
 
 /** A shorter standstill needs no lookout. */
 const lookoutAfterMs = 250;
 
+export type ShardReader = LogReader & Required<Pick<LogReader, 'preview'>>;
+
 export interface StandstillHost {
   /** The offset after the last record that is completely replayed. */
   nextOffset(): number;
+  /** False while the shard loads. It serves nobody then, and so needs no lookout. */
+  isLoaded(): boolean;
   began(): void;
   /** Like `LogReader.caughtUp`, for the lookout. */
   lookedAhead(beganMs: number): void;
@@ -28,6 +36,7 @@ export class Standstill {
   readonly #host: StandstillHost;
   #subscription: LogSubscription | undefined;
   #isOn = false;
+  #isPostponed = false;
   #isHeldByReader = false;
   /** What has arrived in spite of the hold, and the work that waits for a standstill of its own. */
   #waiting: (() => void)[] = [];
@@ -48,22 +57,29 @@ export class Standstill {
     return this.#isOn;
   }
 
+  get #isHolding(): boolean {
+    return this.#isOn || this.#isPostponed;
+  }
+
   /** True if the lookout has seen an Acquire that is not replayed yet. */
   get isAcquireAhead(): boolean {
     return this.#acquireAt >= this.#host.nextOffset();
   }
 
   /** Like `TaskLog.read`. Only one such subscription may be open. */
-  read(offset: number, reader: Required<LogReader>): LogSubscription {
+  read(offset: number, reader: ShardReader): LogSubscription {
     let isClosed = false;
     const pass = (event: () => void): void => {
-      if (this.#isOn) this.#waiting.push(() => isClosed || event());
+      if (this.#isHolding) this.#waiting.push(() => isClosed || event());
       else event();
     };
     const subscription = this.#log.read(offset, {
       ...reader,
-      batch: (batch) => pass(() => reader.batch(batch)),
-      preview: (batch) => !this.#isOn && this.#waiting.length === 0 && reader.preview(batch),
+      batch: (batch) => {
+        if (!this.#isHolding && isTurnLong(this.#clock)) this.#postpone();
+        pass(() => reader.batch(batch));
+      },
+      preview: (batch) => !this.#isHolding && this.#waiting.length === 0 && reader.preview(batch),
       caughtUp: (nextOffset, beganMs) =>
         pass(() => {
           if (beganMs >= this.#endedMs) this.#endLookout();
@@ -81,7 +97,7 @@ export class Standstill {
       },
       hold: (isHeld) => {
         this.#isHeldByReader = isHeld;
-        if (!this.#isOn) subscription.hold(isHeld);
+        if (!this.#isHolding) subscription.hold(isHeld);
       },
       close: () => {
         isClosed = true;
@@ -120,19 +136,35 @@ export class Standstill {
     this.#host.began();
     if (this.#subscription === undefined) return;
     this.#subscription.hold(true);
-    this.#lookoutTimer ??= this.#clock.timer(lookoutAfterMs, () => this.#lookAhead());
+    if (this.#host.isLoaded()) this.#lookoutTimer ??= this.#clock.timer(lookoutAfterMs, () => this.#lookAhead());
   }
 
   end(): void {
     this.#isOn = false;
     this.#endedMs = this.#clock.monotonicMs();
-    let passed = 0;
-    while (!this.#isOn && passed < this.#waiting.length) this.#waiting[passed++]!();
-    this.#waiting = this.#waiting.slice(passed);
+    this.#passWaiting();
     this.#host.ended();
-    if (this.#isOn) return;
-    this.#subscription?.hold(this.#isHeldByReader);
-    this.#subscription?.poke();
+    if (!this.#isOn) this.#subscription?.poke();
+  }
+
+  #postpone(): void {
+    this.#isPostponed = true;
+    this.#subscription?.hold(true);
+    this.#clock.defer(() => {
+      this.#isPostponed = false;
+      this.#passWaiting();
+    });
+  }
+
+  /** Passes at least one event, so that no shard starves. */
+  #passWaiting(): void {
+    let passed = 0;
+    while (!this.#isHolding && passed < this.#waiting.length) {
+      if (isTurnLong(this.#clock) && passed > 0) this.#postpone();
+      else this.#waiting[passed++]!();
+    }
+    this.#waiting = this.#waiting.slice(passed);
+    if (!this.#isHolding) this.#subscription?.hold(this.#isHeldByReader);
   }
 
   #lookAhead(): void {

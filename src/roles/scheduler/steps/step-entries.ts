@@ -26,7 +26,7 @@ export async function readEntries(driver: ShardDriver, run: number, entries: rea
   let bytes = 0;
   for (let count = firstReadEntries; page.length < entries.length; ) {
     const next = entries.slice(page.length, page.length + count);
-    const records = await driver.records.all(next.map(({ at }) => at));
+    const records = await driver.records.shared(next.map(({ at }) => at));
     for (const [i, entry] of next.entries()) {
       const record = records[i];
       if (record === undefined) throw unreadable(driver.shard, run, entry);

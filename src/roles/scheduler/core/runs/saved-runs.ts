@@ -203,7 +203,12 @@ function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.Save
     list.walkBack((row) => ids.push(runs.id.get(row)) > 0);
     return ids.reverse();
   };
-  const forgotten = Array.from(journals.forgotten, (row) => runs.id.get(row));
+  const forgotten: number[] = [];
+  for (let i = 0; i < rows.length; i++) {
+    if (isBreak(i)) yield;
+    if (journals.forgotten.get(rows[i]!) === 1) forgotten.push(runs.id.get(rows[i]!));
+    if (forgotten.length === idsMax) yield { forgottenJournals: packNumbers(forgotten.splice(0)) };
+  }
   yield {
     due: packNumbers(due),
     dead: packNumbers(oldestFirst(deadLetters)),
@@ -230,7 +235,7 @@ function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly 
       state.ended.add(row);
       state.journals.retire(row);
     });
-    yield* eachIn(order.forgottenJournals, (row) => state.journals.forgotten.add(row));
+    yield* eachIn(order.forgottenJournals, (row) => state.journals.forgotten.set(row, 1));
   }
   yield* eachOf(relations.groups.keys(), (row) => {
     if (runs.hasTrait(row, Trait.PARENT) || relations.awaitsReplay(runs, row)) relations.undecided.add(row);

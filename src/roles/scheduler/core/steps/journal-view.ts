@@ -46,6 +46,6 @@ export function journalView(state: ShardState, id: number, from: number, max: nu
     entries,
     inbox: journal?.inbox ?? [],
     attempts: isErased ? [] : pastAttempts.of(runs.find(id) || row),
-    isForgotten: journals.forgotten.has(row),
+    isForgotten: journals.forgotten.get(row) === 1,
   };
 }

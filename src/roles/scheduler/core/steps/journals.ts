@@ -1,5 +1,6 @@
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { formerRunsMax } from '../../../../model/steps.js';
+import { OptionalColumn } from '../runs/columns.js';
 import { PackedRows } from '../runs/packed-rows.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import { Journal, type ReadonlyJournal, type WaitTimes } from './journal.js';
@@ -44,8 +45,8 @@ export class Journals {
   /** The size of each retired journal by its row, oldest first. */
   readonly #retired = new Map<number, number>();
   #retiredSize = 0;
-  /** The rows of the ended runs whose journals were removed to make room. */
-  readonly forgotten: Set<number> = new Set<number>();
+  /** 1 for the ended runs whose journals were removed to make room. */
+  readonly forgotten: OptionalColumn = new OptionalColumn();
 
   /** `willLose` is called before an ended run loses its journal to its replay, or to make room. */
   constructor(runs: RunTable, willLose: (row: number) => void) {
@@ -173,12 +174,12 @@ export class Journals {
       if (this.#retiredSize <= 0.9 * retiredSizeMax) break;
       this.#willLose(oldest);
       this.remove(oldest);
-      this.forgotten.add(oldest);
+      this.forgotten.set(oldest, 1);
     }
   }
 
   remove(row: number): void {
-    if (this.forgotten.size > 0) this.forgotten.delete(row);
+    this.forgotten.delete(row);
     if (this.#retired.size > 0) {
       this.#retiredSize -= this.#retired.get(row) ?? 0;
       this.#retired.delete(row);

@@ -18,7 +18,7 @@ export function timelineOf(
 ): Timeline | undefined {
   const journal = journals.of(row);
   const attempts = pastAttempts.of(row);
-  const isForgotten = journals.forgotten.has(row);
+  const isForgotten = journals.forgotten.get(row) === 1;
   if (!journal?.length && journal?.inbox === undefined && attempts.length === 0 && !isForgotten) return undefined;
   const entries = Array.from({ length: journal?.length ?? 0 }, (_, index) => journal!.at(index));
   return { entries, inbox: [...(journal?.inbox ?? [])], attempts, isForgotten };
