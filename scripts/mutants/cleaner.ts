@@ -59,8 +59,13 @@ export const checkpointMutants: MutantList = {
   mutants: [
     without('idempotency keys are saved', apps, 'idempotencyKeys?.saved(id) ?? []', '[]'),
     without('the inputs of runs are saved', checkpoints, 'inputs: inputSection(state),'),
-    without('the records of parts are carried', relations, 'offsets.push(part.argumentsAt, part.cause);', ';'),
-    without('the arguments of jobs are carried', jobs, 'offsets.push(job.version, ', 'offsets.push('),
+    without(
+      'the records of parts are carried',
+      relations,
+      'yield* eachOf(parts, (part) => {',
+      'yield* eachOf([], (part) => {',
+    ),
+    without('the arguments of jobs are carried', jobs, 'of [version, ', 'of ['),
     without('leased runs count for their limits', runs, 'state.gates.leased(row);', ';'),
     without('parked runs are queued again', runs, 'waiting.turns.park(row);', ';'),
     without('cancelled parents stay cancelled', relations, 'group.isCancelled = saved.isCancelled;'),

@@ -56,6 +56,7 @@ import { schedulerCoreMutants } from './scheduler-core.js';
 import { schedulerOutagesMutants } from './scheduler-outages.js';
 import { simulations } from './simulations.js';
 import { splitMutants } from './split.js';
+import { standstillMutants } from './standstill.js';
 import { stepsMutants } from './steps.js';
 import { stopsMutants } from './stops.js';
 import { takeoverMutants } from './takeover.js';
@@ -105,6 +106,7 @@ const lists: readonly MutantList[] = [
   adoptionMutants,
   checkpointMutants,
   cleanerMutants,
+  ...standstillMutants,
   fullDiskMutants,
   fullMemoryMutants,
   repairMutants,

@@ -10,6 +10,7 @@ import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { runConsumeSeed } from '../../test/sim/consume-scenario.js';
 import { runHostSuspension } from '../../test/sim/host-suspension.js';
 import { growingSeeds, runReplicasSeed } from '../../test/sim/replicas-scenario.js';
+import { runStandstillSeed, standstillSeed } from '../../test/sim/standstill-scenario.js';
 import { type Feature, seedWith } from '../../test/sim/together/features.js';
 import { runTogetherSeed } from '../../test/sim/together-scenario.js';
 import { worlds } from '../../test/sim/worlds.js';
@@ -34,6 +35,12 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['budgets-output', budgetsWith('output')],
   ...togetherMutants.map(({ simulation }) => [simulation, togetherWith(simulation)] as const),
   ['budgets-tests', testsIn('roles/scheduler/core/budgets/budgets.test.js')],
+  ['slow-checkpoint', standstillWith('checkpoint', 'records')],
+  ['slow-erasure', standstillWith('erasure', 'records')],
+  ['slow-removal', standstillWith('removal', 'records')],
+  ['move-in-checkpoint', standstillWith('checkpoint', 'move')],
+  ['sliced-tests', testsIn('roles/scheduler/core/sliced-work.test.js')],
+  ['standstill-tests', testsIn('roles/scheduler/shard/standstill.test.js')],
   ['slow-release', runSlowRelease],
   ['returning-broker', runReturningBroker],
   ['scheduler-core', (seed: number) => runSchedulerCore(seed, 'faults')],
@@ -53,6 +60,11 @@ function budgetsWith(...parts: LoadPart[]): Simulation {
 function togetherWith(name: string): Simulation {
   const features = name.split(/[:,]/).slice(1) as Feature[];
   return async (count) => (await runTogetherSeed(seedWith(features, count))).problem?.message;
+}
+
+/** Only those seeds of the world `standstill` that have this kind of work and this interruption. */
+function standstillWith(...[kind, interruption]: Parameters<typeof standstillSeed>): Simulation {
+  return async (count) => (await runStandstillSeed(standstillSeed(kind, interruption, count))).problem?.message;
 }
 
 /** For a situation that seeds rarely reach: the tests of one file, which build it directly. */

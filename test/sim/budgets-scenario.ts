@@ -7,6 +7,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { addBreaksToSome } from './breaks.js';
 import { brokenRules, countsOf } from './budgets/check.js';
 import { Load, type LoadPart, LoadState, loadParts } from './budgets/load.js';
 import { type Note, Notes, type Witness } from './budgets/notes.js';
@@ -38,6 +39,7 @@ export async function runBudgetsSeed(
   parts: readonly LoadPart[] = partsOf(seed),
 ): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
+  addBreaksToSome(world);
   const layout = layoutOf(seed);
   const addresses = addressesOf(layout.length);
   const servers = addresses.filter((_, i) => layout[i]!.includes('nameserver'));

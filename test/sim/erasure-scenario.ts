@@ -17,6 +17,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import type { Role } from '../../src/server/role-names.js';
 import { type RolesOptions, startRoles } from '../../src/server/roles.js';
 import { Worker } from '../../src/worker/worker.js';
+import { addBreaksToSome } from './breaks.js';
 import { apps, processorsOf } from './erasure/orders.js';
 import { Users } from './erasure/users.js';
 import { Faults } from './faults.js';
@@ -57,6 +58,7 @@ function exitIfDisk(error: unknown): void {
 
 export async function runErasureSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
+  addBreaksToSome(world, { longUntilMs: faultsMs });
   const roles = rolesFor(seed);
   const addresses = addressesOf(roles.length);
   const brokers = addresses.filter((_, i) => roles[i]!.includes('broker'));

@@ -15,6 +15,7 @@ import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
+import { addBreaksToSome } from './breaks.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 const diskBytes = 6 * 1024 * 1024;
@@ -233,6 +234,7 @@ class FullDisk {
 
 export async function runFullDiskSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, options);
+  addBreaksToSome(world);
   const cluster = new FullDisk(world, seed);
   let problem: Error | undefined;
   try {

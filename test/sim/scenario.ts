@@ -3,6 +3,7 @@ import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import type { DiskSpeed } from '../../src/runtime/sim/sim-files.js';
 import type { NetworkSpeed } from '../../src/runtime/sim/sim-network.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { addBreaksToSome } from './breaks.js';
 import { Cluster } from './cluster.js';
 import { Faults } from './faults.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
@@ -87,6 +88,7 @@ export async function runSeed(
   isReplicated = false,
 ): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
+  addBreaksToSome(world, { longUntilMs: faultsMs });
   const cluster = new Cluster(world, schedulers, cleanerPace, isReplicated);
   const faults = new Faults(world, cluster.processes, world.process('server'));
   cluster.onPromise = (isSubmit) => faults.promised(isSubmit);

@@ -5,6 +5,7 @@
  * third seed, the schedulers remember only a few ended runs.
  */
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { addBreaksToSome } from './breaks.js';
 import { Faults } from './faults.js';
 import { fastPace, speeds } from './scenario.js';
 import { SplitCluster } from './split-cluster.js';
@@ -17,6 +18,7 @@ const settleMs = 120_000;
 
 export async function runSplitSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
+  addBreaksToSome(world, { longUntilMs: faultsMs });
   const cluster = new SplitCluster(world, seed % 2 === 0 ? fastPace(seed) : undefined, seed % 3 === 0 ? 4 : undefined);
   const faults = new Faults(world, cluster.processes, world.process('server'));
   cluster.onPromise = (isSubmit) => faults.promised(isSubmit);

@@ -11,6 +11,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { type Role, roleNames } from '../../src/server/role-names.js';
 import { type RolesOptions, startRoles } from '../../src/server/roles.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
+import { addBreaksToSome } from './breaks.js';
 import { Faults } from './faults.js';
 import { addressesOf } from './replicas/brokers.js';
 import { fastPace, speeds } from './scenario.js';
@@ -33,6 +34,7 @@ export function layoutOf(seed: number): readonly (readonly Role[])[] {
 
 export async function runStepsSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
+  addBreaksToSome(world, { longUntilMs: faultsMs });
   const layout = layoutOf(seed);
   const addresses = addressesOf(layout.length);
   const nameServers = addresses.filter((_, i) => layout[i]!.includes('nameserver'));

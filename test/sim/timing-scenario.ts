@@ -10,6 +10,7 @@ import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
+import { addBreaksToSome } from './breaks.js';
 import { expectPassing } from './expect-passing.js';
 import { Faults } from './faults.js';
 import { addressesOf } from './replicas/brokers.js';
@@ -39,6 +40,7 @@ const settleMs = 120_000;
 
 export async function runTimingSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
   const world = new SimWorld(seed, { ...options, ...speeds(seed) });
+  addBreaksToSome(world);
   const layout = layoutOf(seed);
   const addresses = addressesOf(layout.length);
   const servers = addresses.filter((_, i) => layout[i]!.includes('nameserver'));

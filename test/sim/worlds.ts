@@ -19,6 +19,7 @@ import { runRestoreSeed } from './restore-scenario.js';
 import { runRotSeed } from './rot-scenario.js';
 import { runCleanerSeed, runLeadersSeed, runSeed, runTakeoverSeed } from './scenario.js';
 import { runSplitSeed } from './split-scenario.js';
+import { runStandstillSeed } from './standstill-scenario.js';
 import { runStepsSeed } from './steps-scenario.js';
 import { runTimingSeed } from './timing-scenario.js';
 import { runTogetherSeed } from './together-scenario.js';
@@ -46,6 +47,7 @@ export const worlds: readonly World[] = [
   { name: 'adoption', run: runAdoptionSeed },
   { name: 'cleaner', run: runCleanerSeed },
   { name: 'erasure', run: runErasureSeed },
+  { name: 'standstill', run: runStandstillSeed },
   { name: 'rot', run: runRotSeed },
   { name: 'restore', run: runRestoreSeed },
   { name: 'full-disk', run: runFullDiskSeed },

@@ -16,12 +16,14 @@ export const worldEpochMs: number = 1_767_225_600_000;
 
 /** The clocks of one simulated process. */
 export class SimClock implements Clock {
+  readonly breakMs: () => number;
   readonly #loop: EventLoop;
   readonly #owner: SimIncarnation;
   readonly #wall: WallClock;
   readonly #startMs: number;
 
-  constructor(loop: EventLoop, owner: SimIncarnation, wall: WallClock, startMs: number) {
+  constructor(loop: EventLoop, owner: SimIncarnation, wall: WallClock, startMs: number, breakMs: () => number) {
+    this.breakMs = breakMs;
     this.#loop = loop;
     this.#owner = owner;
     this.#wall = wall;

@@ -17,6 +17,7 @@ export interface Surroundings {
   readonly random: SeededRandom;
   readonly diskSpeed: DiskSpeed;
   logger(processName: string): Logger;
+  breakMs(process: SimProcess): number;
   fail(error: unknown): void;
 }
 
@@ -190,7 +191,7 @@ export class SimProcess {
       },
     };
     return {
-      clock: new SimClock(loop, incarnation, this.wallClock, this.#monotonicStartMs),
+      clock: new SimClock(loop, incarnation, this.wallClock, this.#monotonicStartMs, () => this.#world.breakMs(this)),
       random: random.fork(),
       files: new SimFiles(loop, incarnation, this.disk, random.fork(), diskSpeed),
       net: new SimNet(loop, incarnation, network),

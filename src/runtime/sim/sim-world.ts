@@ -41,6 +41,8 @@ export class SimWorld {
   readonly random: SeededRandom;
   readonly network: SimNetwork;
   readonly log: SimLog;
+  /** Called at each break of a process's sliced work: see `Clock.breakMs`. */
+  breakMs: (process: SimProcess) => number = () => 0;
   readonly #loop = new EventLoop();
   readonly #diskSpeed: DiskSpeed;
   readonly #processes = new Map<string, SimProcess>();
@@ -83,6 +85,7 @@ export class SimWorld {
           random: this.random.fork(),
           diskSpeed: this.#diskSpeed,
           logger: (from) => this.log.logger(from),
+          breakMs: (process) => this.breakMs(process),
           fail: (error) => this.fail(error),
         },
         name,

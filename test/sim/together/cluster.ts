@@ -3,6 +3,7 @@ import type { Runtime } from '../../../src/runtime/runtime.js';
 import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import { type Role, roleNames } from '../../../src/server/role-names.js';
+import { breakMsMax, randomBreaks } from '../breaks.js';
 import { expectPassing } from '../expect-passing.js';
 import { Faults } from '../faults.js';
 import { addressesOf, networkOf } from '../replicas/brokers.js';
@@ -23,6 +24,7 @@ export class Cluster {
   readonly faults: Faults;
   readonly #ledger: Ledger;
   readonly #schedulers: readonly SimProcess[];
+  #isStriking = false;
 
   constructor(ledger: Ledger, seed: number) {
     const { world, dice } = ledger;
@@ -54,6 +56,7 @@ export class Cluster {
       ...(ledger.has('full disk') ? [] : ['full disk' as const]),
     ]);
     ledger.onPromise = (isSubmit) => this.faults.promised(isSubmit);
+    if (ledger.has('breaks')) world.breakMs = randomBreaks(seed, () => this.#isStriking);
   }
 
   async #work(runtime: Runtime): Promise<void> {
@@ -69,9 +72,11 @@ export class Cluster {
   async strike({ clock }: Runtime): Promise<void> {
     if (!this.#ledger.has('faults')) return;
     await elapse(clock, this.#ledger.dice.unit('faults') * roundMs);
-    this.#expectTrouble(faultsMs);
+    this.#expectTrouble(faultsMs + (this.#ledger.has('breaks') ? breakMsMax : 0));
     this.faults.start();
+    this.#isStriking = true;
     await elapse(clock, faultsMs);
+    this.#isStriking = false;
     this.faults.stop();
   }
 

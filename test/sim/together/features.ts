@@ -35,7 +35,7 @@ export type Feature =
   | 'batch' | 'map' | 'output' | 'failures' | 'throttles' | 'step retries' | 'children that undo' | 'large values'
   | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
-  | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory'
+  | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
   | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel';
 
 interface Row {
@@ -147,6 +147,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'returning owner': { of: 'cluster', chance: 0.25 },
   checkpoints: { of: 'cluster', chance: 0.3 },
   'short memory': { of: 'cluster' },
+  breaks: { of: 'cluster', chance: 0.3 },
 };
 
 export const allFeatures = Object.keys(table) as Feature[];
