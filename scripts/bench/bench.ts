@@ -32,7 +32,7 @@ const here = dirname(fileURLToPath(import.meta.url));
 
 /** Names of the files that export `run`. The benchmarks start the other files in this folder. */
 function names(): string[] {
-  const files = readdirSync(here).filter((file) => /^bench-[a-z]+\.js$/.test(file));
+  const files = readdirSync(here).filter((file) => /^bench-[a-z-]+\.js$/.test(file));
   return files.map((file) => file.slice('bench-'.length, -'.js'.length)).sort();
 }
 

@@ -25,6 +25,11 @@ export function treeCpuUs(root: number): number {
   return cpuUsFrom(({ pid }) => pid === root);
 }
 
+/** CPU time used by the main thread of a process, in microseconds. */
+export function mainThreadCpuUs(pid: number): number {
+  return Number(readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')[0]) / 1_000;
+}
+
 function cpuUsFrom(isRoot: (stat: { pid: number; parent: number }) => boolean): number {
   const all = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? statOf(name) : []));
   const tree = all.filter(isRoot);

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { activeHelp } from '../../src/roles/broker/bucket/bucket-artifacts.js';
+import { indexerHelp } from '../../src/server/kafka/own-index.js';
 import { freePort, Program, root } from '../programs.js';
 import { code, type Page, page, plain, table } from './markdown.js';
 
@@ -63,6 +64,8 @@ export async function metricsPage(folder: string): Promise<Page> {
       '## Servers with a bucket',
       // Such a server needs Kafka, so none is started here.
       metricsTable(new Map([['taskd_artifacts_active', ['gauge', activeHelp]]])),
+      '## Schedulers on Kafka',
+      metricsTable(new Map([['taskd_history_indexer', ['gauge', indexerHelp]]])),
       '## The worker for commands',
       metricsTable(worker),
       '## The gateway for XXL-JOB',

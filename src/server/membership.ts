@@ -104,7 +104,7 @@ export class Membership {
 
   /** Adds metadata to the role's current and later registrations. */
   amend(service: string, metadata: Record<string, string>): void {
-    this.#amendments.set(service, metadata);
+    this.#amendments.set(service, { ...this.#amendments.get(service), ...metadata });
     const update = this.#updates.get(service);
     // A rejection means that this server is displaced or stopping.
     update?.().catch(() => {});

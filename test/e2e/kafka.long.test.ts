@@ -24,6 +24,7 @@ import { batchOf } from '../support/produce-payload.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 import { testBucket } from './kafka-bucket.js';
+import { testIndexers } from './kafka-indexers.js';
 import { compileCapPolicy, testLimits } from './kafka-limits.js';
 import { expiringListener, testLogins } from './kafka-logins.js';
 import { connected, testLogs, testLostRecords } from './kafka-logs.js';
@@ -298,6 +299,7 @@ await t.test('wrong credentials and unsafe topics are refused with a remedy', (t
 await t.test('two schedulers with shared keys, over TLS and SCRAM', (t) =>
   testCluster(t, started.secure('shop', 'scram-sha-512', 'right')),
 );
+await t.test('two of three schedulers index the history', (t) => testIndexers(t, started.kafka.url('indexers')));
 await t.test('logins expire unnoticed, but a wrong password is an error', (t) =>
   testLogins(t, started.kafka.ports['EXPIRING']!),
 );

@@ -52,9 +52,10 @@ export class MemoryTaskLog implements TaskLog {
     });
   }
 
-  read(offset: number, reader: LogReader): LogSubscription {
+  /** `clock` is that of the reading process. */
+  read(offset: number, reader: LogReader, clock: Clock = this.#clock): LogSubscription {
     const subscription = new MemoryReader(
-      this.#clock,
+      clock,
       this.#batches,
       () => this.#logStart,
       offset,

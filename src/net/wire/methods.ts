@@ -856,6 +856,20 @@ export const readRunDetail: MethodOf<typeof taskd.ReadRunDetailRequest, typeof t
   taskd.ReadRunDetailResponse,
   { role: 'observer', idempotent: true, size: 'data' },
 );
+export const askIndex: MethodOf<typeof taskd.AskIndexRequest, typeof taskd.AskIndexResponse> = method(
+  0x0813,
+  'history.askIndex',
+  taskd.AskIndexRequest,
+  taskd.AskIndexResponse,
+  { role: 'node', idempotent: true, size: 'data', deadlineMs: 60_000 },
+);
+export const copyIndex: MethodOf<typeof taskd.CopyIndexRequest, typeof taskd.CopyIndexResponse> = method(
+  0x0814,
+  'history.copyIndex',
+  taskd.CopyIndexRequest,
+  taskd.CopyIndexResponse,
+  { role: 'node', idempotent: true, size: 'data' },
+);
 export const wipeBrokers: MethodOf<typeof taskd.WipeRequest, typeof taskd.WipeResponse> = method(
   0x0812,
   'history.wipe',

@@ -173,7 +173,8 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.appSettings, ({ queries }, driver, request, call) => queries.appSettings(driver, request, call));
   on(methods.namedArtifacts, (shards, driver, request, call) => {
     const app = shards.apps.nameOf(request.appId);
-    answerNamedArtifacts(driver, request, call, shards, () => deps.historyArtifacts?.(app));
+    const digests = deps.historyArtifacts && new Uint8Array(call.payload);
+    answerNamedArtifacts(driver, request, call, shards, () => deps.historyArtifacts?.(app, digests!));
   });
   services.onCall(methods.erasedArtifacts, ({ app }, call) => {
     Promise.resolve(deps.erasedArtifacts?.(app))

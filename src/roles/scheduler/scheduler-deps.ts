@@ -24,10 +24,10 @@ export interface SchedulerDeps {
   /** Returns, for each shard, the last run stored in the history. The result may be slightly stale. */
   historyEnds(): Promise<readonly taskd.HistoryEnd[]>;
   /**
-   * Returns the digests of the artifacts that the app's runs in the history refer to. See `HistoryStore.artifactsOf`.
+   * Returns those of the digests `among` that the app's runs in the history refer to. See `HistoryStore.artifactsOf`.
    * Only needed if artifacts and history are stored on different servers.
    */
-  historyArtifacts?(app: string): Promise<readonly Uint8Array[]>;
+  historyArtifacts?(app: string, among: Uint8Array): Promise<readonly Uint8Array[]>;
   /** See `HistoryStore.erasedArtifactsOf`. Needed where `historyArtifacts` is. */
   erasedArtifacts?(app: string): Promise<ReadonlyMap<string, number>>;
   /** Resolves with false if the history's broker would skip an `Erasure`. Only needed if it runs in another process. */

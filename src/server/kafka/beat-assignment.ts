@@ -14,6 +14,8 @@ import { BatchClass } from '../../storage/batch/header.js';
 import type { StoredRecord } from '../../storage/batch/record.js';
 import type { LogSubscription, TaskLog } from '../../storage/state-machine/task-log.js';
 import { jsonOf, jsonRecord } from './cluster-record.js';
+import type { IndexReport } from './indexer-choice.js';
+import type { OwnIndex } from './own-index.js';
 import { type Beat, beatMs, type Plan, ShardPlanner } from './shard-plan.js';
 
 /**
@@ -33,9 +35,9 @@ const listenMs = 3 * beatMs;
 
 /**
  * A beat as it is stored in the log. `nonce` identifies the process that sent it. `sentMs` is the send time on that
- * process's monotonic clock, and is meaningless to other processes.
+ * process's monotonic clock, and is meaningless to other processes. Releases up to 0.3.0 ignore `index`.
  */
-type StampedBeat = Beat & { readonly nonce: number; readonly sentMs: number };
+type StampedBeat = Beat & { readonly nonce: number; readonly sentMs: number; readonly index?: IndexReport | undefined };
 
 const beatOf = (record: StoredRecord): StampedBeat | undefined => jsonOf(record) as StampedBeat | undefined;
 
@@ -75,6 +77,7 @@ export class BeatAssignment implements GroupMember {
   readonly #nonce: number;
   readonly #shards: readonly { readonly troubleMs: number }[];
   readonly #loads: ShardLoads;
+  readonly #index: OwnIndex | undefined;
   #subscription: LogSubscription | undefined;
   #changed: () => void = () => {};
   /**
@@ -92,7 +95,9 @@ export class BeatAssignment implements GroupMember {
     scheduler: AssignedScheduler,
     shards: readonly { readonly troubleMs: number }[],
     nonce: number,
+    index?: OwnIndex,
   ) {
+    this.#index = index;
     this.#clock = clock;
     this.#log = log;
     this.#member = scheduler.nodeId;
@@ -158,6 +163,7 @@ export class BeatAssignment implements GroupMember {
       member: this.#member,
       nonce: this.#nonce,
       sentMs: this.#clock.monotonicMs(),
+      index: this.#index?.report(),
       ...fields,
     };
     await this.#log.append([jsonRecord(beat)], BatchClass.OWNER, []);
@@ -168,6 +174,7 @@ export class BeatAssignment implements GroupMember {
     if (beat === undefined) return;
     const isNew = this.planner.read(beat, record.offset, this.#clock.monotonicMs());
     const isOwn = beat.nonce === this.#nonce && beat.member === this.#member;
+    if (beat.index && (isOwn || beat.member !== this.#member)) this.#index?.read(beat.member, beat.index);
     if (isOwn) this.#confirmedMs = beat.isLeaving ? Number.NEGATIVE_INFINITY : beat.sentMs;
     if (isNew || (isOwn && this.#isNew)) this.#changed();
     this.#isNew = isNew || (this.#isNew && !isOwn);

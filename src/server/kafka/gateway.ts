@@ -15,7 +15,6 @@ import type { StateAdmission } from '../../model/state-growth.js';
 import { type Peer, replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import * as methods from '../../net/wire/methods.js';
-import type { HistoryService } from '../../roles/broker/history/history-service.js';
 import { readProduced } from '../../roles/broker/produce/produced-batches.js';
 import { ProducerIdShares } from '../../roles/broker/produce/producer-ids.js';
 import type { ProduceCall, ShardBatches } from '../../roles/scheduler/scheduler-deps.js';
@@ -62,7 +61,6 @@ export interface GatewayParts {
   readonly client: KafkaClient;
   readonly apps: KafkaTopic;
   readonly jobs: KafkaTopic;
-  readonly history: HistoryService;
   readonly wipe: KafkaWipe;
   readonly stateAdmission: StateAdmission | undefined;
   readonly assignment: () => BeatAssignment | undefined;
@@ -95,10 +93,6 @@ export class Gateway {
       await this.#assignment(group).move(partition, memberId.replace(/:$/, ''));
       return {};
     });
-    services.onCall(methods.searchHistory, (request, call) => this.#parts.history.search(request, call));
-    services.onCall(methods.searchEndedRuns, (request, call) => this.#parts.history.searchRuns(request, call));
-    services.onCall(methods.readRunDetail, (request, call) => this.#parts.history.readDetail(request, call));
-    services.onCall(methods.chartHistory, (request, call) => this.#parts.history.chart(request, call));
     serve(methods.wipeBrokers, (request, { principal }) => {
       principal?.demand('manage', request.app);
       return this.#parts.wipe.answer(request);

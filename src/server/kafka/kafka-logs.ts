@@ -1,20 +1,20 @@
 /**
  * Sets up a scheduler whose logs are in Kafka: its topics, its shard assignment, its run history and its gateway.
  *
- * The history (copies of ended runs) is stored in the topic `PREFIX.history`. Each scheduler keeps an index of that
- * topic in its data folder, to answer searches. The index is only a cache: if it is missing, the scheduler rebuilds it.
+ * The history (copies of ended runs) is stored in the topic `PREFIX.history`. Two schedulers keep an index of that
+ * topic in their data folders, and the others ask them: see indexer-choice.ts.
  */
 
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { artifactsService, brokerService, kafkaKey, schedulerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
+import { replayRulesTogether } from '../../model/replay-rules.js';
 import type { StateAdmission } from '../../model/state-growth.js';
 import { appsTopicName, historyTopicName, jobsTopicName } from '../../model/system-topics.js';
 import type { Connections } from '../../net/rpc/connections.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
-import { HistoryService } from '../../roles/broker/history/history-service.js';
-import { type HistoryOptions, HistoryStore } from '../../roles/broker/history/history-store.js';
+import type { HistoryOptions } from '../../roles/broker/history/history-store.js';
 import type { SchedulerDeps } from '../../roles/scheduler/scheduler-deps.js';
 import { FileError } from '../../runtime/files.js';
 import type { Address } from '../../runtime/net.js';
@@ -24,6 +24,8 @@ import { BeatAssignment, runningSchedulers } from './beat-assignment.js';
 import { Gateway } from './gateway.js';
 import { beatsTopicName, type KafkaCluster, type KafkaTopic, schedulerTopics } from './kafka-cluster.js';
 import { KafkaWipe } from './kafka-wipe.js';
+import { indexerHelp, OwnIndex } from './own-index.js';
+import { SharedHistory } from './shared-history.js';
 
 /**
  * How long `checkOthers` waits for a scheduler that uses the same Kafka topics to register with the name servers. If
@@ -53,7 +55,7 @@ export interface KafkaLogsOptions {
 export async function openKafkaLogs(
   cluster: KafkaCluster,
   options: KafkaLogsOptions,
-): Promise<Omit<SchedulerDeps, 'pastRun'> & { close(): Promise<void> }> {
+): Promise<Omit<SchedulerDeps, 'pastRun'> & { readonly index: OwnIndex; close(): Promise<void> }> {
   const { client } = cluster;
   const { runtime } = client;
   const folder = `${options.dataFolder}/${kafkaHistoryName}`;
@@ -78,28 +80,30 @@ export async function openKafkaLogs(
       return cluster.retentionMs(historyTopicName);
     },
   };
-  const history = new HistoryService(runtime.clock, (stopping) =>
-    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), kept, { stopping, topic: logs[0]! }),
-  );
+  // After a rollback, each scheduler answers from its own index, and Kafka may no longer have all its runs.
+  const isForAll = (): boolean => cluster.records.needs.rules < replayRulesTogether;
+  const indexed = { ...options, folder, topicUuid: uuid, log: logs[0]!, history: kept, isForAll };
+  const index = await OwnIndex.open(runtime, indexed);
+  const history = new SharedHistory(runtime, index, indexed);
   let assignment: BeatAssignment | undefined;
   let checked: Promise<void> | undefined;
   const { address } = options;
-  const wipe = new KafkaWipe(cluster, history, options);
+  const wipe = new KafkaWipe(cluster, index, history, options);
   const gateway = new Gateway({
     client,
     apps: topic(appsTopicName),
     jobs,
-    history,
     wipe,
     address,
     assignment: () => assignment,
     stateAdmission: options.stateAdmission,
   });
   gateway.register(options.services);
-  history.start();
-  wipe.wipes.start();
+  history.register(options.services);
+  options.metrics.gauge('history_indexer', indexerHelp, () => Number(index.state === 'ready'));
   wipe.wipes.registerMetrics(options.metrics);
   return {
+    index,
     async ensureTopic(name) {
       checked ??= checkOthers(cluster, beats, options);
       await checked;
@@ -107,17 +111,18 @@ export async function openKafkaLogs(
     },
     taskLog: (topicId, partition) => topics.find((each) => each.topicId === topicId)!.logs[partition]!,
     historyEnds: () => history.ends(),
-    historyArtifacts: (app) => history.artifactsOf(app),
+    historyArtifacts: (app, digests) => history.artifactsOf(app, digests),
     erasedArtifacts: (app) => history.erasedArtifactsOf(app),
-    indexHistory: () => history.indexPending(),
+    indexHistory: () => index.history?.indexPending(),
     group: (scheduler) => ({
-      member: () => (assignment = new BeatAssignment(runtime.clock, beats, scheduler, jobs.logs, runtime.random.u32())),
+      member: () =>
+        (assignment = new BeatAssignment(runtime.clock, beats, scheduler, jobs.logs, runtime.random.u32(), index)),
     }),
     produce: (request, call) => gateway.produce(request, call),
     checkMarks: (request) => gateway.checkMarks(request),
     async close() {
       wipe.wipes.stop();
-      await history.stop();
+      await index.stop();
       await lock.release();
     },
   };
@@ -155,13 +160,4 @@ async function checkOthers(
     const remedy = 'to join it, list its name servers in --name-servers. Otherwise choose another prefix in --log';
     throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
   }
-}
-
-/**
- * Wraps `log` so that its readers never get the `trouble` callback, which reports a failed read. On that callback,
- * `HistoryStore` would assume permanent damage, stop waiting for the remaining records, and serve an incomplete
- * history. But Kafka's read errors are transient, so the store should keep waiting.
- */
-function withoutTrouble(log: TaskLog): Pick<TaskLog, 'read'> {
-  return { read: (offset, reader) => log.read(offset, { ...reader, trouble: () => {} }) };
 }

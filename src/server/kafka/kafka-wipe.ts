@@ -1,5 +1,5 @@
 /**
- * A wipe on Kafka. Each scheduler rewrites its own index of the history, and has the artifacts server delete the artifacts
+ * A wipe on Kafka. Each indexer rewrites its own index of the history, and has the artifacts server delete the artifacts
  * of the runs that it drops. The scheduler that a client calls asks all others. Records in Kafka can't be changed.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
@@ -11,9 +11,10 @@ import { alarmsTopicName, historyTopicName, jobsTopicName, runLogsTopicName } fr
 import type { Connections } from '../../net/rpc/connections.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { type Method, releaseArtifacts, wipeArtifacts, wipeBrokers } from '../../net/wire/methods.js';
-import type { HistoryService } from '../../roles/broker/history/history-service.js';
 import { type WipeOccasion, Wipes } from '../../roles/broker/wipe/wipes.js';
 import type { KafkaCluster } from './kafka-cluster.js';
+import type { OwnIndex } from './own-index.js';
+import type { SharedHistory } from './shared-history.js';
 
 const hourMs = 3_600_000;
 
@@ -32,35 +33,56 @@ export interface KafkaWipeOptions {
 export class KafkaWipe {
   readonly wipes: Wipes;
   readonly #cluster: KafkaCluster;
-  readonly #history: HistoryService;
+  readonly #index: OwnIndex;
+  readonly #history: SharedHistory;
   readonly #options: KafkaWipeOptions;
 
-  constructor(cluster: KafkaCluster, history: HistoryService, options: KafkaWipeOptions) {
+  constructor(cluster: KafkaCluster, index: OwnIndex, history: SharedHistory, options: KafkaWipeOptions) {
     this.#cluster = cluster;
+    this.#index = index;
     this.#history = history;
     this.#options = options;
-    this.wipes = new Wipes(cluster.client.runtime, history, {
+    const nothing = { lastOffset: undefined, hasRetention: false };
+    const own = { erasures: async () => (await index.settled())?.erasures() ?? nothing };
+    this.wipes = new Wipes(cluster.client.runtime, own, {
       wipe: async (occasion) => (occasion.isRepetition ? [] : this.#wipeOwn(occasion)),
     });
+    index.listeners.push(() => this.wipes.start());
   }
 
   /** Answers a `WipeRequest` whose rights were checked. */
   async answer({ app, isLocal }: taskd.WipeRequest): Promise<taskd.IWipeResponse> {
-    if (isLocal) return { left: await this.wipes.wipe() };
-    const others = (await this.#servers(schedulerService)).filter(({ instanceId: id }) => id !== this.#options.nodeId);
-    const outcomes = await Promise.allSettled([
-      this.wipes.wipe(),
-      ...others.map((other) => this.#ask([other], wipeBrokers, { app, isLocal: true })),
-    ]);
+    if (isLocal) return { left: await this.#wipeFolder() };
+    // Only an index knows the artifacts of erased runs, so there must be one.
+    await this.#history.ends();
+    const { nodeId } = this.#options;
+    const wipes = new Map<string, () => Promise<string[]>>();
+    for (const other of await this.#servers(schedulerService)) {
+      wipes.set(other.instanceId, () => this.#ask([other], wipeBrokers, { app, isLocal: true }));
+    }
+    wipes.set(nodeId, () => this.#wipeFolder());
+    const holders = new Set(this.#index.choice.holders.map((each) => each.nodeId));
+    if (this.#index.gaps !== undefined) holders.add(nodeId);
     const left = new Set(this.#keptByKafka());
     const reasons: string[] = [];
-    for (const [i, outcome] of outcomes.entries()) {
-      const name = others[i - 1]?.instanceId ?? this.#options.nodeId;
-      if (outcome.status === 'rejected') reasons.push(`scheduler ${name}: ${thrownMessage(outcome.reason)}`);
-      else for (const sentence of outcome.value) left.add(sentence);
+    // The indexers go first, because another scheduler may copy their files until they are wiped.
+    for (const isHolder of [true, false]) {
+      const names = [...wipes.keys()].filter((name) => holders.has(name) === isHolder);
+      for (const [i, outcome] of (await Promise.allSettled(names.map((name) => wipes.get(name)!()))).entries()) {
+        if (outcome.status === 'rejected') reasons.push(`scheduler ${names[i]}: ${thrownMessage(outcome.reason)}`);
+        else for (const sentence of outcome.value) left.add(sentence);
+      }
     }
     if (reasons.length === 0) return { left: [...left] };
     throw new TaskdError(ErrorCode.NOT_READY, `the wipe is not complete (${reasons.join('; ')}): wipe again later`);
+  }
+
+  /** Wipes again if the index was deleted or replaced meanwhile. */
+  async #wipeFolder(): Promise<string[]> {
+    const before = await this.#index.settled();
+    const wiped = this.wipes.wipe();
+    await wiped.catch(() => {});
+    return (await this.#index.settled()) === before ? wiped : this.#wipeFolder();
   }
 
   async #wipeOwn({ isAutomatic }: WipeOccasion): Promise<string[]> {
@@ -75,7 +97,7 @@ export class KafkaWipe {
         if (servers.length > 0) left.push(...(await this.#ask(servers, releaseArtifacts, releases.at(-1)!)));
       }
     };
-    await this.#history.wipe(release, { isAutomatic });
+    await (await this.#index.settled())?.wipe(release, { isAutomatic });
     if (servers.length === 0) {
       const sentence = 'No artifacts server is running, so the artifacts of erased runs stay until their leases end.';
       return releases.length === 0 ? [] : [sentence];

@@ -17,6 +17,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { KafkaCluster } from '../kafka/kafka-cluster.js';
 import type { KafkaLogsOptions } from '../kafka/kafka-logs.js';
+import type { OwnIndex } from '../kafka/own-index.js';
 import type { Following } from '../pins/following.js';
 import type { UpgradeOptions } from '../upgrade.js';
 import type { Host } from './starter.js';
@@ -26,6 +27,8 @@ const refusedRetryMs = 1_000;
 /** How a scheduler reads and writes the logs of its shards. */
 export interface SchedulerLogs extends SchedulerDeps {
   readonly raiseRules: UpgradeOptions['raiseRules'];
+  /** Only on Kafka. */
+  readonly index?: OwnIndex;
   /** Flushes queued records before closing. */
   close(): Promise<void>;
 }
@@ -131,7 +134,7 @@ export function remoteLogs(
 }
 
 /**
- * Uses logs in Kafka. This process stores the run history itself, so it sends history lookups to its own address,
+ * Uses logs in Kafka. This process answers in place of a broker, so it sends history lookups to its own address,
  * `listen`.
  */
 export async function kafkaLogs(

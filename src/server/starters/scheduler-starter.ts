@@ -87,7 +87,7 @@ export class SchedulerStarter implements Starter {
   problems(): readonly Problem[] {
     const problems = this.#scheduler?.problems(this.#host.kafka === undefined ? 'the broker' : 'Kafka') ?? [];
     if (this.#lostArtifacts !== undefined) problems.push(artifactsAway(this.#lostArtifacts));
-    return [...problems, ...(this.#host.memory.own?.problems() ?? [])];
+    return [...problems, ...(this.#logs?.index?.problems() ?? []), ...(this.#host.memory.own?.problems() ?? [])];
   }
 
   /**
@@ -127,6 +127,12 @@ export class SchedulerStarter implements Starter {
     const { kafka, rivals, memory } = this.#host;
     if (memory.own !== undefined)
       memory.own.onLevel = (level, fill) => membership.amend(this.service, memoryMetadata(level, fill));
+    const index = this.#logs?.index;
+    if (index !== undefined) {
+      const announce = (): void => membership.amend(this.service, { history: index.history ? 'indexes' : 'forwards' });
+      index.listeners.push(announce);
+      announce();
+    }
     await membership.check(this.service);
     if (kafka !== undefined) await rivals.refuseOtherKafka(await membership.listed(this.service), kafka.id);
   }

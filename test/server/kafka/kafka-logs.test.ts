@@ -6,12 +6,13 @@ import { silentLogger } from '../../../src/base/logger.js';
 import type { StateAdmission } from '../../../src/model/state-growth.js';
 import { historyTopicName, jobsTopicName } from '../../../src/model/system-topics.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { type HistoryOptions, HistoryStore, historyDefaults } from '../../../src/roles/broker/history/history-store.js';
+import { historyDefaults } from '../../../src/roles/broker/history/history-store.js';
 import type { ProduceCall } from '../../../src/roles/scheduler/scheduler-deps.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { unavailable } from '../../../src/server/kafka/connection.js';
 import { KafkaCluster, type KafkaSettings, schedulerTopics } from '../../../src/server/kafka/kafka-cluster.js';
 import { type KafkaLogsOptions, openKafkaLogs } from '../../../src/server/kafka/kafka-logs.js';
+import { OwnIndex, type OwnIndexOptions } from '../../../src/server/kafka/own-index.js';
 import { settingsFor } from '../../../src/server/kafka/topic-rules.js';
 import { BatchBuilder } from '../../../src/storage/batch/builder.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
@@ -45,7 +46,7 @@ async function open(t: Test, kafka: { historyMs: number }, stateAdmission?: Stat
     persist: (_ms: number, request: () => unknown) => request(),
     failed: () => {},
   });
-  const opened = t.capture(HistoryStore, 'open', async () => ({ stop: async () => {} }));
+  const opened = t.capture(OwnIndex, 'open', async () => ({ listeners: [], stop: async () => {} }));
   const services = { onCall: () => {}, onStream: () => {} };
   const options = { dataFolder: t.testdir(), shards: 1, history: historyDefaults, services, stateAdmission };
   const logs = await openKafkaLogs(cluster, { ...options, metrics: new MetricSet() } as unknown as KafkaLogsOptions);
@@ -54,7 +55,7 @@ async function open(t: Test, kafka: { historyMs: number }, stateAdmission?: Stat
     cluster.close();
   });
   const recheck = () => cluster.open(historyTopicName, rules.get(historyTopicName)!);
-  return { cluster, logs, recheck, history: opened()[0]!.args[3] as HistoryOptions };
+  return { cluster, logs, recheck, history: (opened()[0]!.args[1] as OwnIndexOptions).history };
 }
 
 t.test("the history's index keeps runs as long as the topic does, whatever --history-time says", async (t) => {

@@ -3,7 +3,7 @@ import { chartSpan } from '../../../model/chart.js';
 import { historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
 import { checkedFilter, checkSearchText } from '../../../model/run-filter.js';
 import { parseRunId } from '../../../model/run-id.js';
-import type { ServerCall } from '../../../net/rpc/service.js';
+import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
 import { type Paging, pageSize } from '../../../runtime/paging.js';
@@ -27,6 +27,9 @@ const noHistory: HistoryView = { blocks: [], hidden: new Erasures().hidden(() =>
  * NOT_READY while its partition waits for replicas.
  */
 type OpenStore = (stopping: AbortSignal) => Promise<HistoryStore> | undefined;
+
+/** The part of a call that a read of the history uses. */
+export type HistoryCall<A> = Pick<ServerCall<A>, 'reply' | 'fail'> & { readonly peer: Pick<Peer, 'principal'> };
 
 /** Serves the reads of the history. Each of them obeys all erasures that were stored before it began. */
 export class HistoryService {
@@ -96,16 +99,16 @@ export class HistoryService {
     return (await this.#opened())?.wipe(release, options) ?? 0;
   }
 
-  searchRuns(request: taskd.SearchRunsRequest, call: ServerCall<taskd.SearchRunsResponse.$Properties>): void {
+  searchRuns(request: taskd.SearchRunsRequest, call: HistoryCall<taskd.SearchRunsResponse.$Properties>): void {
     const query = this.#paged(runQueryOf(request, call));
     this.#answer(call, (view) => searchRuns(this.#clock, view, query));
   }
 
-  readDetail(request: taskd.ReadRunDetailRequest, call: ServerCall<taskd.ReadRunDetailResponse.$Properties>): void {
+  readDetail(request: taskd.ReadRunDetailRequest, call: HistoryCall<taskd.ReadRunDetailResponse.$Properties>): void {
     this.#answer(call, (view) => readDetail(view, request, (app) => call.peer.principal?.maySee(app) !== false));
   }
 
-  search(request: taskd.SearchHistoryRequest, call: ServerCall<taskd.SearchHistoryResponse.$Properties>): void {
+  search(request: taskd.SearchHistoryRequest, call: HistoryCall<taskd.SearchHistoryResponse.$Properties>): void {
     const query = this.#paged(queryOf(request, call));
     this.#answer(call, async (view) => {
       const { runs, next } = await searchBlocks(this.#clock, view, query);
@@ -113,7 +116,7 @@ export class HistoryService {
     });
   }
 
-  chart(request: taskd.ChartHistoryRequest, call: ServerCall<taskd.ChartHistoryResponse.$Properties>): void {
+  chart(request: taskd.ChartHistoryRequest, call: HistoryCall<taskd.ChartHistoryResponse.$Properties>): void {
     const { app, job, periodMs } = request;
     checkMaySee(app, call);
     const { principal } = call.peer;
@@ -132,7 +135,7 @@ export class HistoryService {
   }
 
   /** Replies with the result of `read`, or throws BUSY if too many calls are reading the history. */
-  #answer<A>(call: ServerCall<A>, read: (view: HistoryView) => Promise<A>): void {
+  #answer<A>(call: HistoryCall<A>, read: (view: HistoryView) => Promise<A>): void {
     if (this.#searches >= searchesMax) {
       const options = { retry: Retry.AFTER, retryAfterMs: 100 };
       throw new TaskdError(ErrorCode.BUSY, `${searchesMax} history searches are already running`, options);
@@ -186,7 +189,7 @@ export class HistoryService {
   }
 }
 
-function checkMaySee(app: string, { peer: { principal } }: ServerCall<unknown>): void {
+function checkMaySee(app: string, { peer: { principal } }: HistoryCall<unknown>): void {
   if (app !== '' && principal?.maySee(app) === false) {
     throw principal.forbidden(`viewing the app "${app}"`, `submit:${app} or view`);
   }
@@ -195,7 +198,7 @@ function checkMaySee(app: string, { peer: { principal } }: ServerCall<unknown>):
 function conditionsOf(
   { app, job, states, text }: Pick<taskd.RunFilter, 'app' | 'job' | 'states' | 'text'>,
   { countMax, withPayloads }: Pick<taskd.SearchRunsRequest, 'countMax' | 'withPayloads'>,
-  call: ServerCall<unknown>,
+  call: HistoryCall<unknown>,
 ): Conditions {
   const { principal } = call.peer;
   checkMaySee(app, call);
@@ -208,7 +211,7 @@ function conditionsOf(
   };
 }
 
-function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>): HistoryQuery {
+function queryOf(request: taskd.SearchHistoryRequest, call: HistoryCall<unknown>): HistoryQuery {
   checkSearchText(request.text);
   const conditions = conditionsOf(request, request, call);
   const id = request.id === '' ? undefined : parseRunId(request.id);
@@ -222,7 +225,7 @@ function queryOf(request: taskd.SearchHistoryRequest, call: ServerCall<unknown>)
   };
 }
 
-function runQueryOf(request: taskd.SearchRunsRequest, call: ServerCall<unknown>): RunQuery {
+function runQueryOf(request: taskd.SearchRunsRequest, call: HistoryCall<unknown>): RunQuery {
   const filter = checkedFilter(request);
   const conditions = conditionsOf(filter, request, call);
   // The processor is part of a run's text, so the signatures serve as its index.

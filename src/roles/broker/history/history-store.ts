@@ -66,10 +66,12 @@ export interface StoreLinks {
   readonly mirrorTerm?: MirrorTerm | undefined;
   readonly stopping?: AbortSignal;
   /**
-   * Set if the files are only a cache, which may be rebuilt from the topic. The store then appends each app's retention
+   * Set if the files may be rebuilt from the topic. The store then appends each app's retention
    * again before the topic deletes it.
    */
   readonly topic?: Pick<TaskLog, 'append'>;
+  /** If this returns false, reads are refused while the index is paused, because they would lack the latest runs. */
+  readonly mayLag?: () => boolean;
 }
 
 export interface WipeOptions {
@@ -88,6 +90,8 @@ const retentionRoundMs = 600_000;
 const piecesMsMax = 5_000;
 /** How long a wipe waits until the blocks in memory are written. */
 const flushMsMax = 60_000;
+/** How long `currentEnds` and `fileNames` wait for that. */
+const writeMsMax = 5_000;
 const pollMs = 10;
 
 const { HISTORY_ENDED_RUN, HISTORY_RUN_DETAIL, HISTORY_ERASURE } = taskd.HistoryRecordType;
@@ -103,6 +107,7 @@ export class HistoryStore {
   readonly #log: Pick<TaskLog, 'read'>;
   readonly #options: HistoryOptions;
   readonly #topic: StoreLinks['topic'];
+  readonly #mayLag: StoreLinks['mayLag'];
   readonly #ages: AgeClock;
   readonly #erasures = new Erasures();
   readonly #pieces = new WaitingPieces();
@@ -143,12 +148,13 @@ export class HistoryStore {
     path: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    { mirrorTerm, topic }: StoreLinks,
+    { mirrorTerm, topic, mayLag }: StoreLinks,
   ) {
     this.#runtime = runtime;
     this.#log = log;
     this.#options = options;
     this.#topic = topic;
+    this.#mayLag = mayLag;
     this.#ages = new AgeClock(runtime.clock);
     this.#catchUp = new CatchUp(runtime.clock, () => this.#poke());
     const folder = new BlockFolder(runtime, path, this.#erasures, mirrorTerm && (() => this.#mirror!.added()));
@@ -224,11 +230,36 @@ export class HistoryStore {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
+  /** Like `ends`, but includes all runs that the topic had before this call. */
+  async currentEnds(): Promise<taskd.HistoryEnd[]> {
+    do {
+      if (!(await this.#waitUntil(writeMsMax, () => !this.#isPaused))) throw unwritten();
+      await this.#reachEnd();
+    } while (this.#isPaused);
+    return this.ends;
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  /** Writes the runs that are in memory, if the disk allows that. Returns the files that a copy of the store needs. */
+  async fileNames(): Promise<string[]> {
+    if (this.#damage !== undefined) throw this.#damage;
+    this.indexPending();
+    const { base, end } = this.#open;
+    if (end > base && !this.#isPaused) this.#close();
+    await this.#waitUntil(writeMsMax, () => this.writtenEnd >= end);
+    this.#stopping.signal.throwIfAborted();
+    return this.#folder.files.map(({ head }) => blockName(head));
+  }
+
   /** Runs `read` on a view that obeys all erasures from before this call. Repeats it if that view became outdated. */
   async read<T>(read: (view: HistoryView) => Promise<T>): Promise<T> {
     const trouble = await this.#reachEnd();
     // The files stay searchable while the topic is damaged, unless it may have erasures that couldn't be read.
     if (trouble && (trouble.code === ErrorCode.NOT_READY || this.#erasures.lastOffset !== undefined)) throw trouble;
+    if (this.#isPaused && this.#mayLag?.() === false) throw notReady('the history is catching up: try again', 100);
     for (;;) {
       const { generation } = this.#erasures;
       const nowMs = Math.floor(this.#runtime.clock.wallMs());
@@ -250,6 +281,8 @@ export class HistoryStore {
    */
   artifactsOf(app: string): Promise<Uint8Array[]> {
     return this.read((view) => {
+      // On Kafka, shards forget their ended runs however far the index lags.
+      if (this.#isPaused && this.#topic !== undefined) throw unwritten();
       if (this.#gaps.length === 0) return artifactsOf(view, app);
       const message = 'this broker is still copying the history from the other brokers, so no artifact was deleted';
       throw notReady(message, 1_000);

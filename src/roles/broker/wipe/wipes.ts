@@ -55,7 +55,9 @@ export class Wipes {
     this.#work = work;
   }
 
+  /** Call this again if the history's files were exchanged for others. */
   start(): void {
+    this.#wipedOffset = undefined;
     this.#plan(firstWipeMs);
   }
 

@@ -1,0 +1,178 @@
+/**
+ * A scheduler's index of the history on disk. An index appears and disappears by one rename, so a crash never leaves a
+ * part of one. UUID is Kafka's id of the history's topic.
+ *
+ * ```
+ * kafka-history/UUID/*.runs        the blocks
+ * kafka-history/UUID/gaps.json     see indexer-choice.ts
+ * kafka-history/UUID.copy/         an index that is being copied
+ * kafka-history/UUID.old/          an index that is being deleted
+ * kafka-history/UUID.json          the other schedulers that have an index
+ * ```
+ */
+import { crc32 } from '../../base/crc32.js';
+import { ErrorCode, notReady, TaskdError } from '../../base/errors.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { BlockFile } from '../../roles/broker/history/block-file.js';
+import { blockName, type Gap, gapsIn, parseBlockName } from '../../roles/broker/history/block-ranges.js';
+import { FileError, type Files } from '../../runtime/files.js';
+import { makeSubfolder, parentOf, readFile, replaceFile } from '../../runtime/whole-file.js';
+import type { Member } from './indexer-choice.js';
+
+const gapsName = 'gaps.json';
+const jsonBytesMax = 1024 * 1024;
+const chunkBytes = 1024 * 1024;
+
+/** What an index has of the topic's offsets. */
+export interface Extent {
+  readonly gaps: readonly Gap[];
+  /** It has no run below this offset, and will get none. */
+  readonly oldest: number;
+  /** Where its files end. */
+  readonly end: number;
+}
+
+export type IndexSource = (request: taskd.ICopyIndexRequest) => Promise<taskd.CopyIndexResponse>;
+
+/** Adds `gap`, which may be empty, and merges gaps that touch. */
+export function withGap(gaps: readonly Gap[], gap: Gap): Gap[] {
+  const all = [...gaps, gap].filter(({ base, end }) => base < end).sort((a, b) => a.base - b.base);
+  const end = Math.max(0, ...all.map((each) => each.end));
+  return gapsIn(gapsIn(all, end), end);
+}
+
+export class IndexFolder {
+  readonly path: string;
+  readonly #files: Files;
+
+  constructor(files: Files, path: string) {
+    this.#files = files;
+    this.path = path;
+  }
+
+  exists(): Promise<boolean> {
+    return this.#files.exists(this.path);
+  }
+
+  /** Creates the folder if it is missing. `logStart` is the first offset that Kafka still has. */
+  async open(logStart: number): Promise<Extent> {
+    await makeSubfolder(this.#files, this.path);
+    await this.#files.syncFolder(parentOf(this.path));
+    const blocks = (await this.#files.list(this.path)).flatMap(({ name }) => parseBlockName(name) ?? []);
+    const end = blocks.reduce((highest, block) => Math.max(highest, block.end), 0);
+    const first = blocks.find(({ count }) => count > 0);
+    const firstRun =
+      first &&
+      (await BlockFile.open(this.#files, `${this.path}/${blockName(first)}`)
+        .then(async (file) => (await file.readIndex()).offsets[0])
+        // The store reports a damaged file.
+        .catch(() => first.base));
+    const oldest = Math.min(logStart, firstRun ?? logStart);
+    // Releases up to 0.3.0 don't record gaps.
+    const known = (await this.#readList<Gap>(`${this.path}/${gapsName}`)) ?? [{ base: 0, end: oldest }];
+    return { gaps: withGap(known, { base: end, end: logStart }), oldest, end };
+  }
+
+  saveGaps(gaps: readonly Gap[]): Promise<void> {
+    return this.#saveList(`${this.path}/${gapsName}`, gaps);
+  }
+
+  async holders(): Promise<Member[]> {
+    return (await this.#readList<Member>(`${this.path}.json`)) ?? [];
+  }
+
+  saveHolders(holders: readonly Member[]): Promise<void> {
+    return this.#saveList(`${this.path}.json`, holders);
+  }
+
+  /** Returns a part of a block for another scheduler's `copy`. */
+  async read({ name, position }: taskd.CopyIndexRequest): Promise<taskd.ICopyIndexResponse> {
+    if (parseBlockName(name) === undefined) throw new TaskdError(ErrorCode.INVALID, 'the name is not that of a block');
+    try {
+      const handle = await this.#files.open(`${this.path}/${name}`, 'background');
+      const buffer = Buffer.allocUnsafeSlow(chunkBytes);
+      const chunk = buffer.subarray(0, await handle.read(buffer, position).finally(() => handle.close()));
+      return { chunk, crc: crc32(chunk), hasMore: chunk.length === chunkBytes };
+    } catch (error) {
+      if (error instanceof FileError && error.code === 'ENOENT') return { isGone: true };
+      throw error;
+    }
+  }
+
+  /** Copies the blocks that `source` had at one moment. `useCopy` then makes them this scheduler's index. */
+  async copy(source: IndexSource): Promise<void> {
+    const folder = `${this.path}.copy`;
+    await this.removeLeftovers();
+    await makeSubfolder(this.#files, folder);
+    const copied = new Set<string>();
+    const gone = new Set<string>();
+    for (;;) {
+      const { names, gaps } = await source({});
+      const listed = new Set(names.flatMap((name) => parseBlockName(name) ?? []).map(blockName));
+      for (const name of copied) {
+        if (!listed.has(name) && copied.delete(name)) await this.#files.remove(`${folder}/${name}`);
+      }
+      for (const name of listed) {
+        if (gone.has(name)) throw new TaskdError(ErrorCode.DATA_LOSS, `the indexer has lost its file ${name}`);
+        if (!copied.has(name)) ((await this.#download(source, folder, name)) ? copied : gone).add(name);
+      }
+      // Retention or a wipe has replaced a block meanwhile.
+      if (copied.size < listed.size) continue;
+      const plain = gaps.map(({ base, end }) => ({ base, end }));
+      return this.#saveList(`${folder}/${gapsName}`, plain);
+    }
+  }
+
+  async useCopy(): Promise<void> {
+    if (await this.exists()) await this.#files.rename(this.path, `${this.path}.old`);
+    await this.#files.rename(`${this.path}.copy`, this.path);
+    await this.removeLeftovers();
+  }
+
+  async remove(): Promise<void> {
+    await this.removeLeftovers();
+    if (await this.exists()) await this.#files.rename(this.path, `${this.path}.old`);
+    await this.removeLeftovers();
+  }
+
+  async removeLeftovers(): Promise<void> {
+    // The renames must be durable before the first block goes.
+    await this.#files.syncFolder(parentOf(this.path));
+    for (const path of [`${this.path}.copy`, `${this.path}.old`]) {
+      if (!(await this.#files.exists(path))) continue;
+      await this.#files.removeFolder(path);
+      await this.#files.syncFolder(parentOf(this.path));
+    }
+  }
+
+  /** Returns false if the source no longer has the block. */
+  async #download(source: IndexSource, folder: string, name: string): Promise<boolean> {
+    const chunks: Uint8Array[] = [];
+    for (let position = 0; ; position += chunks.at(-1)!.length) {
+      const { chunk, crc, hasMore, isGone } = await source({ name, position });
+      if (isGone) return false;
+      chunks.push(Buffer.from(chunk));
+      if (crc32(chunks.at(-1)!) !== crc) throw notReady(`${name} was damaged on the network`, 1_000);
+      if (!hasMore) break;
+    }
+    await replaceFile(this.#files, `${folder}/${name}`, ...chunks);
+    return true;
+  }
+
+  /** Returns undefined if the file is missing or damaged. */
+  async #readList<T>(path: string): Promise<T[] | undefined> {
+    const bytes = await readFile(this.#files, path, jsonBytesMax);
+    try {
+      const { list, crc } = JSON.parse(Buffer.from(bytes ?? []).toString()) as { list: T[]; crc: number };
+      return crc === crc32(jsonOf(list)) ? list : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  #saveList(path: string, list: readonly unknown[]): Promise<void> {
+    return replaceFile(this.#files, path, jsonOf({ list, crc: crc32(jsonOf(list)) }));
+  }
+}
+
+const jsonOf = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
