@@ -16,7 +16,7 @@
  * Kafka batch that taskd didn't write.
  */
 import { gzipSync } from 'node:zlib';
-import { compressionsAlgorithmsByBitmask, crc32c } from '@platformatic/kafka';
+import { compressionsAlgorithmsByBitmask, crc32c, Reader } from '@platformatic/kafka';
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { BatchClass } from '../../storage/batch/header.js';
@@ -126,8 +126,13 @@ export function encodeBatches(
     writeU32(bytes, At.BASE_SEQUENCE, sequence.first % sequenceModulus);
   }
   writeU32(bytes, At.COUNT, count);
-  writeU32(bytes, At.CRC, crc32c(bytes.subarray(At.ATTRIBUTES, at)));
+  writeU32(bytes, At.CRC, crcOf(bytes.subarray(At.ATTRIBUTES, at)));
   return bytes.subarray(0, at);
+}
+
+/** The library copies the bytes unless they are in its own kind of buffer. That copy takes longer than the checksum. */
+function crcOf({ buffer, byteOffset, length }: Uint8Array): number {
+  return crc32c(Reader.from(Buffer.from(buffer, byteOffset, length)).buffer);
 }
 
 function keyOf({ batchClass, appendTimestampMs, format = 1 }: NewBatch): Uint8Array {
@@ -159,7 +164,7 @@ export function decodeBatches(bytes: Uint8Array, map: OffsetMap): Decoded {
     if (
       offset === undefined ||
       batch[At.MAGIC] !== 2 ||
-      crc32c(batch.subarray(At.ATTRIBUTES)) !== readU32(batch, At.CRC)
+      crcOf(batch.subarray(At.ATTRIBUTES)) !== readU32(batch, At.CRC)
     ) {
       throw damaged();
     }
