@@ -82,7 +82,10 @@ export async function testIndexers(t: Test, url: string): Promise<void> {
     { clientId: 'test', kind: 'client', credentials },
   );
   closers.push(() => third.close());
-  const seen = async () => (await third.call(methods.searchHistory, {})).message.runs.map(({ run }) => run!.app);
+  const seen = async (before: number | null = null): Promise<unknown[]> => {
+    const { runs, next } = (await third.call(methods.searchHistory, { before })).message;
+    return [...runs.map(({ run }) => run!.app), ...(next == null ? [] : await seen(next))];
+  };
   t.same(await seen(), ['shop'], "a forwarded search has the caller's rights");
   t.equal((await third.call(methods.searchEndedRuns, { filter: {} })).message.runs.length, 1);
   t.equal((await third.call(methods.readRunDetail, parseRunId(ids[0]!))).message.detail?.result?.length, 20_002);

@@ -11,7 +11,7 @@
  * An index is more than a cache. It keeps dead letters, and the runs of apps with a long retention, after Kafka has
  * deleted their records. So each index knows its *gaps*, the offsets that Kafka deleted before the index read them:
  * - An index is deleted or replaced only in favour of indexes that have read all its runs.
- * - Only the indexes whose last gap ends first may answer. Those of absent schedulers count too, for a limited time.
+ * - Only the most complete indexes may answer. Those of absent schedulers count too, for a limited time.
  */
 import { type Gap, gapsIn } from '../../roles/broker/history/block-ranges.js';
 import type { Address } from '../../runtime/net.js';
@@ -29,10 +29,12 @@ const replaceLastMs = 3_000;
 /** How long searches and the history's writer wait for an absent index that has fewer gaps. */
 export const searchPatienceMs: number = 10 * 60_000;
 /** The same for the collector of artifacts, whose deletions can't be undone. Then that index is forgotten. */
-export const collectorPatienceMs: number = 24 * 3_600_000;
+const collectorPatienceMs: number = 24 * 3_600_000;
 
 /** `behind`: open, but unable to follow the topic. `failed`: can't be opened. Both are replaced. */
 export type IndexState = 'none' | 'copying' | 'loading' | 'ready' | 'resigning' | 'behind' | 'failed';
+
+export type Asker = 'search' | 'collector';
 
 export interface IndexReport {
   readonly state: IndexState;
@@ -41,6 +43,8 @@ export interface IndexReport {
   readonly address: Address;
   /** Sorted. Undefined without an index. */
   readonly gaps: readonly Gap[] | undefined;
+  /** The index has no run below this offset. */
+  readonly oldest: number;
   /** When the index became ready, or its process last woke from a pause. Of three indexers, the latest resigns. */
   readonly sinceMs: number;
   /** Tells new schedulers about `IndexerChoice.awaited`. */
@@ -58,9 +62,24 @@ export type IndexStep =
   | { readonly kind: 'stay' | 'resign' | 'delete' }
   | { readonly kind: 'index'; readonly source: Member | undefined };
 
-const completeFrom = ({ gaps }: Pick<Member, 'gaps'>): number =>
-  gaps === undefined ? Number.POSITIVE_INFINITY : (gaps.at(-1)?.end ?? 0);
-const bestOf = (members: readonly Member[]): number => Math.min(...members.map(completeFrom));
+type Index = Pick<Member, 'gaps'>;
+
+const noIndex = 2n ** 128n;
+
+/** Lower is more complete: the last gap ends earlier, or else the gaps are smaller. */
+function rankOf({ gaps }: Index): bigint {
+  if (gaps === undefined) return noIndex;
+  return gaps.reduce((sum, { base, end }) => sum + BigInt(end - base), BigInt(gaps.at(-1)?.end ?? 0) << 64n);
+}
+
+/** True if `index` has read all runs that `other` has. */
+function covers({ gaps }: Index, other: Member): boolean {
+  const lacking = [{ base: 0, end: other.oldest }, ...(other.gaps ?? [])];
+  return gaps?.every(({ base, end }) => gapsIn(lacking, end, base).length === 0) ?? false;
+}
+
+const byRank = (a: Index, b: Index): number => Number(rankOf(a) - rankOf(b));
+const bestOf = (members: readonly Member[]): bigint => rankOf(members.toSorted(byRank)[0] ?? { gaps: undefined });
 const isPresent = ({ silence }: Member): boolean => silence < absentBeats;
 const isReady = (member: Member): boolean => member.state === 'ready' && isPresent(member);
 const isSenior = (a: Member, b: Member): boolean =>
@@ -85,21 +104,30 @@ export class IndexerChoice {
   /** The absent schedulers whose indexes are more complete than all that are present. */
   get awaited(): Member[] {
     const best = bestOf(this.#all.filter(isPresent));
-    return this.holders.filter((member) => completeFrom(member) < best);
+    return this.holders.filter((member) => rankOf(member) < best);
+  }
+
+  /** The schedulers whose indexes have runs that the most complete one lacks. */
+  get diverged(): Member[] {
+    const all = this.#all.filter(({ gaps }) => gaps !== undefined);
+    const best = bestOf(all);
+    return all.filter((member) => all.some((each) => rankOf(each) === best && !covers(each, member)));
   }
 
   read(nodeId: string, { awaited = [], ...report }: IndexReport): void {
     if (nodeId === this.#self) {
       this.#ownBeats++;
-      const best = bestOf(this.#all.filter(isReady));
+      const ready = this.#all.filter(isReady);
       for (const member of this.#all) {
-        const keptMs = completeFrom(member) < best ? collectorPatienceMs : replaceMs;
+        const isNeeded = member.gaps !== undefined && !ready.some((each) => covers(each, member));
+        const keptMs = isNeeded ? collectorPatienceMs : replaceMs;
         if (++member.silence * beatMs >= keptMs) this.#members.delete(member.nodeId);
       }
     }
     // A scheduler that has just started doesn't know its gaps yet.
-    const earlier = report.state === 'none' || nodeId === this.#self ? undefined : this.#members.get(nodeId)?.gaps;
-    this.#members.set(nodeId, { ...report, nodeId, gaps: report.gaps ?? earlier, silence: 0 });
+    const isUnknown = report.gaps === undefined && report.state !== 'none' && nodeId !== this.#self;
+    const { gaps, oldest } = (isUnknown && this.#members.get(nodeId)) || report;
+    this.#members.set(nodeId, { ...report, nodeId, gaps, oldest, silence: 0 });
     for (const member of awaited) {
       // The margin keeps schedulers from reminding each other for ever.
       const isCurrent = member.silence * beatMs < collectorPatienceMs - replaceMs;
@@ -107,40 +135,34 @@ export class IndexerChoice {
     }
   }
 
-  /** True if no index is more complete than one with these gaps, except those absent for `patienceMs`. */
-  mayAnswer(index: Pick<Member, 'gaps'>, patienceMs: number): boolean {
+  /** True if no index is more complete than this one, except those that have been absent for too long. */
+  mayAnswer(index: Index, asker: Asker): boolean {
+    if (asker === 'collector' && this.diverged.length > 0) return false;
+    const patienceMs = asker === 'collector' ? collectorPatienceMs : searchPatienceMs;
     const others = this.holders.filter(({ silence }) => silence * beatMs < patienceMs);
-    return this.#ownBeats >= listeningBeats && index.gaps !== undefined && completeFrom(index) <= bestOf(others);
+    return this.#ownBeats >= listeningBeats && index.gaps !== undefined && rankOf(index) <= bestOf(others);
   }
 
   /** The other schedulers that can answer, the most promising first. */
-  answering(patienceMs: number): Member[] {
-    const able = this.holders.filter((member) => this.mayAnswer(member, patienceMs));
+  answering(asker: Asker): Member[] {
+    const able = this.holders.filter((member) => this.mayAnswer(member, asker));
     const ready = able.filter(({ state, silence }) => state === 'ready' && silence * beatMs < replaceMs);
     const behind = able.filter((member) => member.state === 'behind' && isPresent(member));
     return (ready.length > 0 ? ready : behind).sort((a, b) => Number(isPresent(b)) - Number(isPresent(a)));
   }
 
-  /**
-   * Call this right after reading an own beat. The own index has no run below the offset `oldest`. With `isForAll`, each
-   * scheduler keeps an index.
-   */
-  next(oldest: number, isForAll: boolean): IndexStep {
+  /** Call this right after reading an own beat. With `isForAll`, each scheduler keeps an index. */
+  next(isForAll: boolean): IndexStep {
     if (this.#ownBeats < listeningBeats) return { kind: 'stay' };
     const own = this.#members.get(this.#self)!;
     const sources = this.holders
       .filter((member) => isReady(member) || (member.state === 'behind' && isPresent(member)))
-      .sort((a, b) => completeFrom(a) - completeFrom(b) || Number(isReady(b)) - Number(isReady(a)));
+      .sort((a, b) => byRank(a, b) || Number(isReady(b)) - Number(isReady(a)));
     if (own.gaps === undefined) {
       return isForAll || this.#isCalledUp() ? { kind: 'index', source: sources[0] } : { kind: 'stay' };
     }
-    const lacking = [{ base: 0, end: oldest }, ...own.gaps];
-    const covering = sources.filter(
-      (member) =>
-        completeFrom(member) <= completeFrom(own) &&
-        member.gaps!.every(({ base, end }) => gapsIn(lacking, end, base).length === 0),
-    );
-    const isBetter = (member: Member): boolean => completeFrom(member) < completeFrom(own);
+    const covering = sources.filter((member) => rankOf(member) <= rankOf(own) && covers(member, own));
+    const isBetter = (member: Member): boolean => rankOf(member) < rankOf(own);
     const ahead = covering.filter(
       (member) => isReady(member) && (own.state !== 'ready' || isBetter(member) || isSenior(member, own)),
     );
@@ -161,7 +183,7 @@ export class IndexerChoice {
     const best = bestOf(all.filter(isReady));
     const counts = (member: Member): boolean =>
       member.state === 'copying' ||
-      (['loading', 'ready', 'resigning'].includes(member.state) && completeFrom(member) <= best);
+      (['loading', 'ready', 'resigning'].includes(member.state) && rankOf(member) <= best);
     const counted = all.filter((member) => member.silence * beatMs < waitMs && counts(member));
     const before = all.filter((member) => member.state === 'none' && isPresent(member) && member.nodeId < this.#self);
     return counted.length + before.length < indexers;

@@ -112,7 +112,15 @@ export class OwnIndex {
     if (state !== this.#reportedState) this.#serial++;
     this.#reportedState = state;
     const { address } = this.#options;
-    return { state, serial: this.#serial, gaps, address, sinceMs: this.#sinceMs, awaited: choice.awaited };
+    return {
+      state,
+      serial: this.#serial,
+      gaps,
+      oldest: this.#extent?.oldest ?? 0,
+      address,
+      sinceMs: this.#sinceMs,
+      awaited: choice.awaited,
+    };
   }
 
   /** Takes the report of a beat from the log. */
@@ -125,7 +133,7 @@ export class OwnIndex {
     if (this.#changing === undefined) void this.#save();
     // Decide only if all later beats report the same state. Others rely on what those say.
     if (this.#changing !== undefined || report.serial !== this.#serial || report.state !== this.state) return;
-    const step = this.choice.next(this.#extent?.oldest ?? 0, this.#options.isForAll());
+    const step = this.choice.next(this.#options.isForAll());
     this.#isResigning = step.kind === 'resign' || step.kind === 'delete';
     if (step.kind === 'delete') this.#change(() => this.#delete());
     if (this.#isResigning || this.#runtime.clock.monotonicMs() < this.#retryAtMs) return;
@@ -149,15 +157,20 @@ export class OwnIndex {
       const text = "its index of the history can't follow Kafka: see its log, and check that its disk has space";
       problems.push({ key: 'history-index', text });
     }
-    const text = this.awaitedText;
+    const text = this.obstacle;
     return text === undefined ? problems : [...problems, { key: 'history-indexers', text, isShared: true }];
   }
 
-  /** Set while only absent schedulers have the whole history. */
-  get awaitedText(): string | undefined {
-    const names = this.choice.awaited.map(({ nodeId }) => nodeId).sort();
+  /** Set while no running scheduler has the whole history. */
+  get obstacle(): string | undefined {
+    const { awaited, diverged } = this.choice;
+    const names = (awaited.length > 0 ? awaited : diverged).map(({ nodeId }) => nodeId).sort();
     if (names.length === 0) return undefined;
-    return `no running scheduler has the whole history: start ${names.join(' or ')} (see docs/operate/kafka-history.md)`;
+    const remedy =
+      awaited.length > 0
+        ? `start ${names.join(' or ')}`
+        : `searches lack old runs that are on ${names.join(' and ')}, so choose which index to keep`;
+    return `no running scheduler has the whole history: ${remedy} (see docs/operate/kafka-history.md)`;
   }
 
   async stop(): Promise<void> {

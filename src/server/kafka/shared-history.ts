@@ -15,7 +15,7 @@ import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { inSlices } from '../../runtime/slices.js';
 import { elapse, orAfter } from '../../runtime/waiting.js';
-import { collectorPatienceMs, searchPatienceMs } from './indexer-choice.js';
+import type { Asker } from './indexer-choice.js';
 import type { OwnIndex, OwnIndexOptions } from './own-index.js';
 
 /** If an indexer hasn't answered after this time, the next one is asked too. */
@@ -28,7 +28,7 @@ type Question = taskd.AskIndexRequest.$Properties;
 type Answer = taskd.AskIndexResponse.$Properties;
 type Options = Pick<OwnIndexOptions, 'nodeId' | 'connections' | 'topicUuid'>;
 
-const patienceMsOf = ({ named }: Question): number => (named ? collectorPatienceMs : searchPatienceMs);
+const askerOf = ({ named }: Question): Asker => (named ? 'collector' : 'search');
 
 export class SharedHistory {
   readonly #runtime: Runtime;
@@ -101,7 +101,7 @@ export class SharedHistory {
 
   /** Whom to ask, in order. This scheduler has no address there. */
   #indexers(question: Question): { readonly nodeId: string; readonly address?: Address }[] {
-    const others = this.#own.choice.answering(patienceMsOf(question));
+    const others = this.#own.choice.answering(askerOf(question));
     const isOutdone = this.#own.state === 'behind' && others.some(({ state }) => state === 'ready');
     return isOutdone || this.#historyFor(question) === undefined
       ? others
@@ -122,11 +122,11 @@ export class SharedHistory {
   #historyFor(question: Question): HistoryService | undefined {
     const own = this.#own;
     const isOwnTopic = question.topicUuid === this.#options.topicUuid;
-    return isOwnTopic && own.choice.mayAnswer(own, patienceMsOf(question)) ? own.history : undefined;
+    return isOwnTopic && own.choice.mayAnswer(own, askerOf(question)) ? own.history : undefined;
   }
 
   #noIndex(): TaskdError {
-    return notReady(this.#own.awaitedText ?? 'the index of the history is still being built: try again later', 500);
+    return notReady(this.#own.obstacle ?? 'the index of the history is still being built: try again later', 500);
   }
 
   async #answer(question: Question): Promise<Answer> {

@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import { searchPatienceMs } from '../../../src/server/kafka/indexer-choice.js';
-import { entries, entry, erasure } from '../../roles/broker/history/history-rig.js';
+import { entries, entry, erasure, HistoryRig } from '../../roles/broker/history/history-rig.js';
 import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
 import { folder, IndexersRig } from './indexers-rig.js';
@@ -114,9 +114,20 @@ t.test('an index with runs that no other has is never deleted', async (t) => {
   await rig.append(entries(50, 60));
   await rig.pass(6_000);
   await rig.expire();
-  await rig.start('a', 15_000);
+  await rig.start('ab', 15_000);
   t.equal(rig.holders, 'abcd');
   t.same(rig.nodes.get('a')!.index.gaps, [{ base: 50, end: 60 }]);
+  await t.rejects(named(rig, 'c'), /searches lack old runs that are on a/);
+});
+
+t.test('after a long stop of all schedulers, an empty index does not count as complete', async (t) => {
+  const rig = await aged('c');
+  rig.kill('abc');
+  await rig.append(entries(50, 51));
+  await rig.expire();
+  await rig.start('c');
+  await rig.start('ab');
+  t.equal(await rig.count('c'), 50);
 });
 
 t.test('after an upgrade, the index that reaches back furthest survives', async (t) => {
@@ -132,6 +143,14 @@ t.test('after an upgrade, the index that reaches back furthest survives', async 
   t.equal(rig.indexers.length, 2);
   rig.kill('a');
   t.equal(await rig.count('e'), 60);
+});
+
+t.test('a block that fills slowly is written before Kafka deletes its runs', async (t) => {
+  const rig = await HistoryRig.start();
+  await rig.open({ isCache: true, retentionMs: 1_200_000 });
+  await rig.append(entry(7, { endedMs: rig.nowMs }));
+  await rig.brokers.pass(601_000);
+  t.equal((await rig.filesWith('<7>')).length, 1);
 });
 
 t.test('schedulers with full disks leave the index to others', async (t) => {

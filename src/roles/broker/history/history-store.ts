@@ -642,6 +642,7 @@ export class HistoryStore {
     if (this.#isStopped) return;
     this.#timer = this.#runtime.clock.timer(retentionRoundMs, () => {
       this.#repeatRetentions();
+      this.#closeOldBlock();
       void this.expire().then(() => this.#planRetention());
     });
   }
@@ -651,6 +652,12 @@ export class HistoryStore {
     const old = this.#erasures.retentionsBefore(this.#runtime.clock.wallMs() - this.#options.retentionMs / 4);
     const records = old.map((erasure) => ({ type: HISTORY_ERASURE, value: taskd.Erasure.encode(erasure).finish() }));
     if (records.length > 0) this.#topic?.append(records, BatchClass.OWNER).catch(() => {});
+  }
+
+  /** See `StoreLinks.topic`. A block that fills slowly is written before the topic deletes its runs. */
+  #closeOldBlock(): void {
+    const isOld = this.#open.fromMs < this.#runtime.clock.wallMs() - this.#options.retentionMs / 4;
+    if (isOld && this.#topic !== undefined && !this.#isPaused) this.#close();
   }
 
   /** The size of the block files. */
