@@ -14,7 +14,13 @@ export const fullMemoryMutants: MutantList = {
     },
     {
       name: "brokers learn of a scheduler's low memory",
-      edits: [['server/membership.js', 'this.#amendments.set(service, metadata);', ';']],
+      edits: [
+        [
+          'server/membership.js',
+          'this.#amendments.set(service, { ...this.#amendments.get(service), ...metadata });',
+          ';',
+        ],
+      ],
     },
     {
       name: 'garbage is not counted as used memory',
