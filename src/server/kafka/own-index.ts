@@ -301,7 +301,7 @@ export class OwnIndex {
       this.#hasStoppedReading = true;
       subscription.close();
     };
-    return { poke: () => subscription.poke(), close };
+    return { poke: () => subscription.poke(), hold: (isHeld) => subscription.hold(isHeld), close };
   }
 
   /** Stores the gaps and the holders. A failure is repeated at the next beat, so a full disk doesn't stop searches. */

@@ -1,5 +1,5 @@
 import { sameBytes } from '../../../base/bytes.js';
-import { atOnce, type Sliced } from '../../../base/sliced.js';
+import { atOnce, isBreak, type Sliced } from '../../../base/sliced.js';
 import type { LabelList } from '../../../model/labels.js';
 import { releaseFor, uncheckedRelease } from '../../../model/releases.js';
 import type { MemoryLevel } from '../../../model/state-growth.js';
@@ -215,8 +215,9 @@ export class ShardCore {
     return this.#state.deadLetters.droppedTotal;
   }
 
-  /** True if the time for replaying the batch can grow with the state. A server must use `replaying` then. */
+  /** True if the batch is large, or if its replay can grow with the state. A server must use `replaying` then. */
   mayTakeLong({ records }: CommittedBatch): boolean {
+    if (records.length > recordsAtOnceMax) return true;
     for (const record of records) if (this.#replayer.mayTakeLong(record)) return true;
     return false;
   }
@@ -235,7 +236,11 @@ export class ShardCore {
     this.#committed(monoMs);
     this.#beginBatch(batch, this.#time(monoMs));
     for (const record of batch.records) {
-      const tookEffect = yield* this.#replayer.applying(record, batch);
+      const index = record.offset - batch.baseOffset;
+      if (index > 0 && isBreak(index)) yield;
+      const tookEffect = this.#replayer.mayTakeLong(record)
+        ? yield* this.#replayer.applying(record, batch)
+        : this.#replayer.apply(record, batch);
       if (record.type === RecordType.ACQUIRE) yield* this.#afterAcquire(record, tookEffect, batch.appendTimestampMs);
       else this.#afterRecord(record, tookEffect, batch);
     }
@@ -672,8 +677,11 @@ export class ShardCore {
       }
       this.#nonce = undefined;
       if (tookEffect) {
-        this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax);
         this.#effects.add({ kind: 'active', epoch: record.offset });
+        for (const _ of this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax)) {
+          yield;
+          if (!this.#owner.isActive) return;
+        }
       } else {
         this.#drop();
         this.#effects.add({ kind: 'notAcquired' });
@@ -694,6 +702,9 @@ export class ShardCore {
     this.#owner.drop();
   }
 }
+
+/** Replay takes up to 30 µs for a record while its code is not compiled yet. */
+const recordsAtOnceMax = 2048;
 
 const submit = newSubmitFields();
 const isDebounced = ({ value = noBytes }: StoredRecord): boolean =>

@@ -43,7 +43,8 @@ export class HistoryBacklog {
     const { log } = this.#driver;
     const advance = (): void => void this.progress++;
     core.unwritten.keepAfter(written.cause, written.run);
-    if (core.nextOffset === 0) await loadCheckpoint(log, core, this.#clock, { onBatch: advance, onPart: advance, check });
+    if (core.nextOffset === 0)
+      await loadCheckpoint(log, core, this.#clock, { onBatch: advance, onPart: advance, check });
     const from = core.nextOffset;
     const batches: CommittedBatch[] = [];
     let bytes = 0;

@@ -8,6 +8,7 @@
  * A *series* has the whole or the bare entries of one author in one app on one topic. Room is made from the oldest
  * entries of the largest series. If no series is large, it is made from the oldest of all.
  */
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import type { AuditAction } from '../../../../model/audit-actions.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 
@@ -19,6 +20,7 @@ const overheadBytes = 160;
 const largeBytes = trailBytesMax / 16;
 /** Entries are dropped in steps of this size, because each step sorts the series. */
 const stepBytes = trailBytesMax / 64;
+const entriesPerBreak = 512;
 
 /** What a bare entry keeps. A new field is erased by default. */
 const bareFields: ReadonlySet<string> = new Set(['sequence', 'timeMs', 'author', 'action', 'appId', 'name', 'run']);
@@ -80,10 +82,10 @@ export class AuditTrail {
   }
 
   /** Calls `onAdded` again for the entries after `logged`. Those before `sinceMs` count as logged. */
-  repeatUnlogged(sinceMs: number): void {
+  *repeatUnlogged(sinceMs: number): Sliced {
     if (this.#logged === this.#sequence) return;
     const unlogged = this.entries().filter(({ sequence, timeMs }) => sequence > this.#logged && timeMs >= sinceMs);
-    for (const entry of unlogged) this.onAdded(taskd.AuditEntry.decode(bytesOf(entry)));
+    yield* eachOf(unlogged, (entry) => this.onAdded(taskd.AuditEntry.decode(bytesOf(entry))));
     this.markLogged(this.#sequence);
   }
 
@@ -99,17 +101,22 @@ export class AuditTrail {
   }
 
   /** Makes the app's chosen entries bare. */
-  dropValues(appId: number, isChosen: (entry: KeptEntry) => boolean): void {
-    const grown = new Set<Series>();
+  *dropValues(appId: number, isChosen: (entry: KeptEntry) => boolean): Sliced {
     for (const series of [...this.#series.values()]) {
-      if (series.appId !== appId || series.isBare || !series.entries.some(isChosen)) continue;
-      for (const entry of series.entries.splice(0)) {
-        if (isChosen(entry)) grown.add(this.#dropped(series, entry)!);
-        else series.entries.push(entry);
+      if (series.appId !== appId || series.isBare) continue;
+      const { entries } = series;
+      for (let from = 0; from < entries.length; ) {
+        const part = entries.slice(from, from + entriesPerBreak);
+        const kept = part.filter((entry) => !isChosen(entry));
+        const bare = part.filter(isChosen).map((entry) => this.#dropped(series, entry))[0];
+        entries.splice(from, part.length, ...kept);
+        from += kept.length;
+        if (bare === undefined) continue;
+        bare.entries.sort((a, b) => a.sequence - b.sequence);
+        if (entries.length === 0) this.#series.delete(series.key);
+        yield;
       }
-      if (series.entries.length === 0) this.#series.delete(series.key);
     }
-    for (const { entries } of grown) entries.sort((a, b) => a.sequence - b.sequence);
   }
 
   /** Oldest first. */

@@ -58,7 +58,7 @@ export class Eraser {
     entry.runs = [...ids].sort((a, b) => a - b);
     for (const run of entry.runs) erasures.coverRun(appId, run, offset);
     yield* this.#erase(entry, entry.runs.toReversed(), among(ids));
-    if (removedJobs != null) eraseRemovedJobs(this.#state, entry, removedJobs);
+    if (removedJobs != null) yield* eraseRemovedJobs(this.#state, entry, removedJobs);
     this.#state.accept(offset);
     return true;
   }
@@ -77,7 +77,7 @@ export class Eraser {
     yield* this.#erase(entry, ids, (run) => run < offset);
     // The arguments and labels of a job are those of its runs. A deleted job stays as long as the shard has one of them.
     yield* eachOf(jobs.all(), (job) => job.appId === appId && jobs.dropValues(job, this.#state.rules));
-    dropJobEntries(this.#state, entry, ({ action }) => action.startsWith('job.'));
+    yield* dropJobEntries(this.#state, entry, ({ action }) => action.startsWith('job.'));
     return true;
   }
 
@@ -94,7 +94,7 @@ export class Eraser {
       yield* app.idempotencyKeys?.hash((run) => runs.find(run) === 0) ?? [];
     }
     const forgotten = new Set(audited);
-    if (forgotten.size > 0) this.#dropAudited(app, (run) => forgotten.has(run));
+    if (forgotten.size > 0) yield* this.#dropAudited(app, (run) => forgotten.has(run));
     if (ids.size === 0) return;
     const isChosen = among(ids);
     yield* eachOf(ids, (run) => this.#eraseRow(entry, run));
@@ -189,7 +189,7 @@ export class Eraser {
     erasures.mentions.take(app.id, isChosen, digests);
     yield* app.idempotencyKeys?.hash(isChosen) ?? [];
     app.outboxKeys?.dropRefusals(isChosen);
-    this.#dropAudited(app, isChosen);
+    yield* this.#dropAudited(app, isChosen);
     const without = (success: Success): Success => {
       const isNew = !success.isErased && isChosen(success.run);
       if (isNew) records.push(success.cause);
@@ -198,8 +198,11 @@ export class Eraser {
     yield* eachOf(jobs.ofApp(app.id), (job) => (job.success &&= without(job.success)));
   }
 
-  #dropAudited(app: App, isChosen: IsChosen): void {
-    this.#state.audit.dropValues(app.id, ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run));
+  #dropAudited(app: App, isChosen: IsChosen): Sliced {
+    return this.#state.audit.dropValues(
+      app.id,
+      ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run),
+    );
   }
 
   *#groupsOf(app: App): Sliced<Set<PartGroup>> {

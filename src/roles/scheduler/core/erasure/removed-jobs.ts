@@ -1,4 +1,5 @@
 /** Erases what is left of removed jobs. See RemovedJobs in proto/erasure.proto. */
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { bytesOf, type KeptEntry } from '../audit/audit-trail.js';
 import type { ShardState } from '../shard-state.js';
@@ -31,24 +32,24 @@ export function removedJobsIn({ audit, jobs }: ShardState, appId: number, select
   return removed.filter((own) => own.some(isSelected));
 }
 
-export function eraseRemovedJobs(state: ShardState, erasure: Unrelayed, selector: Selector): void {
+export function* eraseRemovedJobs(state: ShardState, erasure: Unrelayed, selector: Selector): Sliced {
   const { jobs } = state;
   const { appId } = erasure;
   const entries = new Set(removedJobsIn(state, appId, selector).flat());
-  dropJobEntries(state, erasure, (entry) => entries.has(entry));
+  yield* dropJobEntries(state, erasure, (entry) => entries.has(entry));
   // A deleted job stays as long as the shard has one of its runs, and needs no values.
-  for (const job of jobs.all()) if (job.appId === appId && job.isDeleted) jobs.dropValues(job, state.rules);
+  yield* eachOf(jobs.all(), (job) => job.appId === appId && job.isDeleted && jobs.dropValues(job, state.rules));
 }
 
 /** Drops the values of audit entries, and releases their artifacts: nothing else knows those of a job's old versions. */
-export function dropJobEntries(
+export function* dropJobEntries(
   { audit }: ShardState,
   { appId, digests }: Unrelayed,
   isChosen: (entry: KeptEntry) => boolean,
-): void {
+): Sliced {
   const entries = [...audit.series()].flatMap((series) => (series.appId === appId ? series.entries : []));
-  for (const entry of entries.filter(isChosen)) digests.push(...datedDigestsIn(bytesOf(entry), entry.timeMs));
-  audit.dropValues(appId, isChosen);
+  yield* eachOf(entries.filter(isChosen), (entry) => digests.push(...datedDigestsIn(bytesOf(entry), entry.timeMs)));
+  yield* audit.dropValues(appId, isChosen);
 }
 
 function matches(selector: Selector, name: string, { policy }: taskd.JobPut.$Properties): boolean {
