@@ -263,10 +263,11 @@ export class Cleaner {
   }
 
   #newProgress(driver: ShardDriver): Progress {
-    // A trim needs two checkpoints, and the previous owner may have written only the first. So if the log is large and
-    // has a checkpoint, make another round due.
-    const { checkpoint, keptBytes } = driver.core.checkpoints.space;
-    const isOwed = checkpoint !== undefined && keptBytes >= this.#pace.gainBytes + startFactor * checkpoint.bytes;
+    // A trim needs two checkpoints, and the previous owner may have written only the first. If its checkpoint doesn't
+    // say whether a trim is worthwhile, assume so for a large log.
+    const { checkpoint, keptBytes, base } = driver.core.checkpoints.space;
+    const isLarge = checkpoint !== undefined && keptBytes >= this.#pace.gainBytes + startFactor * checkpoint.bytes;
+    const isOwed = checkpoint?.wantedBase == null ? isLarge : checkpoint.wantedBase > base;
     return {
       rewrite: new LogRewrite(this.#runtime.clock, driver, this.#pace.pieceBytes),
       reclaimer: undefined,
@@ -417,8 +418,7 @@ export class Cleaner {
       const { asOf, bytes } = taken.about;
       const pauseMs = Math.round(clock.monotonicMs() - beganMs);
       const previousAsOf = space.checkpoint?.asOf ?? 0;
-      await rewrite.writeCheckpoint(taken);
-      logger.debug({ shard: driver.shard, asOf, bytes, pauseMs }, 'checkpoint written');
+      await rewrite.writePieces(taken);
       const needed = await rewrite.inSlices(offsets.takeSortedSet());
       const cut = space.bestCut(needed, previousAsOf, freedPerCopied);
       // Another round is owed only if its trim would gain at least `gainMin` bytes more than this round's trim. `gainMin`
@@ -426,8 +426,11 @@ export class Cleaner {
       // the next round.
       const gainMin = gainBytes + 2 * bytes;
       const isWorthwhile = cut.gain >= gainBytes;
-      const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;
+      const nextCut = space.bestCut(needed, asOf, freedPerCopied);
+      const isOwed = nextCut.gain - (isWorthwhile ? cut.gain : 0) >= gainMin;
       const base = sweptBase ?? (isWorthwhile ? cut.base : undefined);
+      await rewrite.writeCheckpoint(taken, isOwed ? nextCut.base : (base ?? 0));
+      logger.debug({ shard: driver.shard, asOf, bytes, pauseMs }, 'checkpoint written');
       if (base !== undefined) await rewrite.moveBase(base, needed.subarray(0, lastAtMost(needed, base - 1) + 1), false);
       progress.isOwed = isOwed;
     } finally {

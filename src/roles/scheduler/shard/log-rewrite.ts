@@ -84,16 +84,16 @@ export class LogRewrite {
         if (isLimited && about.bytes > readBytesMax) throw new RangeError(tooLarge);
       });
       const isFull = (): boolean => !isLimited && taken.unwritten.bytes >= bufferBytes;
-      while (!(await this.inSlices(until(isFull, saving)))) await this.#writePieces(taken);
+      while (!(await this.inSlices(until(isFull, saving)))) await this.writePieces(taken);
       if (alsoStill !== undefined) await this.inSlices(alsoStill);
       return taken;
     });
   }
 
-  async writeCheckpoint(taken: TakenCheckpoint): Promise<void> {
-    await this.#writePieces(taken);
+  async writeCheckpoint(taken: TakenCheckpoint, wantedBase: number | null = null): Promise<void> {
+    await this.writePieces(taken);
     const { about, pieces } = taken;
-    const value = taskd.Checkpoint.encode({ epoch: this.epoch, ...about, pieces }).finish();
+    const value = taskd.Checkpoint.encode({ epoch: this.epoch, ...about, pieces, wantedBase }).finish();
     await this.append([{ type: RecordType.CHECKPOINT, value }]);
   }
 
@@ -129,7 +129,7 @@ export class LogRewrite {
     }
   }
 
-  async #writePieces({ pieces, unwritten }: TakenCheckpoint): Promise<void> {
+  async writePieces({ pieces, unwritten }: TakenCheckpoint): Promise<void> {
     while (unwritten.bytes > 0) {
       const records: NewRecord[] = [];
       while (unwritten.bytes > 0 && records.length < appendPieces) {

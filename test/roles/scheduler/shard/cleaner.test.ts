@@ -1,3 +1,4 @@
+import { setTimeout as elapse } from 'node:timers/promises';
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { parseRunId } from '../../../../src/model/run-id.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
@@ -88,6 +89,30 @@ t.test('runs that a shard has forgotten reach the history before their records a
     for (const { value } of records) if (text(taskd.EndedRun.decode(value!).run!.arguments!) === `${next}`) next++;
   });
   t.same([next, rig.logs.history.nextOffset], [count, count], 'each once, in order, with its arguments');
+});
+
+t.test('a new owner writes no checkpoint if a trim would free nothing', async (t) => {
+  const rig = new Rig();
+  await rig.startScheduler('node-1');
+  const waiting = Array.from({ length: 200 }, () => ({ processor: 'p', arguments: 'x'.repeat(2_000) }));
+  const { shard } = parseRunId((await rig.client().runs.submitMany('shop', waiting))[0]!.id);
+  await rig.stopScheduler();
+  const checkpoints = async (): Promise<number> => {
+    let count = 0;
+    await readLog(rig.logs.jobs[shard]!, 0, Number.POSITIVE_INFINITY, ({ records }) => {
+      count += records.filter(({ type }) => type === RecordType.CHECKPOINT).length;
+    });
+    return count;
+  };
+  rig.cleanerPace = { ...eager, records: 1e9, bytes: 100_000, gainBytes: 100_000, freedPerCopied: 2 };
+  await rig.startScheduler('node-2');
+  await poll(async () => (await checkpoints()) > 0);
+  await rig.stopScheduler();
+  await rig.startScheduler('node-3');
+  await rig.client().apps.stats('shop');
+  await elapse(10 * eager.checkMs);
+  t.equal(await checkpoints(), 1);
+  await rig.close();
 });
 
 t.test('an incomplete checkpoint is passed over', async (t) => {
