@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=3
-# Checksum: d4d25d8d89f388e4
+# Checksum: 9b10b024d8794d12
 ---
 # Source: taskd/templates/servers.yaml
 apiVersion: policy/v1

@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=1
-# Checksum: e8f7a843586cf2f7
+# Checksum: a67e046f0a51da83
 ---
 # Source: taskd/templates/secrets.yaml
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
-# Checksum: 11b29d2b521d3774
+# Checksum: f7c718c18174d748
 ---
 # Source: taskd/templates/workers.yaml
 apiVersion: apps/v1

@@ -183,7 +183,7 @@ const declared = (name: string): string[] =>
     ({ repeated, type, name, id }) => `${repeated ? 'repeated ' : ''}${type} ${name} = ${id}`,
   );
 
-// The next three codecs are a few lines inside a private method. Change the method and its list together.
+// The next codecs are only a few lines each. Change the codec and its list together.
 
 t.test('job-decider.ts writes these fields of RunScheduled and FireSkipped', async (t) => {
   const fire = [
@@ -200,6 +200,27 @@ t.test('job-decider.ts writes these fields of RunScheduled and FireSkipped', asy
 
 t.test('checkpoints.ts reads every field of SavedStates as a part', async (t) => {
   t.strictSame(declared('SavedStates'), ['repeated SavedState parts = 1']);
+});
+
+t.test('packed-journal.ts reads these fields without decoding a journal, and skips the others', async (t) => {
+  const read = {
+    SavedJournal: [
+      'uint64 run = 1',
+      'bytes entries = 4',
+      'repeated SavedWait waits = 5',
+      'repeated SavedSignal inbox = 6',
+      'bool isSuspended = 7',
+      'bool isResumed = 8',
+      'uint64 startedMs = 15',
+      'uint64 dueMs = 16',
+      'uint32 stoppingChildren = 18',
+      'repeated uint64 formerRuns = 22',
+    ],
+    SavedWait: ['uint64 id = 1', 'uint64 dueMs = 4', 'uint64 sinceMs = 5'],
+    SavedSignal: ['uint64 at = 1'],
+  };
+  for (const [name, fields] of Object.entries(read))
+    for (const field of fields) t.ok(declared(name).includes(field), field);
 });
 
 t.test('artifact-store.ts finds all that an ArtifactFolder refers to in its digests', async (t) => {

@@ -25,8 +25,8 @@ export function logEntries(logger: Logger, apps: Apps, cores: readonly ShardCore
     logger.info(fields, 'an audit entry');
   };
   cores.forEach((core, shard) => {
-    core.audit.onAdded = (entry) => {
-      if (!core.isActive) return;
+    core.audit.onAdded = (entry, isRepeated) => {
+      if (!core.isActive && !isRepeated) return;
       log(firstShardSource + shard, entry);
       core.audit.markLogged(entry.sequence!);
     };

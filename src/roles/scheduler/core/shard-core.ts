@@ -670,7 +670,7 @@ export class ShardCore {
     const nonce = tryDecode(taskd.Acquire, record.value ?? noBytes)?.nonce ?? noBytes;
     if (this.#nonce !== undefined && sameBytes(nonce, this.#nonce)) {
       const own = this.#nonce;
-      for (const _ of tookEffect ? this.#owner.activate(appendMs) : []) {
+      for (const _ of tookEffect ? this.#activate(appendMs) : []) {
         yield;
         // `abandon` or `acquire` has dropped what was prepared.
         if (this.#nonce !== own) return;
@@ -678,10 +678,6 @@ export class ShardCore {
       this.#nonce = undefined;
       if (tookEffect) {
         this.#effects.add({ kind: 'active', epoch: record.offset });
-        for (const _ of this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax)) {
-          yield;
-          if (!this.#owner.isActive) return;
-        }
       } else {
         this.#drop();
         this.#effects.add({ kind: 'notAcquired' });
@@ -689,6 +685,11 @@ export class ShardCore {
     } else if (tookEffect && this.#owner.isActive) {
       this.#depose();
     }
+  }
+
+  *#activate(appendMs: number): Sliced {
+    yield* this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax);
+    yield* this.#owner.activate(appendMs);
   }
 
   #depose(): void {

@@ -60,7 +60,7 @@ const oldestFirst = (all: readonly Series[]): KeptEntry[] =>
 
 export class AuditTrail {
   /** Called for each new entry, but not for those of a checkpoint. See also `repeatUnlogged`. */
-  onAdded: (entry: taskd.AuditEntry.$Properties) => void = () => {};
+  onAdded: (entry: taskd.AuditEntry.$Properties, isRepeated: boolean) => void = () => {};
   readonly #series = new Map<string, Series>();
   readonly #bytes: Record<Topic, number> = { runs: 0, deletions: 0, settings: 0 };
   #size = 0;
@@ -85,7 +85,7 @@ export class AuditTrail {
   *repeatUnlogged(sinceMs: number): Sliced {
     if (this.#logged === this.#sequence) return;
     const unlogged = this.entries().filter(({ sequence, timeMs }) => sequence > this.#logged && timeMs >= sinceMs);
-    yield* eachOf(unlogged, (entry) => this.onAdded(taskd.AuditEntry.decode(bytesOf(entry))));
+    yield* eachOf(unlogged, (entry) => this.onAdded(taskd.AuditEntry.decode(bytesOf(entry)), true));
     this.markLogged(this.#sequence);
   }
 
@@ -97,7 +97,7 @@ export class AuditTrail {
     const numbered = { ...entry, sequence: this.#sequence + 1 };
     const { topic } = this.#keep(numbered, taskd.AuditEntry.encode(numbered).finish());
     while (this.#bytes[topic] > trailBytesMax) if (!this.#makeRoom(topic)) break;
-    this.onAdded(numbered);
+    this.onAdded(numbered, false);
   }
 
   /** Makes the app's chosen entries bare. */

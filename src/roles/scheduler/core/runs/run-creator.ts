@@ -294,8 +294,8 @@ export class RunCreator {
     }
     const key = this.#takenKey(dead);
     if (key === undefined && !isFireTaken(this.#state, dead)) {
-      this.#state.continueTrace(id, traceparent);
       this.#replay(dead, id, appendMs, step);
+      this.#state.continueTrace(id, traceparent);
       return true;
     }
     const problem =
