@@ -95,7 +95,8 @@ t.test('a new owner writes no checkpoint if a trim would free nothing', async (t
   const rig = new Rig();
   await rig.startScheduler('node-1');
   const waiting = Array.from({ length: 200 }, () => ({ processor: 'p', arguments: 'x'.repeat(2_000) }));
-  const { shard } = parseRunId((await rig.client().runs.submitMany('shop', waiting))[0]!);
+  const { runs } = rig.client();
+  const { shard } = parseRunId((await Promise.all(waiting.map((run) => runs.submit('shop', run))))[0]!.id);
   await rig.stopScheduler();
   const checkpoints = async (): Promise<number> => {
     let count = 0;
