@@ -66,6 +66,7 @@ class Play {
   readonly #kind: WorkKind;
   readonly #interruption: Interruption;
   readonly #longMs: number;
+  readonly #isReplicated: boolean;
   readonly #shop: Shop;
   readonly #addresses: readonly Address[];
   readonly #servers: readonly SimProcess[];
@@ -86,12 +87,13 @@ class Play {
     const layout = layoutOf(seed);
     this.#addresses = addressesOf(layout.length);
     const brokers = this.#addresses.filter((_, i) => layout[i]!.includes('broker'));
+    this.#isReplicated = brokers.length > 1;
     this.#shop = new Shop(world, runtime, brokers);
     const send = async (_: string, message: unknown) => this.#warned(`alarm ${JSON.stringify(message)}`);
     const rules = [{ apps: ['shop'], jobs: ['*'], limits: { noWorker: 5_000, dead: 0 }, receivers: ['chat'] }];
     const settings = {
       ...{ dataFolder: '/data/taskd', nameServers: brokers, shards: 1, segmentBytes: 32_768 },
-      brokers: brokers.length > 1 ? brokers : undefined,
+      brokers: this.#isReplicated ? brokers : undefined,
       space: { minFreeBytes, reserveBytesMax: 0 },
       alarms: { outlet: { settings: { receivers: ['chat'], rules }, send } },
       cleanerPace: { ...fastPace(seed), checkMs: 500, roundMs: 2_500, freedPerCopied: 0, pieceBytes: 2_048 },
@@ -113,8 +115,8 @@ class Play {
   async run(): Promise<void> {
     const shop = this.#shop;
     await shop.open({ expires: this.#kind === 'expiry' });
-    // The first owner may not be the one that the schedulers' group then chooses.
-    await elapse(this.#runtime.clock, 1_500);
+    // The first owner may not be the one that the schedulers' group then chooses. With replicas, it chooses later.
+    await elapse(this.#runtime.clock, this.#isReplicated ? 7_000 : 1_500);
     if (this.#kind === 'load')
       await this.#until(
         'a trim',
@@ -177,8 +179,12 @@ class Play {
       case 'erasure':
         return shop.again(async () => (await bulk.runs('old', 'erase', { labels: { tenant: 'acme' } })).apply());
       case 'takeover':
-      case 'load':
         return this.#world.process(this.log.owner!).restart();
+      case 'load':
+        // A start loads no checkpoint until the broker has deleted a segment.
+        for (; this.#onLongBreak !== undefined; await elapse(this.#runtime.clock, 10_000))
+          await this.#world.process(this.log.owner!).restart();
+        break;
       case 'expiry':
         for (const server of this.#servers) server.wakeAfter(retentionMs);
         return shop.again(() => apps.wipe('old'));
