@@ -137,7 +137,9 @@ class Play {
     this.waitsFor = 'the end of the flows';
     await Promise.all([caused, shop.close()]);
     if (this.#interruption === 'records' && this.#kind !== 'load') {
-      if (this.log.epoch !== epoch) shop.harms.push('the shard was taken over');
+      // The restart of a replicated owner ends its broker's leadership, and the shard follows the new leader.
+      const mayMove = this.#kind === 'takeover' && this.#isReplicated;
+      if (this.log.epoch !== epoch && !mayMove) shop.harms.push('the shard was taken over');
       assert.ok(shop.harms.length === 0, `without a fault: ${shop.harms[0]}`);
     }
     for (const { disk } of this.#servers) mendDisk(disk);
