@@ -239,8 +239,11 @@ export class Cleaner {
     try {
       if (isTrim) await trim(driver, progress);
       else if (this.#isSweepDue(driver, progress)) await this.#sweep(driver, progress);
-      else if (isShort(driver)) await this.#reclaim(driver, progress);
-      else if (this.#isDue(driver, progress)) await this.#round(driver, progress);
+      else if (isShort(driver)) {
+        await this.#reclaim(driver, progress);
+        // A pass that found nothing to do says nothing about earlier failures.
+        if (driver.core.checkpoints.space.base === base) return;
+      } else if (this.#isDue(driver, progress)) await this.#round(driver, progress);
       else return;
       progress.failures = 0;
       if (!isTrim || this.#failures.get(driver)?.epoch === progress.rewrite.epoch) this.#failures.delete(driver);
@@ -252,6 +255,8 @@ export class Cleaner {
       }
       // Back off, because each failed round may add another checkpoint to the log.
       const waitMs = doubledMs(this.#pace.roundMs, backoffRoundsMax * this.#pace.roundMs, progress.failures++);
+      // Only a success ends the failures, so a round is due even if the disk has room again.
+      progress.isOwed ||= isShort(driver);
       const lastMs = this.#runtime.clock.monotonicMs();
       const firstMs = this.#failuresOf(driver)?.firstMs ?? lastMs;
       this.#failures.set(driver, { firstMs, lastMs, epoch: progress.rewrite.epoch, cause: loggedText(error) });

@@ -172,6 +172,32 @@ t.test('a round that always fails is repeated less and less often, and is a prob
   await rig.close();
 });
 
+t.test('on a disk that is short of space, a pass without work ends no failures', async (t) => {
+  const rig = new Rig();
+  rig.cleanerPace = { ...eager, checkMs: 4, roundMs: 10 };
+  const [log] = rig.logs.jobs;
+  const append = log!.append.bind(log);
+  log!.append = (records, batchClass) =>
+    records[0]?.type === RecordType.CHECKPOINT ? Promise.reject(new Error('refused')) : append(records, batchClass);
+  await rig.startScheduler('node-1');
+  const problems = () => rig.scheduler!.problems('the broker').map(({ key }) => key);
+  await poll(() => problems().includes('checkpoint:0'));
+  const bytes = 2 ** 40;
+  const pressure = {
+    roomBytes: bytes,
+    keptBytes: 0,
+    missingBytes: 0,
+    minFreeBytes: bytes,
+    isLow: false,
+    wasLow: false,
+  };
+  let looks = 0;
+  Object.defineProperty(log, 'pressure', { get: () => ++looks && pressure });
+  await poll(() => looks > 500);
+  t.same(problems(), ['checkpoint:0']);
+  await rig.close();
+});
+
 t.test('a checkpoint that is larger than its share of the memory is written while it is encoded', async (t) => {
   const rig = new Rig();
   await rig.startScheduler('node-1');
