@@ -14,7 +14,13 @@ import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, notReady, TaskdError } from '../../base/errors.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { BlockFile } from '../../roles/broker/history/block-file.js';
-import { blockName, type Gap, gapsIn, parseBlockName } from '../../roles/broker/history/block-ranges.js';
+import {
+  type BlockRange,
+  blockName,
+  type Gap,
+  gapsIn,
+  parseBlockName,
+} from '../../roles/broker/history/block-ranges.js';
 import { FileError, type Files } from '../../runtime/files.js';
 import { makeSubfolder, parentOf, readFile, replaceFile } from '../../runtime/whole-file.js';
 import type { Member } from './indexer-choice.js';
@@ -85,6 +91,17 @@ export class IndexFolder {
     return this.#saveList(`${this.path}.json`, holders);
   }
 
+  /** False if the block's file is damaged or missing. Rejects if the system can't tell that now. */
+  async isWhole(block: BlockRange): Promise<boolean> {
+    try {
+      await (await BlockFile.open(this.#files, `${this.path}/${blockName(block)}`)).verify();
+      return true;
+    } catch (error) {
+      if (error instanceof FileError && error.code !== 'ENOENT' && error.code !== 'EIO') throw error;
+      return false;
+    }
+  }
+
   /** Returns a part of a block for another scheduler's `copy`. */
   async read({ name, position }: taskd.CopyIndexRequest): Promise<taskd.ICopyIndexResponse> {
     if (parseBlockName(name) === undefined) throw new TaskdError(ErrorCode.INVALID, 'the name is not that of a block');
@@ -108,18 +125,19 @@ export class IndexFolder {
     const gone = new Set<string>();
     for (;;) {
       const { names, gaps } = await source({});
+      // The source may find a further gap while it sends a block.
+      const onDamage = (gap: Gap): unknown => gaps.push(gap);
       const listed = new Set(names.flatMap((name) => parseBlockName(name) ?? []).map(blockName));
       for (const name of copied) {
         if (!listed.has(name) && copied.delete(name)) await this.#files.remove(`${folder}/${name}`);
       }
       for (const name of listed) {
         if (gone.has(name)) throw new TaskdError(ErrorCode.DATA_LOSS, `the indexer has lost its file ${name}`);
-        if (!copied.has(name)) ((await this.#download(source, folder, name)) ? copied : gone).add(name);
+        if (!copied.has(name)) ((await this.#download(source, folder, name, onDamage)) ? copied : gone).add(name);
       }
       // Retention or a wipe has replaced a block meanwhile.
       if (copied.size < listed.size) continue;
-      const plain = gaps.map(({ base, end }) => ({ base, end }));
-      return this.#saveList(`${folder}/${gapsName}`, plain);
+      return this.#saveList(`${folder}/${gapsName}`, (gaps as Gap[]).reduce(withGap, []));
     }
   }
 
@@ -146,11 +164,12 @@ export class IndexFolder {
   }
 
   /** Returns false if the source no longer has the block. */
-  async #download(source: IndexSource, folder: string, name: string): Promise<boolean> {
+  async #download(source: IndexSource, folder: string, name: string, onDamage: (gap: Gap) => void): Promise<boolean> {
     const chunks: Uint8Array[] = [];
     for (let position = 0; ; position += chunks.at(-1)!.length) {
-      const { chunk, crc, hasMore, isGone } = await source({ name, position });
+      const { chunk, crc, hasMore, isGone, isDamaged } = await source({ name, position });
       if (isGone) return false;
+      if (isDamaged) onDamage(parseBlockName(name)!);
       chunks.push(Buffer.from(chunk));
       if (crc32(chunks.at(-1)!) !== crc) throw notReady(`${name} was damaged on the network`, 1_000);
       if (!hasMore) break;

@@ -9,7 +9,8 @@
  * ```
  *
  * An index is more than a cache. It keeps dead letters, and the runs of apps with a long retention, after Kafka has
- * deleted their records. So each index knows its *gaps*, the offsets that Kafka deleted before the index read them:
+ * deleted their records. So each index knows its *gaps*, the offsets that Kafka deleted before the index read them,
+ * and those of its damaged files:
  * - An index is deleted or replaced only in favour of indexes that have read all its runs.
  * - Only the most complete indexes may answer. Those of absent schedulers count too, for a limited time.
  */
@@ -133,6 +134,10 @@ export class IndexerChoice {
       const isCurrent = member.silence * beatMs < collectorPatienceMs - replaceMs;
       if (isCurrent && !this.#members.has(member.nodeId)) this.#members.set(member.nodeId, { ...member });
     }
+  }
+
+  isMostComplete(index: Index): boolean {
+    return rankOf(index) <= bestOf(this.holders);
   }
 
   /** True if no index is more complete than this one, except those that have been absent for too long. */

@@ -100,7 +100,7 @@ export async function openKafkaLogs(
   });
   gateway.register(options.services);
   history.register(options.services);
-  options.metrics.gauge('history_indexer', indexerHelp, () => Number(index.state === 'ready'));
+  options.metrics.gauge('history_indexer', indexerHelp, () => Number(index.isIndexer));
   wipe.wipes.registerMetrics(options.metrics);
   return {
     index,

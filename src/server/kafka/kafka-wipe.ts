@@ -18,6 +18,9 @@ import type { SharedHistory } from './shared-history.js';
 
 const hourMs = 3_600_000;
 
+const incomplete = (reasons: readonly string[]): TaskdError =>
+  new TaskdError(ErrorCode.NOT_READY, `the wipe is not complete (${reasons.join('; ')}): wipe again later`);
+
 const contents: readonly (readonly [topic: string, what: string])[] = [
   [historyTopicName, 'arguments, results, errors, steps, signals and labels of ended runs'],
   [runLogsTopicName, 'log lines of runs'],
@@ -47,14 +50,16 @@ export class KafkaWipe {
     this.wipes = new Wipes(cluster.client.runtime, own, {
       wipe: async (occasion) => (occasion.isRepetition ? [] : this.#wipeOwn(occasion)),
     });
-    index.listeners.push(() => this.wipes.start());
+    index.onFiles = () => this.wipes.start();
   }
 
   /** Answers a `WipeRequest` whose rights were checked. */
   async answer({ app, isLocal }: taskd.WipeRequest): Promise<taskd.IWipeResponse> {
     if (isLocal) return { left: await this.#wipeFolder() };
     // Only an index knows the artifacts of erased runs, so there must be one.
-    await this.#history.ends();
+    await this.#history.ends().catch((error: unknown) => {
+      throw this.#index.obstacle === undefined ? error : incomplete([this.#index.obstacle]);
+    });
     const { nodeId } = this.#options;
     const wipes = new Map<string, () => Promise<string[]>>();
     for (const other of await this.#servers(schedulerService)) {
@@ -74,7 +79,7 @@ export class KafkaWipe {
       }
     }
     if (reasons.length === 0) return { left: [...left] };
-    throw new TaskdError(ErrorCode.NOT_READY, `the wipe is not complete (${reasons.join('; ')}): wipe again later`);
+    throw incomplete(reasons);
   }
 
   /** Wipes again if the index was deleted or replaced meanwhile. */

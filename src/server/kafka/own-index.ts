@@ -8,7 +8,7 @@ import type { Problem } from '../../model/problem.js';
 import type { Connections } from '../../net/rpc/connections.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { copyIndex } from '../../net/wire/methods.js';
-import type { Gap } from '../../roles/broker/history/block-ranges.js';
+import { type BlockRange, type Gap, gapsIn, parseBlockName } from '../../roles/broker/history/block-ranges.js';
 import { HistoryService } from '../../roles/broker/history/history-service.js';
 import { type HistoryOptions, HistoryStore } from '../../roles/broker/history/history-store.js';
 import type { Address } from '../../runtime/net.js';
@@ -21,7 +21,7 @@ import { beatMs } from './shard-plan.js';
 /** The pause after a change that has failed, or after a copy. */
 const retryMs = 10_000;
 
-export const indexerHelp = '1 if this scheduler has a current index of the history, 0 if it asks others';
+export const indexerHelp = '1 if this scheduler has a current and complete index of the history, otherwise 0';
 
 export interface OwnIndexOptions {
   readonly nodeId: string;
@@ -40,7 +40,9 @@ export interface OwnIndexOptions {
 export class OwnIndex {
   readonly choice: IndexerChoice;
   /** Called when an index has caught up with the topic, and when it is closed. */
-  readonly listeners: (() => void)[] = [];
+  onFiles: () => void = () => {};
+  /** Called when `isIndexer` has changed. */
+  onRole: () => void = () => {};
   readonly #runtime: Runtime;
   readonly #options: OwnIndexOptions;
   readonly #folder: IndexFolder;
@@ -51,6 +53,7 @@ export class OwnIndex {
   /** Why the last change has failed. */
   #failure: string | undefined;
   #retryAtMs = 0;
+  #wasIndexer = false;
   #isResigning = false;
   #behindBeats = 0;
   #hasStoppedReading = false;
@@ -96,6 +99,11 @@ export class OwnIndex {
     return this.#changing === undefined ? 'none' : 'copying';
   }
 
+  /** True if the index follows the topic, and no other is known to be more complete. */
+  get isIndexer(): boolean {
+    return this.state === 'ready' && this.choice.isMostComplete(this);
+  }
+
   /** Waits for the current change. If it resolves with undefined, the folder has no runs. */
   async settled(): Promise<HistoryService | undefined> {
     while (this.#changing !== undefined) await this.#changing;
@@ -127,9 +135,13 @@ export class OwnIndex {
   read(nodeId: string, report: IndexReport): void {
     this.choice.read(nodeId, report);
     if (nodeId !== this.#options.nodeId || this.#stopping.signal.aborted) return;
-    const isPaused = this.#history !== undefined && (this.#history.store?.isPaused ?? this.#hasStoppedReading);
-    const isBehind = isPaused || (this.#options.log.troubleMs ?? 0) > 0;
+    const isStuck = this.#history !== undefined && (this.#history.store?.isBehind ?? this.#hasStoppedReading);
+    const isBehind = isStuck || (this.#options.log.troubleMs ?? 0) > 0;
     this.#behindBeats = isBehind ? this.#behindBeats + 1 : 0;
+    if (this.isIndexer !== this.#wasIndexer) {
+      this.#wasIndexer = this.isIndexer;
+      this.onRole();
+    }
     if (this.#changing === undefined) void this.#save();
     // Decide only if all later beats report the same state. Others rely on what those say.
     if (this.#changing !== undefined || report.serial !== this.#serial || report.state !== this.state) return;
@@ -147,8 +159,37 @@ export class OwnIndex {
     if (store === undefined || request.topicUuid !== this.#options.topicUuid) {
       throw notReady(`${this.#options.nodeId} has no index of the history to copy`, retryMs);
     }
-    if (request.name !== '') return this.#folder.read(request);
-    return { names: await store.fileNames(), gaps: [...this.gaps!] };
+    if (request.name === '') return { names: await store.fileNames(), gaps: [...this.gaps!] };
+    const part = await this.#folder.read(request);
+    if (request.position > 0 || part.isGone) return part;
+    // A whole index may be deleted in favour of this one and its copy, so no damage may go unnoticed.
+    const block = parseBlockName(request.name)!;
+    if (await this.#folder.isWhole(block)) return part;
+    if ((await this.#folder.read(request)).isGone) return { isGone: true };
+    this.#damaged(block);
+    return { ...part, isDamaged: true };
+  }
+
+  /** Makes the block a gap, so that an index which has it takes the place of this one. */
+  #damaged({ base, end }: Gap): void {
+    this.#runtime.logger.warn(
+      { base, end },
+      'a file of the index is damaged: a whole index is copied, if there is one',
+    );
+    this.#addGap({ base, end });
+  }
+
+  #addGap(gap: Gap): void {
+    if (this.#extent === undefined) return;
+    this.#extent = { ...this.#extent, gaps: withGap(this.#extent.gaps, gap) };
+    void this.#save();
+  }
+
+  /** A read also fails for passing reasons, and these must leave no gap. */
+  async #check(history: HistoryService, block: BlockRange): Promise<void> {
+    const isGap = (): boolean => gapsIn(this.gaps ?? [], block.end, block.base).length === 0;
+    if (isGap() || (await this.#folder.isWhole(block).catch(() => true))) return;
+    if (this.#history === history && !isGap()) this.#damaged(block);
   }
 
   problems(): Problem[] {
@@ -239,8 +280,9 @@ export class OwnIndex {
     this.#saved = '';
     await this.#save();
     const read: TaskLog['read'] = (offset, reader) => this.#readTopic(offset, reader);
-    const links = { topic: log, mayLag: () => this.state === 'behind' };
-    const history = new HistoryService(clock, (stopping) =>
+    const onUnreadable = (block: BlockRange): void => void this.#check(history, block);
+    const links = { topic: log, mayLag: () => this.state === 'behind', onUnreadable };
+    const history: HistoryService = new HistoryService(clock, (stopping) =>
       HistoryStore.open(this.#runtime, this.#folder.path, { read }, options, { ...links, stopping }),
     );
     this.#history = history;
@@ -251,7 +293,7 @@ export class OwnIndex {
         this.#failure = undefined;
         this.#sinceMs = clock.wallMs();
         logger.info({ gaps: this.gaps }, 'this scheduler indexes the history');
-        for (const listener of this.listeners) listener();
+        this.onFiles();
       },
       (error: unknown) => {
         if (this.#history !== history) return;
@@ -272,7 +314,7 @@ export class OwnIndex {
   async #close(): Promise<void> {
     const history = this.#history;
     this.#history = undefined;
-    for (const listener of this.listeners) listener();
+    this.onFiles();
     await Promise.all([history?.stop(), this.#saving]);
   }
 
@@ -289,11 +331,7 @@ export class OwnIndex {
       // The store would assume permanent damage, and serve an incomplete history. But Kafka's read errors pass.
       trouble: () => {},
       lost: (logStart, error) => {
-        const extent = this.#extent;
-        if (extent !== undefined) {
-          this.#extent = { ...extent, gaps: withGap(extent.gaps, { base: Math.max(next, extent.end), end: logStart }) };
-          void this.#save();
-        }
+        this.#addGap({ base: Math.max(next, this.#extent?.end ?? 0), end: logStart });
         reader.lost(logStart, error);
       },
     });

@@ -129,9 +129,8 @@ export class SchedulerStarter implements Starter {
       memory.own.onLevel = (level, fill) => membership.amend(this.service, memoryMetadata(level, fill));
     const index = this.#logs?.index;
     if (index !== undefined) {
-      const announce = (): void => membership.amend(this.service, { history: index.history ? 'indexes' : 'forwards' });
-      index.listeners.push(announce);
-      announce();
+      index.onRole = () => membership.amend(this.service, { history: index.isIndexer ? 'indexes' : 'forwards' });
+      index.onRole();
     }
     await membership.check(this.service);
     if (kafka !== undefined) await rivals.refuseOtherKafka(await membership.listed(this.service), kafka.id);

@@ -1,4 +1,6 @@
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
+import { BlockFile } from '../../../src/roles/broker/history/block-file.js';
+import { readFile, replaceFile } from '../../../src/runtime/whole-file.js';
 import { searchPatienceMs } from '../../../src/server/kafka/indexer-choice.js';
 import { entries, entry, erasure, HistoryRig } from '../../roles/broker/history/history-rig.js';
 import { cases } from '../../support/cases.js';
@@ -198,4 +200,58 @@ t.test('a power loss during a copy leaves no partial index', async (t) => {
     rig.kill('b');
     t.equal(await rig.count('c'), 50);
   }
+});
+
+/** Changes a byte of a run in the first block of a scheduler. */
+async function damage(rig: IndexersRig, name: string, part: 'entries' | 'index'): Promise<void> {
+  await rig.on(name, async ({ files }) => {
+    const block = (await files.list(`${folder}/topic`)).find((each) => each.name.endsWith('.runs'))!;
+    const path = `${folder}/topic/${block.name}`;
+    const bytes = Buffer.from((await readFile(files, path, 1_000_000))!);
+    const { entryBytes } = (await BlockFile.open(files, path)).head;
+    bytes[part === 'entries' ? bytes.indexOf(used) : entryBytes]! ^= 1;
+    await replaceFile(files, path, bytes);
+  });
+}
+
+t.test('a copy of a damaged index never takes the place of a whole one', async (t) => {
+  const rig = await aged('c');
+  await damage(rig, 'a', 'entries');
+  rig.world.process('b').pause(16_000);
+  await rig.pass(50_000);
+  t.equal(rig.holders.length, 2);
+  for (const name of rig.holders) {
+    const bytes = await rig.on(name, async ({ files }) => {
+      const [block] = (await files.list(`${folder}/topic`)).filter((each) => each.name.endsWith('.runs'));
+      return Buffer.from((await readFile(files, `${folder}/topic/${block!.name}`, 1_000_000))!);
+    });
+    t.ok(bytes.includes(used), `${name} has the undamaged run`);
+  }
+});
+
+t.test('an indexer that finds a damaged file copies the other index', async (t) => {
+  const rig = await aged('');
+  await damage(rig, 'a', 'index');
+  await rig.count('a');
+  await rig.pass(15_000);
+  rig.kill('b');
+  t.equal(await rig.count('a'), 50);
+});
+
+t.test('an indexer that fails to write a single block is replaced', async (t) => {
+  const rig = await aged('c');
+  rig.world.process('a').disk.limitBytes = 0;
+  await rig.append(entries(50, 51));
+  await rig.pass(1_000);
+  await rig.on('a', () => rig.nodes.get('a')!.index.history!.store!.fileNames());
+  await rig.pass(30_000);
+  t.equal(rig.indexers, 'bc');
+});
+
+t.test('a scheduler counts as an indexer only if no other is known to have more', async (t) => {
+  const rig = await aged('c');
+  t.ok(rig.nodes.get('a')!.index.isIndexer);
+  rig.kill('ab');
+  await rig.pass(15_000);
+  t.match(rig.nodes.get('c')!.index, { state: 'ready', isIndexer: false });
 });

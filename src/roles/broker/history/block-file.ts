@@ -46,6 +46,8 @@ export interface BlockHead extends BlockRange {
   readonly indexBytes: number;
   readonly signatureBytes: number;
   readonly indexCrc: number;
+  /** Of all bytes before the head. Not in files up to 0.3.0. */
+  readonly bodyCrc?: number;
   readonly timesBytes?: number;
   readonly timesCrc?: number;
   readonly lookup?: LookupCounts & { readonly crc: number };
@@ -92,8 +94,10 @@ export function encodeBlock(content: BlockContent, fields: HeadFields): EncodedB
   const { entries, index, times, details, state } = content;
   const indexed = encodeIndex(index);
   const lookup = content.lookup.encode();
+  const body = [entries, indexed, times, lookup, Buffer.concat(details), state ?? new Uint8Array(0)];
   const head: BlockHead = {
     ...fields,
+    bodyCrc: body.reduce((crc, part) => crc32(part, crc), 0),
     ...{ count: index.count, entryBytes: entries.length, indexBytes: indexed.length },
     ...{ signatureBytes: index.signatureBytes, indexCrc: crc32(indexed) },
     ...{ timesBytes: times.length, timesCrc: crc32(times) },
@@ -105,8 +109,7 @@ export function encodeBlock(content: BlockContent, fields: HeadFields): EncodedB
   writeU32(tail, 0, json.length);
   writeU32(tail, 4, crc32(json));
   writeU32(tail, 8, magic);
-  const parts = [entries, indexed, times, lookup, Buffer.concat(details), state ?? new Uint8Array(0), json, tail];
-  return { head, parts };
+  return { head, parts: [...body, json, tail] };
 }
 
 const lookupAt = ({ entryBytes, indexBytes, timesBytes = 0 }: BlockHead): number =>
@@ -175,6 +178,13 @@ export class BlockFile {
     } finally {
       await handle.close();
     }
+  }
+
+  /** Reads the whole file, and rejects if it is damaged. Without `bodyCrc`, only the index can be checked. */
+  async verify(): Promise<void> {
+    const { bodyCrc } = this.head;
+    if (bodyCrc === undefined) await this.readIndex();
+    else if (crc32(await this.#read(0, blockBytes(this.head))) !== bodyCrc) throw new Error('its content is damaged');
   }
 
   async readIndex(): Promise<BlockIndex> {

@@ -45,6 +45,8 @@ export class BlockFolder {
   revised: readonly BlockRange[] = [];
   /** See `HistoryState.unknown_below`. */
   unknownBelow = 0;
+  /** See `StoreLinks.onUnreadable`. */
+  onUnreadable: ((block: BlockRange) => void) | undefined;
   readonly #runtime: Runtime;
   readonly #erasures: Erasures;
   /** Undefined without replicas. */
@@ -161,6 +163,7 @@ export class BlockFolder {
     const isGone = error instanceof FileError && error.code === 'ENOENT';
     if (isGone && error.path !== file?.path) return true;
     this.#runtime.logger.error({ file: file?.path, error: loggedText(error) }, damage);
+    if (file !== undefined) this.onUnreadable?.(file.head);
     if (isGone) this.files = this.files.filter((each) => each !== file);
     return false;
   }
@@ -262,6 +265,7 @@ export class BlockFolder {
       return await BlockFile.open(files, path);
     } catch (error) {
       logger.error({ file: path, error: loggedText(error) }, damage);
+      this.onUnreadable?.(range);
       // Delete the damaged file, so that the mirror downloads it again.
       if (this.#added !== undefined && !(error instanceof FileError)) await files.remove(path);
       return undefined;

@@ -34,7 +34,7 @@ import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { BlockBuilder } from './block-builder.js';
 import { BlockFile, blockBytes, type Ends } from './block-file.js';
 import { BlockFolder } from './block-folder.js';
-import { blockName, type Gap } from './block-ranges.js';
+import { type BlockRange, blockName, type Gap } from './block-ranges.js';
 import { CatchUp } from './catch-up.js';
 import { completeSinceMs } from './coverage.js';
 import { Entry } from './entry.js';
@@ -72,6 +72,8 @@ export interface StoreLinks {
   readonly topic?: Pick<TaskLog, 'append'>;
   /** If this returns false, reads are refused while the index is paused, because they would lack the latest runs. */
   readonly mayLag?: () => boolean;
+  /** Called when the file of a block could not be read. It may be damaged or missing. */
+  readonly onUnreadable?: (block: BlockRange) => void;
 }
 
 export interface WipeOptions {
@@ -137,6 +139,7 @@ export class HistoryStore {
   #subscription: LogSubscription | undefined;
   /** True while the topic isn't indexed, because too many blocks or ids of erased runs are in memory. */
   #isPaused = false;
+  #hasFailedWrite = false;
   /** Set if the topic has a damage that reading can't pass. */
   #damage: TaskdError | undefined;
   #writing: Promise<void> | undefined;
@@ -148,7 +151,7 @@ export class HistoryStore {
     path: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    { mirrorTerm, topic, mayLag }: StoreLinks,
+    { mirrorTerm, topic, mayLag, onUnreadable }: StoreLinks,
   ) {
     this.#runtime = runtime;
     this.#log = log;
@@ -158,6 +161,7 @@ export class HistoryStore {
     this.#ages = new AgeClock(runtime.clock);
     this.#catchUp = new CatchUp(runtime.clock, () => this.#poke());
     const folder = new BlockFolder(runtime, path, this.#erasures, mirrorTerm && (() => this.#mirror!.added()));
+    folder.onUnreadable = onUnreadable;
     this.#folder = folder;
     this.#retention = new HistoryRetention(folder.rewriter, {
       bytesMax: options.retentionBytes,
@@ -239,8 +243,9 @@ export class HistoryStore {
     return this.ends;
   }
 
-  get isPaused(): boolean {
-    return this.#isPaused;
+  /** True while the files can't follow the topic. */
+  get isBehind(): boolean {
+    return this.#isPaused || this.#hasFailedWrite;
   }
 
   /** Writes the runs that are in memory, if the disk allows that. Returns the files that a copy of the store needs. */
@@ -625,11 +630,13 @@ export class HistoryStore {
         space?.appended(bytes);
         this.#folder.files.push(new BlockFile(this.#runtime.files, path, head));
         this.#full.shift();
+        this.#hasFailedWrite = false;
         this.#mirror?.added();
         if (!this.#searched.has(next.builder)) this.#spare = next.builder;
       } catch (error) {
         // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
         if (this.#isStopped) break;
+        this.#hasFailedWrite = true;
         this.#runtime.logger.warn({ path, error: loggedText(error) }, 'ended runs could not be written: trying again');
         await elapse(this.#runtime.clock, retryMs);
       }
