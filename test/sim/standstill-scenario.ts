@@ -89,7 +89,7 @@ class Play {
     const brokers = this.#addresses.filter((_, i) => layout[i]!.includes('broker'));
     this.#isReplicated = brokers.length > 1;
     this.#shop = new Shop(world, runtime, brokers);
-    const send = async (_: string, message: unknown) => this.#warned(`alarm ${JSON.stringify(message)}`);
+    const send = async (_: string, message: unknown) => this.#alarmed(message);
     const rules = [{ apps: ['shop'], jobs: ['*'], limits: { noWorker: 5_000, dead: 0 }, receivers: ['chat'] }];
     const settings = {
       ...{ dataFolder: '/data/taskd', nameServers: brokers, shards: 1, segmentBytes: 32_768 },
@@ -204,7 +204,7 @@ class Play {
     const { callers } = networkOf(this.#runtime, []);
     const checkHealth = async (address: Address): Promise<void> => {
       const { problems } = (await callers.to(address).call(serverHealth, {})).message;
-      for (const { text } of problems) this.#warned(`health problem: ${text}`);
+      for (const { text } of problems) shop.harms.push(`health problem: ${text}`);
     };
     for (let i = 0; i < ticks; i++) {
       if (i % 2 === 0) shop.submit();
@@ -214,9 +214,9 @@ class Play {
     }
   }
 
-  /** Nobody serves the shard during a takeover, so a warning is right then. */
-  #warned(text: string): void {
-    if (this.#kind !== 'takeover') this.#shop.harms.push(text);
+  /** Nobody serves the shard during a takeover, so an alarm is right then. */
+  #alarmed(message: unknown): void {
+    if (this.#kind !== 'takeover') this.#shop.harms.push(`alarm ${JSON.stringify(message)}`);
   }
 
   async #interrupt(process: SimProcess): Promise<void> {

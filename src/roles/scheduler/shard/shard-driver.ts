@@ -242,9 +242,9 @@ export class ShardDriver {
     return this.isFollowing && this.#runtime.clock.monotonicMs() - this.#logReadMs < silentMs;
   }
 
-  /** True if `isCurrent` is true, or only a standstill prevents that. */
+  /** True if `isCurrent` is true, or only a standstill prevents that, also that of a takeover. */
   get isHealthy(): boolean {
-    return this.isCurrent || (this.isFollowing && this.staleGuard.isBehind);
+    return this.isCurrent || ((this.isFollowing || this.#state === 'acquiring') && this.staleGuard.isBehind);
   }
 
   /** True until the driver has read the log to its end for the first time, unless damage prevents that. */
@@ -409,7 +409,7 @@ export class ShardDriver {
         if (this.#state === 'reading' && this.#retry === undefined) this.#setState('following');
         if (this.#state === 'following' && this.#mayAcquire()) void this.#acquire();
         else if (this.#state === 'active' && this.core.rules < this.#release.rules) void this.#renewRules();
-        else if (this.#state === 'acquiring') this.#block.stillWaiting(this.log.appendProblem);
+        else if (this.#state === 'acquiring') this.#block.stillWaiting(this.log.appendProblem, beganMs);
         else if (this.#state === 'following') this.#block.clear(false);
         this.#subscription?.caughtUp(nextOffset, beganMs);
         this.#planTurn();

@@ -35,11 +35,13 @@ export class WriteBlock {
     return this.#reason || "the broker's disk may be full";
   }
 
-  /** Call this when a read has reached the end of the log without finding our Acquire. */
-  stillWaiting(problem: TaskdError | undefined): void {
-    const nowMs = this.#runtime.clock.monotonicMs();
-    this.#sinceMs ??= nowMs;
-    if (nowMs - this.#sinceMs < blockedMs) return;
+  /**
+   * Call this when a read has reached the end of the log without finding our Acquire. `beganMs` is when that read began,
+   * which is long ago if replay was slow.
+   */
+  stillWaiting(problem: TaskdError | undefined, beganMs: number): void {
+    this.#sinceMs ??= this.#runtime.clock.monotonicMs();
+    if (beganMs - this.#sinceMs < blockedMs) return;
     this.#isBlocked = true;
     this.#reason = problem?.message ?? this.#reason;
     if (!this.#logged.add(this.reason)) return;
