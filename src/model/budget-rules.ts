@@ -8,6 +8,12 @@ import { catalogue } from './setting-catalogue.js';
 export const costMax = 1_000_000_000;
 /** Maximum number of budgets in an app. */
 export const budgetsMax = 1_000;
+/** Maximum number of a budget's values that have limits of their own. */
+export const ownValuesMax = 1_000_000;
+/** A page of these values has at most this many. */
+export const ownValuesPageMax = 1_000;
+/** Maximum number of requests in one `PaymentRequests`. */
+export const paymentRequestsMax = 1_024;
 
 export function budgetNameProblem(name: string): string {
   if (name === '') return 'a budget has no name: give it one';
@@ -17,14 +23,16 @@ export function budgetNameProblem(name: string): string {
   return "a budget's name has a control character or a lone surrogate: use printable text";
 }
 
-export function usesProblem(uses: readonly taskd.Use.$Properties[]): string {
+/** `costMin` is 0 for the corrections of `used`. */
+export function usesProblem(uses: readonly taskd.Use.$Properties[], costMin = 1): string {
   const max = catalogue.uses.max!;
   if (uses.length > max) return `uses has ${uses.length} budgets; at most ${max} are allowed`;
   let before = '';
   for (const { name, cost } of uses as readonly taskd.Use[]) {
     const problem = budgetNameProblem(name);
     if (problem !== '') return problem;
-    if (cost < 1 || cost > costMax) return `the cost for the budget "${name}" is ${cost}: give 1 to ${costMax}`;
+    if (cost < costMin || cost > costMax)
+      return `the cost for the budget "${name}" is ${cost}: give ${costMin} to ${costMax}`;
     if (name <= before) return 'uses is not in order: sort it by name, and give each budget once';
     before = name;
   }

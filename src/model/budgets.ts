@@ -35,15 +35,26 @@ export function checkedBudgetLimits(limits: BudgetLimits): taskd.BudgetLimits.$P
 
 /** Returns the list for the option `uses`. Throws INVALID. @internal */
 export function checkedUses(uses: unknown): taskd.Use.$Properties[] {
+  return checkedCosts(uses, 'uses', 1);
+}
+
+/** Returns the list for the argument of `used`. Throws INVALID. @internal */
+export function checkedUsed(used: unknown): taskd.Use.$Properties[] {
+  return checkedCosts(used, 'the argument of used', 0);
+}
+
+function checkedCosts(uses: unknown, what: string, costMin: number): taskd.Use.$Properties[] {
   // A Map has no properties, so its budgets would be lost.
   if (Object.prototype.toString.call(uses) !== '[object Object]') {
-    throw invalid(`uses is ${shown(uses)}: give a plain object with a cost for each budget, such as { openai: 1 }`);
+    throw invalid(`${what} is ${shown(uses)}: give a plain object with a cost for each budget, such as { openai: 1 }`);
   }
   const list = Object.entries(uses as Costs).map(([name, cost]) => {
-    if (Number.isInteger(cost) && cost >= 1 && cost <= costMax) return { name, cost };
-    throw invalid(`the cost for the budget ${shown(name)} is ${shown(cost)}: give an integer from 1 to ${costMax}`);
+    if (Number.isInteger(cost) && cost >= costMin && cost <= costMax) return { name, cost };
+    throw invalid(
+      `the cost for the budget ${shown(name)} is ${shown(cost)}: give an integer from ${costMin} to ${costMax}`,
+    );
   });
-  const problem = usesProblem(list.sort(byName));
+  const problem = usesProblem(list.sort(byName), costMin);
   if (problem !== '') throw invalid(problem);
   return list;
 }

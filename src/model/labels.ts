@@ -44,6 +44,11 @@ export function hasOnlyLabels(policy: taskd.RunPolicy.$Properties | null | undef
   return policy == null || Object.keys(policy).every((name) => name === 'labels' || !isSet(Reflect.get(policy, name)));
 }
 
+/** @internal */
+export function labelValue(list: LabelList, name: string): string | undefined {
+  return list.find((label) => label.name === name)?.value ?? undefined;
+}
+
 /** In a message, a run's labels and budgets take at most three times this many bytes. @internal */
 export function listsLength(links: taskd.RunLinks.$Properties | null | undefined): number {
   const ofLabels = links?.labels?.reduce((sum, { name, value }) => sum + name!.length + value!.length + 3, 0) ?? 0;

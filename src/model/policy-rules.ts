@@ -113,7 +113,7 @@ const unprintable = /[\p{Cc}\p{Cs}]/u;
 const fits = (text: string, bytesMax: number): boolean =>
   text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax;
 
-function labelProblem(name: string, value: string): string {
+export function labelProblem(name: string, value: string): string {
   if (name === '') return 'a label has no name: give it one';
   if (!fits(name, labelNameBytesMax)) return lengthProblem("a label's name", name, labelNameBytesMax);
   if (unprintable.test(name)) return "a label's name has a control character or a lone surrogate: use printable text";
@@ -148,7 +148,9 @@ export function limitsProblem(concurrency: number, rate: taskd.Rate.$Properties 
 }
 
 export function budgetLimitsProblem(limits: taskd.BudgetLimits.$Properties | null | undefined): string {
-  const { concurrency, rate } = limits ?? {};
+  const { concurrency, rate, per } = limits ?? {};
+  const ofLabel = per ? labelProblem(per, 'any') : '';
+  if (ofLabel !== '') return `per must be the name of a label, but ${ofLabel}`;
   if (!concurrency && rate == null) return 'a budget needs a limit: give rate, concurrency or both';
   if (rate != null && !(rate.count && rate.perMs)) return 'a rate needs a count and a period above 0';
   if (Math.max(concurrency ?? 0, rate?.count ?? 0) > costMax) return `a budget's limits are at most ${costMax}`;

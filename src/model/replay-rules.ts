@@ -62,6 +62,8 @@ export const replayRulesBudgets = 21;
 export const replayRulesAdmission = 22;
 /** Changes what happens where features meet, such as keys with children, or retention with erasure. See `Acquire.rules`. */
 export const replayRulesTogether = 23;
+/** Adds budgets for each value of a label, and payments: steps and batches that use budgets, and corrections of costs. */
+export const replayRulesPayments = 24;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesTogether;
+export const replayRulesNewest: number = replayRulesPayments;

@@ -25,7 +25,7 @@ const growths = {
   APP_PAUSE: 'addition', APP_LIMITS: 'addition', APP_RETENTION: 'addition',
   APP_BIND: 'app',
   RUN_STEP: 'step',
-  CALL_TAKEN: 'attempt', RUN_OUTPUT: 'attempt', RUN_THROTTLE: 'attempt',
+  CALL_TAKEN: 'attempt', RUN_OUTPUT: 'attempt', RUN_THROTTLE: 'attempt', PAYMENT_MADE: 'attempt',
   RUN_SCHEDULED: 'decision', RUN_SPLIT: 'decision', RUN_PART: 'decision', PARENT_REPLAY: 'decision',
 
   JOB_PAUSE: 'none', JOB_RESUME: 'none', JOB_DELETE: 'none', JOB_PLANNED: 'none', JOB_REFUSED: 'none',
@@ -33,7 +33,7 @@ const growths = {
   RUN_CANCEL: 'none', RUN_HURRY: 'none', RUN_DISCARD: 'none', RUN_REFUSED: 'none', RUN_EXPIRED: 'none',
   RUN_REVISED: 'none', RUN_JOINED: 'none', PART_ORPHANED: 'none', OUTBOX_RELEASE: 'none',
   RUN_LEASED: 'none', LEASE_BEGUN: 'none', LEASE_RETURNED: 'none', LEASE_LOST: 'none', ATTEMPT_TIMED_OUT: 'none',
-  RUN_REPORT: 'none', WORKER_ALIVE: 'none', THROTTLE_ENDED: 'none',
+  RUN_REPORT: 'none', WORKER_ALIVE: 'none', THROTTLE_ENDED: 'none', PAYMENT_CHANGED: 'none',
   STEP_DUE: 'none', RUN_WOKEN: 'none', CALL_ANSWERED: 'none', CALL_DROPPED: 'none', COMPENSATION_EXPIRED: 'none',
   WIND_DOWN_CHANGED: 'none',
   APP_DELETE: 'none', RUN_ERASE: 'none', RUNS_EXPIRED: 'none', RUNS_FORGOTTEN: 'none', ERASURES_DONE: 'none',

@@ -714,6 +714,13 @@ export const findLease: MethodOf<typeof taskd.FindLeaseRequest, typeof taskd.Fin
   taskd.FindLeaseResponse,
   { role: 'worker', idempotent: true },
 );
+export const payments: MethodOf<typeof taskd.PaymentRequests, typeof taskd.Empty> = method(
+  0x0511,
+  'worker.payments',
+  taskd.PaymentRequests,
+  taskd.Empty,
+  { role: 'worker', shape: 'oneway', size: 'data' },
+);
 
 // 6: security, served by the servers that hold the cluster's keys
 export const joinCluster: MethodOf<typeof taskd.JoinRequest, typeof taskd.JoinResponse> = method(

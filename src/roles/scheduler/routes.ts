@@ -251,6 +251,7 @@ function addWorkerRoutes(services: ServiceRegistry, scheduler: Lifecycle): void 
   on(methods.reports, ({ sessions }, request, peer) => sessions.report(request, peer));
   on(methods.returnLeases, ({ sessions }, request, peer) => sessions.returned(request, peer));
   on(methods.startedLeases, ({ sessions }, request, peer) => sessions.started(request, peer));
+  on(methods.payments, ({ sessions }, request, peer) => sessions.pay(request, peer));
   on(methods.beginLeases, ({ sessions }, request, peer) => sessions.begin(request, peer));
   on(methods.stalledWorker, ({ sessions }, request) => sessions.stalled(request));
   on(methods.draining, ({ sessions }, _request, peer) => sessions.draining(peer));

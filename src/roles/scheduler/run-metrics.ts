@@ -174,7 +174,9 @@ export function addRunMetrics(
     help: "A budget's size, by app, budget and limit (rate: cost per window; concurrency: cost at the same time)",
     kind: 'gauge',
     read: perBudget((budget, labels) => {
-      const { rate, concurrency } = budget.limits!;
+      const { rate, concurrency, per } = budget.limits!;
+      // The limits of one value can't be compared with what all values use.
+      if (per) return [];
       return byLimit(budget, labels, { rate: rate?.count ?? 0, concurrency: concurrency ?? 0 });
     }),
   });

@@ -130,10 +130,14 @@ export class ShardSet {
           throttles.turn(driver);
         },
       },
-      hasBudget: (appId, name) => {
+      homeBudget: (appId, name) => {
         const app = apps.withId(appId);
         const home = app && this.drivers[app.shard];
-        return home?.state === 'reading' || home?.core.views.app(appId)?.budgets.has(name) === true;
+        return home?.core.views.app(appId)?.budgets.get(name)?.per ?? (home?.state === 'reading' ? '' : undefined);
+      },
+      foreignLeases: (appId, shard, run, token) => {
+        const driver = this.drivers[shard];
+        return driver?.state === 'reading' ? 'unread' : (driver?.core.leaseFacts(appId, run, token) ?? 'ended');
       },
       deadlockOf: (shard, run) => {
         const verdict = this.deadlocks.graph.verdictOn({ shard, run }, runtime.clock.monotonicMs());

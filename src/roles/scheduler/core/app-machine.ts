@@ -129,6 +129,7 @@ export class AppMachine {
     app.pauses = undefined;
     this.#state.throttles.appDeleted(app);
     app.calendars = new Map();
+    this.#state.payments.appDeleted(appId);
     app.budgets.clear();
     app.outboxKeys?.releaseAll(offset);
     app.isDeleted = true;

@@ -73,6 +73,7 @@ export class Decider {
     this.#owner.avoidance.health.review(monoMs);
     this.#state.budgets.noteStarts((row) => this.#owner.starts.isWaiting(row));
     this.#owner.budgetTurns.review();
+    this.#owner.payments.decide();
     this.#lease();
     this.#owner.awaitedBatches.review();
     return records;
@@ -91,6 +92,7 @@ export class Decider {
       this.#state.throttles.nextDueMs - elapsedMs,
       this.#state.deadlines.nextWakeMs(wallMs, elapsedMs),
       this.#owner.budgetTurns.dueMs - elapsedMs,
+      this.#owner.payments.waitMs,
       (this.#state.waits.nextDueMs() ?? Number.POSITIVE_INFINITY) - elapsedMs,
       Math.min(this.#state.gates.nextDueMs() ?? Number.POSITIVE_INFINITY, this.#rateDueMs) - elapsedMs,
     );
@@ -244,12 +246,14 @@ export class Decider {
     }
   }
 
-  /** Moves the first suspect that no pause or throttle holds to the front. Returns false if there is none, or it lacks a budget. */
+  /** Moves the first suspect that no pause, throttle or account holds to the front. Returns false if there is none, or it lacks a budget. */
   #findSuspect(queue: ReadyQueue): boolean {
     const { isClosed, suspects, route } = queue;
     const { runs, throttles } = this.#state;
+    const isHeld = (row: number): boolean =>
+      throttles.holds(row) || (route?.budgets !== undefined && !this.#owner.budgetTurns.accountsAllow(queue, row));
     let row = isClosed ? 0 : suspects.head;
-    while (row !== 0 && throttles.holds(row)) row = runs.next.get(row);
+    while (row !== 0 && isHeld(row)) row = runs.next.get(row);
     if (row === 0) return false;
     suspects.remove(runs, row);
     suspects.insertBefore(runs, row, suspects.head);

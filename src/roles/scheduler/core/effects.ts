@@ -3,7 +3,6 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import { externalIdOf } from './dispatch/external-ids.js';
 import type { LeaseNote } from './dispatch/lease-notes.js';
 import { isSuspect } from './dispatch/ready-queue.js';
-import { heldBy } from './dispatch/route.js';
 import type { Session } from './dispatch/session.js';
 import { noBytes } from './hot-records.js';
 import type { Replayer } from './replayer.js';
@@ -46,6 +45,7 @@ export type Effect =
   | { readonly kind: 'hold'; readonly sessionId: number; readonly token: number }
   /** Other runs wait for a limit that this lease holds. See `SessionPush.awaited`. */
   | { readonly kind: 'awaited'; readonly sessionId: number; readonly token: number }
+  | { readonly kind: 'payment'; readonly sessionId: number; readonly answer: taskd.PaymentAnswer.$Properties }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }
   /** We lost the race for the shard. Another process wrote its Acquire record first, so ours had no effect. */
@@ -196,7 +196,7 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     startByMs: state.deadlines.startByMs(row),
     traceparent: state.traces.of(runs.id.get(row)),
     links,
-    budgets: heldBy(queues.of(row).route)?.slice() ?? null,
+    budgets: state.budgets.throttleNames(row) ?? null,
     arguments: state.argumentsOf(row),
     argumentsAt: runs.argumentsAt(row),
   };

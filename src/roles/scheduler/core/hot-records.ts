@@ -18,6 +18,8 @@ import {
   textBytesMax,
 } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { isAwaitable } from './budgets/payment-rules.js';
+import { keyHashLength } from './erasure/key-hash.js';
 
 /** Longer error texts in reports are cut to this length. */
 export const errorLengthMax = 4_096;
@@ -79,6 +81,7 @@ export interface ReportFields {
   redoSteps: number[] | undefined;
   redoIfFailed: number[] | undefined;
   throttle: string | undefined;
+  awaitedStep: taskd.AwaitedStep | undefined;
 }
 
 export const newSubmitFields = (): SubmitFields => ({
@@ -130,6 +133,7 @@ export const newReportFields = (): ReportFields => ({
   redoSteps: undefined,
   redoIfFailed: undefined,
   throttle: undefined,
+  awaitedStep: undefined,
 });
 
 const reader = new FieldReader();
@@ -198,7 +202,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = into.knownEntries = 0;
   into.nonRetryable = into.workerStops = into.isReady = into.unstarted = false;
   into.retryAfterMs = -1;
-  into.redoSteps = into.redoIfFailed = into.throttle = undefined;
+  into.redoSteps = into.redoIfFailed = into.throttle = into.awaitedStep = undefined;
   clear(into.result);
   clear(into.error);
   clear(into.traceparent);
@@ -223,15 +227,20 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x98) (into.redoIfFailed ??= []).push(reader.number());
     else if (tag === 0x1e2) into.throttle = readText(bytes);
     else if (tag === 0x1e8) into.unstarted = reader.number() !== 0;
+    else if (tag === 0x1f2) into.awaitedStep = tryDecode(taskd.AwaitedStep, readBytes(bytes));
     else reader.skip(tag);
   }
   return reader.isWhole;
 }
 
 function readText(bytes: Uint8Array): string {
-  const text = range();
-  reader.range(text);
-  return Buffer.from(bytes.subarray(text.start, text.end)).toString();
+  return Buffer.from(readBytes(bytes)).toString();
+}
+
+function readBytes(bytes: Uint8Array): Uint8Array {
+  const field = range();
+  reader.range(field);
+  return bytes.subarray(field.start, field.end);
 }
 
 /** The outcome that `HotWriter.workerReport` writes for a report. A record can't hold a negative number. */
@@ -333,10 +342,12 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
-    if (report.throttle == null && report.unstarted !== true && !report.redoIfFailed?.length) return value;
+    const { throttle, awaitedStep } = report;
+    if ((throttle ?? awaitedStep) == null && report.unstarted !== true && !report.redoIfFailed?.length) return value;
     const rare = {
       redoIfFailed: report.redoIfFailed?.slice(0, stepsMax) ?? null,
-      throttle: report.throttle?.slice(0, nameLengthMax) ?? null,
+      throttle: throttle?.slice(0, nameLengthMax + keyHashLength) ?? null,
+      awaitedStep: awaitedStep != null && isAwaitable(awaitedStep) ? awaitedStep : null,
       unstarted: report.unstarted || null,
     };
     return Buffer.concat([value, taskd.RunReport.encode(rare).finish()]);

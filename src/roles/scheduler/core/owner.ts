@@ -23,6 +23,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { BudgetTurns } from './budgets/budget-turns.js';
+import { type ForeignLeases, PaymentDesk } from './budgets/payment-desk.js';
 import { Decisions } from './decisions.js';
 import { Avoidance } from './dispatch/avoidance.js';
 import { AwaitedBatches } from './dispatch/awaited-batches.js';
@@ -79,6 +80,7 @@ export class Owner implements Observer {
   readonly avoidance: Avoidance;
   readonly heldRuns: HeldRuns;
   readonly budgetTurns: BudgetTurns;
+  readonly payments: PaymentDesk;
   readonly awaitedBatches: AwaitedBatches;
   readonly heartbeats: WorkerHeartbeats;
   readonly #reports: PendingReports;
@@ -93,7 +95,13 @@ export class Owner implements Observer {
   /** If the record that is being replayed has ended a lease, this is the session that held the lease. */
   #lastHolder: Session | undefined;
 
-  constructor(state: ShardState, effects: EffectQueue, pickers: PickerSource, allowance: Allowance) {
+  constructor(
+    state: ShardState,
+    effects: EffectQueue,
+    pickers: PickerSource,
+    allowance: Allowance,
+    foreignLeases: ForeignLeases,
+  ) {
     this.#state = state;
     this.#effects = effects;
     this.decisions = new Decisions(state);
@@ -103,6 +111,7 @@ export class Owner implements Observer {
     this.router = new Router(state, this.sessions, pickers);
     this.heldRuns = new HeldRuns(state);
     this.budgetTurns = new BudgetTurns(state, this.router, this.decisions);
+    this.payments = new PaymentDesk(state, this, effects, foreignLeases);
     this.awaitedBatches = new AwaitedBatches(state, this.sessions, this.starts, this.budgetTurns, effects);
     this.avoidance = new Avoidance(state, this.sessions, this.router, effects);
     this.heartbeats = new WorkerHeartbeats(state, this.sessions);
@@ -165,6 +174,7 @@ export class Owner implements Observer {
     yield* this.#state.windDowns.activate(this.#monoMs, appendMs);
     yield* this.#state.deadlines.activate();
     this.#state.throttles.activate(elapsedMs, appendMs);
+    this.#state.payments.activate();
     yield* waitTimers.activate(elapsedMs, appendMs);
     this.#isActive = true;
   }
@@ -197,7 +207,9 @@ export class Owner implements Observer {
     this.heldRuns.review(MemoryLevel.ENOUGH, this.#monoMs);
     this.#state.gates.drop();
     this.#state.budgets.drop();
+    this.#state.payments.drop();
     this.budgetTurns.clear();
+    this.payments.clear();
     this.awaitedBatches.clear();
     for (const app of this.#state.queues.apps.values()) app.leasing = 0;
     for (const job of jobs.all()) {
@@ -322,7 +334,8 @@ export class Owner implements Observer {
 
   /** Call this after `replayer` has applied a record, while this process owns the shard. */
   replayed(record: StoredRecord, writer: BatchClass, tookEffect: boolean, replayer: Replayer): void {
-    const { decidedRun, decidedJob } = replayer.target;
+    const { decidedRun, decidedJob, isPayment } = replayer.target;
+    if (isPayment) this.payments.settled(tookEffect);
     if (decidedRun >= 0) this.#settle(decidedRun, record.type === RecordType.RUN_LEASED, tookEffect);
     if (decidedJob !== undefined) decidedJob.isPending = false;
     if (tookEffect) noteTrouble(record, this.#state, replayer, this.#effects);

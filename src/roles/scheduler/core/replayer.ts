@@ -10,6 +10,7 @@ import {
   replayRulesFirst,
   replayRulesFullDisk,
   replayRulesGateway,
+  replayRulesPayments,
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesResumptions,
@@ -110,6 +111,8 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.RUN_THROTTLE, byOwner, replayRulesBudgets],
   [RecordType.THROTTLE_ENDED, byOwner, replayRulesBudgets],
   [RecordType.THROTTLE_COPY, byOwner, replayRulesBudgets],
+  [RecordType.PAYMENT_MADE, byOwner, replayRulesPayments],
+  [RecordType.PAYMENT_CHANGED, byOwner, replayRulesPayments],
 ];
 const writers: Uint8Array = new Uint8Array(128);
 const firstRules: Uint8Array = new Uint8Array(128);
@@ -142,6 +145,8 @@ export interface DecisionTarget {
   decidedRun: number;
   /** The job, or undefined if there is none. */
   decidedJob: Job | undefined;
+  /** True for a PaymentMade or a PaymentChanged. */
+  isPayment: boolean;
 }
 
 /**
@@ -157,7 +162,7 @@ export class Replayer {
   readonly #apps: AppMachine;
   readonly #calls: CallMachine;
   readonly #eraser: Eraser;
-  readonly target: DecisionTarget = { decidedRun: -1, decidedJob: undefined };
+  readonly target: DecisionTarget = { decidedRun: -1, decidedJob: undefined, isPayment: false };
 
   constructor(state: ShardState) {
     this.#state = state;
@@ -207,6 +212,7 @@ export class Replayer {
     this.#state.packUnused();
     this.target.decidedRun = -1;
     this.target.decidedJob = undefined;
+    this.target.isPayment = false;
     this.#state.appendMs = batch.appendTimestampMs;
     if (((writers[record.type] ?? 0) & (1 << batch.batchClass)) !== 0) return !this.#isRepeat(record, batch.batchClass);
     this.#state.forbiddenRecords++;
@@ -442,6 +448,16 @@ export class Replayer {
       case RecordType.THROTTLE_COPY: {
         const message = this.#decision(taskd.ThrottleCopy, value);
         return message !== undefined && state.throttles.copied(message, offset);
+      }
+      case RecordType.PAYMENT_MADE: {
+        const message = this.#decision(taskd.PaymentMade, value);
+        this.target.isPayment = message !== undefined;
+        return message !== undefined && state.payments.made(message, appendMs);
+      }
+      case RecordType.PAYMENT_CHANGED: {
+        const message = this.#decision(taskd.PaymentChanged, value);
+        this.target.isPayment = message !== undefined;
+        return message !== undefined && state.payments.changed(message, appendMs);
       }
       case RecordType.OUTBOX_RELEASE: {
         const message = tryDecode(taskd.OutboxRelease, value);

@@ -9,6 +9,7 @@ import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { isAudited } from './audit/audit-recorder.js';
 import type { AuditTrail } from './audit/audit-trail.js';
+import { type ForeignLeases, type LeaseFacts, leaseFacts } from './budgets/payment-desk.js';
 import { Checkpoints } from './checkpoints/checkpoints.js';
 import { Decider } from './decider.js';
 import { isFailedTry } from './dispatch/avoidance.js';
@@ -37,7 +38,7 @@ import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { overlapOf } from './runs/rivals.js';
 import type { RunOutputs } from './runs/run-outputs.js';
 import { Mark } from './runs/run-table.js';
-import { type CheckedThrottles, checkThrottles, unknownBudget } from './runs/throttle-requests.js';
+import { type CheckedThrottles, checkThrottles, throttledBudget } from './runs/throttle-requests.js';
 import type { Throttles } from './runs/throttles.js';
 import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
@@ -78,8 +79,10 @@ export interface ShardCoreOptions {
   readonly allowance?: Allowance;
   /** Searches all shards for the deadlock in or behind which a run is stuck. If omitted, no run reports one. */
   readonly deadlockOf?: DeadlockOf;
-  /** True if the app's home shard may have the budget. If omitted, only the budgets of this shard exist. */
-  readonly hasBudget?: ((appId: number, name: string) => boolean) | undefined;
+  /** The `per` of a budget that the app's home shard may have. If omitted, only the budgets of this shard exist. */
+  readonly homeBudget?: ((appId: number, name: string) => string | undefined) | undefined;
+  /** If omitted, only the leases of this shard can pay. */
+  readonly foreignLeases?: ForeignLeases | undefined;
 }
 
 /**
@@ -131,7 +134,7 @@ export class ShardCore {
   readonly memory: ShardMemory;
   /** For a test server. */
   readonly skips: TimeSkips;
-  readonly #hasBudget: ShardCoreOptions['hasBudget'];
+  readonly #homeBudget: ShardCoreOptions['homeBudget'];
   readonly #writer: HotWriter = new HotWriter();
   /** The nonce of the Acquire record that this process is appending. Cleared when that record is read back. */
   #nonce: Uint8Array | undefined;
@@ -140,10 +143,10 @@ export class ShardCore {
     const { endedRunsMax = endedRunsMaxDefault, argumentsBytesMax = argumentsBytesDefault } = options;
     const deadMax = options.deadLettersMax ?? deadLettersMax;
     this.#state = new ShardState(wallMs, endedRunsMax, deadMax, argumentsBytesMax);
-    const { allowance = () => Number.POSITIVE_INFINITY } = options;
-    this.#owner = new Owner(this.#state, this.#effects, options.pickers ?? (() => undefined), allowance);
+    const { allowance = () => Number.POSITIVE_INFINITY, foreignLeases = () => 'ended' } = options;
+    this.#owner = new Owner(this.#state, this.#effects, options.pickers ?? (() => undefined), allowance, foreignLeases);
     this.#state.observer = this.#owner;
-    this.#hasBudget = options.hasBudget;
+    this.#homeBudget = options.homeBudget;
     this.#replayer = new Replayer(this.#state);
     const planner = new JobPlanner(options.planner, this.#state);
     const dependencies = new Dependencies(options.directory ?? { nameOf: () => '', find: () => undefined });
@@ -288,6 +291,7 @@ export class ShardCore {
     logClock.batchRead(batch.appendTimestampMs, monoMs);
     waits.observeTime(logClock.elapsedMs);
     waitTimers.observeTime(logClock.elapsedMs);
+    this.#state.accounts.dropUnused(monoMs);
     this.#state.space.count(batch);
   }
 
@@ -459,20 +463,21 @@ export class ShardCore {
     return records;
   }
 
-  /** Returns an ordinary failure with the same delay if the report throttles an unknown budget. */
+  /** Returns an ordinary failure with the same delay if the report names a budget that the run can't throttle. */
   #checkedThrottle(appId: number, report: Report): Report {
-    const name = report.throttle!;
-    if (this.#knowsBudget(appId, name)) return report;
-    return { ...report, throttle: null, error: `${unknownBudget(name)}\n${report.error ?? ''}` };
+    const row = leasedRow(this.#state, appId, { run: report.run ?? 0, token: report.token ?? 0 });
+    const checked = throttledBudget(this.#state, row, report.throttle!, (name) => this.#perOf(appId, name));
+    if ('name' in checked) return { ...report, throttle: checked.name };
+    return { ...report, throttle: null, error: `${checked.problem}\n${report.error ?? ''}` };
   }
 
-  #knowsBudget(appId: number, name: string): boolean {
-    return this.#state.queues.apps.get(appId)?.budgets.has(name) || this.#hasBudget?.(appId, name) === true;
+  #perOf(appId: number, name: string): string | undefined {
+    return this.#state.queues.apps.get(appId)?.budgets.get(name)?.per ?? this.#homeBudget?.(appId, name);
   }
 
   /** Like `checkSteps`, for the throttles of attempts that go on. */
   checkThrottles(appId: number, throttles: readonly taskd.RunThrottle[], monoMs: number): CheckedThrottles {
-    const app = { id: appId, hasBudget: (name: string) => this.#knowsBudget(appId, name) };
+    const app = { id: appId, lookUp: (name: string) => this.#perOf(appId, name) };
     return checkThrottles(this.#state, app, throttles, this.#state.logClock.elapsedAt(this.#time(monoMs)));
   }
 
@@ -484,6 +489,17 @@ export class ShardCore {
       const token = tokens[i];
       if (token !== undefined) this.#owner.returned(session, run, token);
     });
+  }
+
+  /** Queues requests for payments. The effects `payment` follow. */
+  pay(sessionId: number, requests: taskd.PaymentRequests): void {
+    const session = this.#owner.sessions.find(sessionId);
+    if (session !== undefined && this.#owner.isActive) this.#owner.payments.receive(session, requests);
+  }
+
+  /** For the payments of this shard's leases, which the app's home shard keeps. */
+  leaseFacts(appId: number, run: number, token: number): LeaseFacts {
+    return token >= this.#state.nextOffset ? 'unread' : leaseFacts(this.#state, appId, run, token);
   }
 
   /** Stops granting leases to the session. Its current runs continue. */
@@ -566,6 +582,7 @@ export class ShardCore {
   decide(wallMs: number, monoMs: number, shortage?: Shortage): NewRecord[] {
     this.#owner.observeTime(this.#time(monoMs));
     this.evictDropped();
+    this.#state.accounts.dropUnused(this.#time(monoMs));
     return this.#decider.decide(wallMs, this.#time(monoMs), shortage);
   }
 
@@ -574,7 +591,8 @@ export class ShardCore {
    * That call may still find nothing due. Returns undefined if the driver can wait for new input.
    */
   nextWakeMs(wallMs: number, monoMs: number): number | undefined {
-    if (this.#state.ended.hasDropped || this.#owner.heldRuns.isCounting) return 0;
+    const { ended, accounts } = this.#state;
+    if (ended.hasDropped || accounts.hasMoreToCheck || this.#owner.heldRuns.isCounting) return 0;
     return this.#decider.nextWakeMs(wallMs, this.#time(monoMs));
   }
 

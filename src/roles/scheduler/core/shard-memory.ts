@@ -67,7 +67,8 @@ export class ShardMemory {
       });
     }
     for (const { budgets, calendars, pauses } of queues.apps.values()) {
-      units += budgets.size + (pauses?.names.size ?? 0);
+      units += pauses?.names.size ?? 0;
+      for (const budget of budgets.values()) units += 1 + this.#state.accounts.ownCount(budget);
       for (const days of calendars.values()) units += 1 + (days.size >> 5);
     }
     return {
@@ -111,7 +112,11 @@ export class ShardMemory {
       }
       case RecordType.BUDGET_PUT: {
         const put = tryDecode(taskd.BudgetPut, value);
-        return !put || put.remove || queues.apps.get(put.appId)?.budgets.has(put.name) === true;
+        if (!put || put.remove) return true;
+        const budget = queues.apps.get(put.appId)?.budgets.get(put.name);
+        return (
+          budget !== undefined && (put.value === '' || this.#state.accounts.ownLimits(budget, put.value) !== undefined)
+        );
       }
       case RecordType.APP_PAUSE: {
         const put = tryDecode(taskd.AppPause, value);

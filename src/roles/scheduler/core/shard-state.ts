@@ -14,7 +14,9 @@ import {
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
+import { Accounts } from './budgets/accounts.js';
 import { BudgetLedger } from './budgets/budget-ledger.js';
+import { Payments } from './budgets/payments.js';
 import { LogSpace } from './checkpoints/log-space.js';
 import type { Loading } from './checkpoints/section.js';
 import type { Control } from './dispatch/control.js';
@@ -216,6 +218,8 @@ export class ShardState {
   /** How much time a test server has skipped: see time-skips.ts. Not part of the replayed state. */
   skippedMs = 0;
   readonly gates: Gates = new Gates(this);
+  readonly accounts: Accounts = new Accounts(this);
+  readonly payments: Payments = new Payments(this);
   readonly budgets: BudgetLedger = new BudgetLedger(this);
   readonly throttles: Throttles = new Throttles(this);
   readonly relations: RunRelations;

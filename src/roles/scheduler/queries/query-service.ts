@@ -290,7 +290,7 @@ export class QueryService {
         mayRecall: (app?.limitedAt ?? 0) > 0,
         calendarNames: [...(app?.calendars.keys() ?? [])].sort(),
         calendar: days === undefined ? null : { name, days: [...days] },
-        budgets: budget == null ? [] : driver.core.views.budgetsOf(appId, this.clock.monotonicMs(), budget),
+        budgets: budget == null ? [] : driver.core.views.budgetsOf(appId, this.clock.monotonicMs(), request),
         extraShards: this.extraShards(appId),
       });
     });

@@ -1,7 +1,8 @@
-import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, invalid, notReady, Retry, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import { adoptionRulesMissing } from '../../../model/adoption.js';
 import { batchSizeMax, batchWaitMsMax } from '../../../model/batches.js';
+import { paymentRequestsMax } from '../../../model/budget-rules.js';
 import { tagsMax } from '../../../model/policy-rules.js';
 import { replayRulesGateway } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
@@ -258,6 +259,15 @@ export class SessionService {
     const session = this.#byPeer.get(peer.id);
     if (session === undefined) return;
     this.#core.begin(session.id, request.runs, request.tokens, request.notes);
+    this.#deps.changed();
+  }
+
+  pay(request: taskd.PaymentRequests, peer: Peer): void {
+    const session = this.#byPeer.get(peer.id);
+    if (session === undefined) return;
+    if (request.requests.length > paymentRequestsMax) {
+      this.end(session, invalid(`one message can have at most ${paymentRequestsMax} requests for payments`));
+    } else this.#core.pay(session.id, request);
     this.#deps.changed();
   }
 

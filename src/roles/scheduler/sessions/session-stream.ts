@@ -15,6 +15,8 @@ type Stream = ServerStream<Push>;
  */
 const pushBytesMax = 256 * 1_024;
 const pushCountMax = 4_096;
+/** A refusal has a text, so this many answers take at most as much as the dispatches. */
+const pushPaymentsMax = 256;
 /** Estimated size of a dispatch without its arguments and names. */
 const dispatchBytes = 64;
 const pingsMax = 16;
@@ -65,6 +67,7 @@ export class SessionStream {
   #begun: number[] = [];
   #held: number[] = [];
   #awaited: number[] = [];
+  #payments: taskd.PaymentAnswer.$Properties[] = [];
   #acknowledged: number[] = [];
   #acknowledgedOffset = 0;
   #pings: WaitingPing[] = [];
@@ -90,7 +93,7 @@ export class SessionStream {
   /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
     const tokens = this.#cancels.length + this.#begun.length + this.#held.length + this.#awaited.length;
-    return this.#dispatches.length + tokens > 0 || this.#mustRecall;
+    return this.#dispatches.length + this.#payments.length + tokens > 0 || this.#mustRecall;
   }
 
   /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
@@ -126,6 +129,10 @@ export class SessionStream {
 
   awaited(token: number): void {
     this.#awaited.push(token);
+  }
+
+  answerPayment(answer: taskd.PaymentAnswer.$Properties): void {
+    this.#payments.push(answer);
   }
 
   /** Makes the worker open a new session. Waiting dispatches are dropped, because its claim decides on their leases. */
@@ -198,6 +205,7 @@ export class SessionStream {
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
         begun: this.#begun,
+        payments: this.#payments.length <= pushPaymentsMax ? this.#payments : this.#payments.slice(0, pushPaymentsMax),
         // In each frame, because the worker may start a dispatch before the next frame arrives.
         held: this.#held,
         notOwner: this.#mustRecall || null,
@@ -221,6 +229,7 @@ export class SessionStream {
       }
       this.#acknowledged = [];
       this.#begun = [];
+      if (this.#payments.length > 0) this.#payments = this.#payments.slice(pushPaymentsMax);
       this.#mustRecall = false;
     }
     if (hasDispatches) this.#stream.flush();

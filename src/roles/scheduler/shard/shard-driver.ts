@@ -43,7 +43,7 @@ import type { DispatchEffect, Effect, WarningEffect } from '../core/effects.js';
 import { noBytes, tryDecode } from '../core/hot-records.js';
 import type { JobDirectory } from '../core/jobs/dependencies.js';
 import { planJob } from '../core/jobs/job-planner.js';
-import { ShardCore } from '../core/shard-core.js';
+import { ShardCore, type ShardCoreOptions } from '../core/shard-core.js';
 import type { Shortage } from '../core/shortage.js';
 import { StaleGuard } from '../queries/stale-guard.js';
 import { Waiters } from '../queries/waiters.js';
@@ -97,8 +97,8 @@ export interface SchedulerProcess {
   readonly allowance: (shard: number, appId: number) => number;
   /** See `ShardCoreOptions.deadlockOf`. */
   readonly deadlockOf?: (shard: number, run: number) => OwnReason | undefined;
-  /** See `ShardCoreOptions.hasBudget`. */
-  readonly hasBudget?: (appId: number, name: string) => boolean;
+  readonly homeBudget?: ShardCoreOptions['homeBudget'];
+  readonly foreignLeases?: ShardCoreOptions['foreignLeases'];
   readonly memory?: (StepMemory & { check(): void; replayed(records: readonly NewRecord[]): void }) | undefined;
   /** See `ShardCoreOptions.argumentsBytesMax`. */
   readonly argumentsBytesMax?: number | undefined;
@@ -193,7 +193,8 @@ export class ShardDriver {
       endedRunsMax: owner.endedRunsMax,
       argumentsBytesMax: owner.argumentsBytesMax,
       directory: owner.jobs,
-      hasBudget: owner.hasBudget,
+      homeBudget: owner.homeBudget,
+      foreignLeases: owner.foreignLeases,
       deadlockOf: (run) => owner.deadlockOf?.(shard, run),
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),
@@ -718,6 +719,9 @@ export class ShardDriver {
         if (session !== undefined) this.#sender.awaited(session, effect.token);
         break;
       }
+      case 'payment':
+        this.sessions.touch(effect.sessionId)?.answerPayment(effect.answer);
+        break;
       case 'begun':
         this.sessions.touch(effect.sessionId)?.begin(effect.token);
         break;

@@ -8,7 +8,7 @@ import { digestOf } from '../../../../base/digest.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { authorIn } from '../../../../model/audit.js';
 import type { AuditAction } from '../../../../model/audit-actions.js';
-import { replayRulesErasure } from '../../../../model/replay-rules.js';
+import { replayRulesErasure, replayRulesPayments } from '../../../../model/replay-rules.js';
 import { attemptsDefault } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
@@ -172,10 +172,16 @@ function calendarChanged({ queues }: ShardState, appId: number, name: string): C
   });
 }
 
-function budgetChanged({ queues }: ShardState, { appId, name }: Pick<taskd.BudgetPut, 'appId' | 'name'>): Changes {
+function budgetChanged(
+  { queues, accounts, rules }: ShardState,
+  { appId, name, value }: Pick<taskd.BudgetPut, 'appId' | 'name'> & { readonly value?: string },
+): Changes {
   const read = (): Value | null => {
     const budget = queues.apps.get(appId)?.budgets.get(name);
-    return budget === undefined ? null : { budget: budget.limits };
+    if (budget === undefined) return null;
+    if (!value || rules < replayRulesPayments) return { budget: budget.limits };
+    const own = accounts.ownLimits(budget, value);
+    return own === undefined ? null : { budget: own, budgetValue: value };
   };
   return compared(read, (before, after) => {
     const action = before === null ? 'budget.create' : after === null ? 'budget.delete' : 'budget.change';

@@ -1,21 +1,20 @@
-/**
- * Counts leases against their budgets. A lease counts against the concurrency from the owner's decision until its end.
- *
- * For the rate, the owner counts its own leases as `Budget.starting` for as long as they wait for the log or at a worker,
- * and then from the time at which the worker has announced the start. So leases that were held up can't start together
- * with later ones. Other processes know only the log, and count a lease at its append time. Schedulers need not agree on
- * this, because it only guides the owner's decisions.
- */
+/** Says what runs and payments need of their budgets, and counts leases against these. */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { type LabelList, labelValue } from '../../../../model/labels.js';
 import { hasParts } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App, ReadyQueues } from '../dispatch/ready-queue.js';
+import { heldBy } from '../dispatch/route.js';
 import type { JobTable } from '../jobs/job-table.js';
 import { type LogClock, rateReason } from '../runs/rate-window.js';
 import { type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from '../steps/journals.js';
+import type { Accounts } from './accounts.js';
 import type { Charge } from './budget.js';
+import { countPending, Holding } from './holding.js';
+import type { Payments } from './payments.js';
 
 /** What the ledger uses of `ShardState`. */
 interface LedgerState {
@@ -24,7 +23,13 @@ interface LedgerState {
   readonly jobs: JobTable;
   readonly journals: Journals;
   readonly logClock: LogClock;
+  readonly accounts: Accounts;
+  readonly payments: Payments;
 }
+
+type Uses = readonly taskd.Use.$Properties[];
+/** Reading a run's labels takes time, and most budgets don't need them. */
+type LabelSource = number | LabelList;
 
 const noUses: readonly taskd.Use[] = [];
 
@@ -34,10 +39,12 @@ export class BudgetLedger {
   readonly #state: LedgerState;
   /** The charges of the leases that the owner has decided but not read back, by run id. */
   readonly #granted = new Map<number, readonly Charge[]>();
-  /** The charges of all leases, by row. */
-  readonly #held = new Map<number, readonly Charge[]>();
+  /** What each lease holds for the run's own `uses`, by row. */
+  readonly #held = new Map<number, Holding>();
   /** The rows of the leases that count in `Budget.starting`. */
   readonly #unstarted = new Set<number>();
+  /** The leased rows of a checkpoint that is being loaded. */
+  readonly #restored: number[] = [];
 
   constructor(state: LedgerState) {
     this.#state = state;
@@ -47,7 +54,9 @@ export class BudgetLedger {
     return this.#unstarted.size > 0;
   }
 
-  /** The budgets that a lease of the run needs. Only its parts need those of a parent, not its summary. */
+  // What is needed.
+
+  /** The budgets that each lease of the run needs. Only its parts need those of a parent, not its summary. */
   usesOf(row: number): readonly taskd.Use[] {
     const { runs } = this.#state;
     const policy = runs.policyOf(row);
@@ -55,24 +64,62 @@ export class BudgetLedger {
     return hasParts(policy) && !runs.hasTrait(row, Trait.PART) ? noUses : (policy.uses as taskd.Use[]);
   }
 
-  /** What the run's next lease takes. Leaves out budgets that don't exist: see `misfit`. */
+  /** The step for which the run's next lease pays. See `RunReport.awaited_step`. */
+  awaitedStep(row: number): taskd.AwaitedStep.$Properties | undefined {
+    const { queues, journals } = this.#state;
+    return queues.of(row).route?.stepBudgets === undefined ? undefined : journals.of(row)?.awaitedStep;
+  }
+
+  /** What the run's next lease takes. Leaves out the budgets for which `misfit` finds no budget or no label. */
   chargesOf(row: number): Charge[] {
-    const { budgets } = this.#state.queues.of(row).app;
-    const paysRate = this.#paysRate(row);
+    const { app } = this.#state.queues.of(row);
+    const charges = this.charges(app, this.usesOf(row), row, this.#paysRate(row));
+    const step = this.awaitedStep(row);
+    if (step === undefined) return charges;
+    for (const charge of this.charges(app, step.uses!, row)) {
+      const at = charges.findIndex(({ budget }) => budget === charge.budget);
+      if (at < 0) charges.push(charge);
+      else charges[at] = { ...charge, cost: charge.cost + charges[at]!.cost };
+    }
+    return charges;
+  }
+
+  /** What a leased run and its steps hold now. For a run without a lease, `chargesOf`. */
+  stakeOf(row: number): readonly Charge[] {
+    const { runs, payments } = this.#state;
+    if (!runs.isLeased(row)) return this.chargesOf(row);
+    return [...(this.#held.get(row)?.charges ?? []), ...payments.chargesOf(runs.lease.get(row))];
+  }
+
+  charges({ budgets }: App, uses: Uses, labels: LabelSource, paysRate = true): Charge[] {
+    const { accounts } = this.#state;
     const charges: Charge[] = [];
-    for (const { name, cost } of this.usesOf(row)) {
-      const budget = budgets.get(name);
+    for (const { name, cost } of uses as readonly taskd.Use[]) {
+      let budget = budgets.get(name);
+      if (budget?.per) {
+        const value = this.valueIn(labels, budget.per);
+        budget = value === undefined ? undefined : accounts.open(budget, accounts.hashOf(value));
+      }
       if (budget !== undefined) charges.push({ budget, cost, rateCost: paysRate && budget.rate ? cost : 0 });
     }
     return charges;
   }
 
-  /** Returns why the app's budgets don't allow a new run or job with this policy, or ''. */
-  problem({ budgets }: App, policy: taskd.RunPolicy.$Properties | null | undefined): string {
+  /** The value of a label, in a list or of the run in a row. */
+  valueIn(labels: LabelSource, name: string): string | undefined {
+    return labelValue(typeof labels === 'number' ? this.#state.runs.terms.labelsOf(labels) : labels, name);
+  }
+
+  /** Returns why the app's budgets don't allow these costs for a run, job or payment with these labels, or ''. */
+  problem({ budgets }: App, uses: Uses | null | undefined, labels: LabelSource): string {
     if (this.mayLackRecords) return '';
-    for (const { name, cost } of (policy?.uses ?? noUses) as readonly taskd.Use[]) {
-      const budget = budgets.get(name);
-      if (budget === undefined) return `the app has no budget "${name}": create it first, or remove it from uses`;
+    const { accounts } = this.#state;
+    for (const { name, cost } of (uses ?? noUses) as readonly taskd.Use[]) {
+      const whole = budgets.get(name);
+      if (whole === undefined) return `the app has no budget "${name}": create it first, or remove it from uses`;
+      const value = whole.per === '' ? '' : this.valueIn(labels, whole.per);
+      if (value === undefined) return missingLabel(name, whole.per);
+      const budget = value === '' ? whole : accounts.peek(whole, accounts.hashOf(value));
       const exceeded = budget.exceededBy({ budget, cost, rateCost: cost });
       if (exceeded === undefined) continue;
       const { rate, concurrency } = budget;
@@ -85,49 +132,113 @@ export class BudgetLedger {
     return '';
   }
 
-  /** Says why the run can't get a lease until one of its budgets is created or raised. */
+  /** Says why the run can't get a lease until one of its budgets is created or changed. */
   misfit(row: number): OwnReason | undefined {
     const { budgets } = this.#state.queues.of(row).app;
-    const missing = this.usesOf(row).find(({ name }) => !budgets.has(name));
-    if (missing !== undefined) return { code: 'budgetMissing', budget: missing.name };
-    for (const charge of this.chargesOf(row)) {
+    const uses = [...this.usesOf(row), ...(this.awaitedStep(row)?.uses ?? noUses)];
+    const missing = uses.find(({ name }) => !budgets.has(name!));
+    if (missing !== undefined) return { code: 'budgetMissing', budget: missing.name! };
+    const charges = this.chargesOf(row);
+    const unlabelled = charges.length < uses.length ? this.lackedLabel(row, uses) : undefined;
+    if (unlabelled !== undefined) return { code: 'budgetLabel', ...unlabelled };
+    for (const charge of charges) {
       const { budget, cost } = charge;
       const exceeded = budget.exceededBy(charge);
       if (exceeded === undefined) continue;
       const limit: OwnReason =
         exceeded === 'rate' ? rateReason(budget.rate!) : { code: 'atATime', count: budget.concurrency };
-      return { code: 'budgetTooSmall', budget: budget.name, limit, cost };
+      const value = budget.whole && this.valueIn(row, budget.whole.per);
+      return { code: 'budgetTooSmall', budget: budget.name, value, limit, cost };
     }
     return undefined;
   }
 
-  /** Call this when the owner has decided to lease the run. */
-  granted(row: number): void {
-    const charges = this.chargesOf(row);
-    this.#granted.set(this.#state.runs.id.get(row), charges);
-    count(charges, 1);
+  /** Names a budget among `uses` whose label the run lacks. */
+  lackedLabel(row: number, uses: Uses): { budget: string; label: string } | undefined {
+    const { budgets } = this.#state.queues.of(row).app;
+    for (const { name } of uses) {
+      const label = budgets.get(name!)?.per;
+      if (label && this.valueIn(row, label) === undefined) return { budget: name!, label };
+    }
+    return undefined;
   }
 
-  /** Call this when the owner's decision on a run was read back or dropped. If it was a void lease, undoes `granted`. */
+  /**
+   * The name of the throttle that the run begins by naming this budget: for a budget with `per`, that of its own value.
+   * Undefined if it lacks the label.
+   */
+  throttleName(
+    row: number,
+    name: string,
+    per: string | undefined = this.#state.queues.of(row).app.budgets.get(name)?.per,
+  ): string | undefined {
+    if (!per) return name;
+    const value = this.valueIn(row, per);
+    return value === undefined ? undefined : name + this.#state.accounts.hashOf(value);
+  }
+
+  /** The names of the budgets' throttles that would hold the run. Undefined if there are none. */
+  throttleNames(row: number): string[] | undefined {
+    return heldBy(this.#state.queues.of(row).route)?.map((name) => this.throttleName(row, name) ?? name);
+  }
+
+  // What leases hold.
+
+  /** Call this when the owner has decided to lease the run. Returns what it takes. */
+  granted(row: number): readonly Charge[] {
+    const charges = this.chargesOf(row);
+    this.#granted.set(this.#state.runs.id.get(row), charges);
+    countPending(charges, 1);
+    return charges;
+  }
+
+  /** Call this when the owner's decision on a run was read back or dropped. If it was a lease, undoes `granted`. */
   settled(run: number): void {
     const charges = this.#granted.size === 0 ? undefined : this.#granted.get(run);
     if (charges === undefined) return;
     this.#granted.delete(run);
-    count(charges, -1);
+    countPending(charges, -1);
   }
 
-  /** Counts a replayed lease. Omit `appendMs` for one from a checkpoint, whose windows have its cost already. */
-  leased(row: number, appendMs?: number): void {
-    if (this.usesOf(row).length === 0) return;
-    const charges = appendMs === undefined ? this.#restoredCharges(row) : this.chargesOf(row);
-    const isOwn = this.#granted.has(this.#state.runs.id.get(row));
-    this.#held.set(row, charges);
+  /** Counts a replayed lease. */
+  leased(row: number, appendMs: number): void {
+    const { runs, queues, payments } = this.#state;
+    const { app, route } = queues.of(row);
+    const step = route === undefined ? undefined : this.awaitedStep(row);
+    if (step !== undefined) payments.prepaid(row, step.name!, this.charges(app, step.uses!, row), appendMs);
+    if (runs.policy.get(row) === 0 || this.usesOf(row).length === 0) return;
+    const charges = this.charges(app, this.usesOf(row), row, this.#paysRate(row));
+    const isOwn = this.#granted.has(runs.id.get(row));
+    this.#held.set(row, new Holding(charges, appendMs, isOwn ? 'own record' : 'record'));
     if (isOwn && charges.some(({ rateCost }) => rateCost > 0)) this.#unstarted.add(row);
-    for (const { budget, cost, rateCost } of charges) {
-      budget.inUse += cost;
-      if (isOwn) budget.starting += rateCost;
-      else if (appendMs !== undefined && rateCost > 0) budget.window.add(rateCost, appendMs);
-    }
+  }
+
+  /** Notes a lease of a checkpoint. `loaded` counts it, when the run has its labels and its journal. */
+  restored(row: number): void {
+    if (this.usesOf(row).length > 0) this.#restored.push(row);
+  }
+
+  loaded(): Sliced {
+    const { runs, jobs, queues } = this.#state;
+    return eachOf(this.#restored.splice(0), (row) => {
+      const jobLimitedAt = runs.job.get(row) === 0 ? 0 : jobs.at(runs.job.get(row)).limitedAt;
+      // A lease from before stricter limits may never have paid the rate, so it must get no refund.
+      const charges = this.charges(queues.of(row).app, this.usesOf(row), row, this.#paysRate(row)).map((charge) =>
+        runs.lease.get(row) < Math.max(jobLimitedAt, charge.budget.limitedAt) ? { ...charge, rateCost: 0 } : charge,
+      );
+      this.#held.set(row, new Holding(charges, runs.started.get(row), 'checkpoint'));
+    });
+  }
+
+  /**
+   * What the attempt of a leased run has paid of its rates, in this lease or an earlier one, and when. Counts the attempt
+   * as started.
+   */
+  paidByAttempt(row: number): Pick<Holding, 'charges' | 'paidMs'> {
+    const { queues, journals } = this.#state;
+    if (this.#unstarted.has(row)) this.#started(row);
+    if (this.#paysRate(row)) return this.#held.get(row) ?? { charges: [], paidMs: 0 };
+    return { charges: this.charges(queues.of(row).app, this.usesOf(row), row), paidMs: journals.startedMs(row) };
   }
 
   /** Moves the costs of the leases that no longer wait at their workers into the windows. */
@@ -135,25 +246,15 @@ export class BudgetLedger {
     for (const row of this.#unstarted) if (!isWaiting(row)) this.#started(row);
   }
 
-  /** Gives back the rate of a lease whose attempt never started. Call this before `leaseEnded`. */
-  refund(row: number): void {
-    const isUnstarted = this.#unstarted.delete(row);
-    const charges = this.#held.get(row);
-    // A checkpoint restores its leases before the journals, which tell whether a lease has paid.
-    if (charges === undefined || !(isUnstarted || this.#paysRate(row))) return;
-    const { runs, logClock } = this.#state;
-    for (const { budget, rateCost } of charges) {
-      if (isUnstarted) budget.starting -= rateCost;
-      else budget.window.remove(rateCost, runs.started.get(row), logClock.nowMs);
-    }
-  }
-
-  leaseEnded(row: number): void {
-    const charges = this.#held.size === 0 ? undefined : this.#held.get(row);
-    if (charges === undefined) return;
-    if (this.#unstarted.has(row)) this.#started(row);
+  /** `isUnstarted`: its attempt never started, so it gets its rates back. */
+  leaseEnded(row: number, isUnstarted: boolean): void {
+    const { payments, logClock } = this.#state;
+    payments.leaseEnded(row, isUnstarted);
+    const holding = this.#held.size === 0 ? undefined : this.#held.get(row);
+    if (holding === undefined) return;
+    this.#unstarted.delete(row);
     this.#held.delete(row);
-    for (const { budget, cost } of charges) budget.inUse -= cost;
+    holding.release(logClock.nowMs, isUnstarted);
   }
 
   /** Call this when this process loses the shard. It won't learn when its leases start. */
@@ -161,33 +262,16 @@ export class BudgetLedger {
     for (const row of this.#unstarted) this.#started(row);
   }
 
-  /** A lease from before stricter limits may never have paid the rate, so it must get no refund. */
-  #restoredCharges(row: number): Charge[] {
-    const { runs, jobs } = this.#state;
-    const jobLimitedAt = runs.job.get(row) === 0 ? 0 : jobs.at(runs.job.get(row)).limitedAt;
-    return this.chargesOf(row).map((charge) =>
-      runs.lease.get(row) < Math.max(jobLimitedAt, charge.budget.limitedAt) ? { ...charge, rateCost: 0 } : charge,
-    );
-  }
-
   #paysRate(row: number): boolean {
     return !this.#state.journals.isResumed(row);
   }
 
   #started(row: number): void {
-    const nowMs = Math.ceil(this.#state.logClock.nowMs);
     this.#unstarted.delete(row);
-    for (const { budget, rateCost } of this.#held.get(row)!) {
-      budget.starting -= rateCost;
-      if (rateCost > 0) budget.window.add(rateCost, nowMs);
-    }
+    this.#held.get(row)!.start(this.#state.logClock.nowMs);
   }
 }
 
-function count(charges: readonly Charge[], sign: 1 | -1): void {
-  for (const { budget, cost, rateCost } of charges) {
-    budget.inUse += sign * cost;
-    budget.starting += sign * rateCost;
-    budget.pending += sign * rateCost;
-  }
+export function missingLabel(budget: string, label: string): string {
+  return `the budget "${budget}" counts for each value of the label "${label}", which the run lacks: add it to labels`;
 }

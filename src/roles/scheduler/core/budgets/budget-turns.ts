@@ -1,279 +1,255 @@
 /**
- * Decides which runs may take their budgets next. Only the owner has this state.
+ * Decides which runs and payments may take their budgets next. Only the owner has this state.
  *
- * Runs that use the same budgets have their own ready queues (`Route.budgets`), in which keys take turns as usual. Only
- * the *candidate* of a queue, its next run, is checked against the budgets. So the runs behind it cost nothing, and none
- * of them overtakes it.
- *
- * If the candidate doesn't fit, its queue gets a *turn* in the app's line, until it has got a lease. A turn waits at one
- * budget at a time, its *blocker*. There, its cost is *kept* from all later turns, so cheaper runs can't starve it. Its
- * other budgets stay free. A queue that is paused, throttled or has no worker loses its turn.
- *
- * A run with two busy budgets might never find room in both at once. So when its blocker has room, but another budget or
- * its worker has none, the cost stays kept for a while: briefly at first, and for as long as the turn has waited there
- * if it is sent back to where it has waited before. That time grows with each round, so the run starts eventually. And
- * no budget is idle for longer than the run has waited for it.
+ * A candidate passes two kinds of lines (see turn-line.ts): first those of its accounts, then that of its app's other budgets.
+ * Runs that use the same budgets have their own ready queues (`Route.budgets`). Such a queue is a lane in the app's line,
+ * and each of its value lines is a lane at accounts. While a value line waits there, the queue goes on with other values.
  */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import type { LabelList } from '../../../../model/labels.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import { type App, isSuspect, type ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Router } from '../dispatch/router.js';
+import type { ValueLine } from '../dispatch/value-lines.js';
 import { rateReason } from '../runs/rate-window.js';
 import type { RunList } from '../runs/run-list.js';
 import type { ShardState } from '../shard-state.js';
+import { AccountLines } from './account-lines.js';
 import { type Budget, type Charge, type Kept, nothingKept } from './budget.js';
+import { type Candidate, fits, type Lane, type LaneKey, passesMax, TurnLine } from './turn-line.js';
 
-const keepMsMin = 100;
-/** Each level of priority lets a turn pass this many earlier ones. In a queue, one lease in so many goes to the oldest run. */
-const passesMax = 16;
-/** A review visits each turn, so a line with more turns than this pauses between two reviews: 1 ms for so many. */
+/** A review visits each turn, so an app's line with more turns than this pauses between two reviews: 1 ms for so many. */
 const turnsPerPauseMs = 10;
 
 /** A queue's suspects need an idle worker, so they have a turn of their own. */
-type Lane = ReadyQueue | RunList;
-
-class Turn {
-  readonly queue: ReadyQueue;
-  readonly lane: Lane;
-  readonly ticket: number;
-  /** The candidate, as of the last review. */
-  row = 0;
-  /** Lower ranks come first. */
-  rank = 0;
-  /** Undefined while the candidate fits, and waits for its worker. */
-  blocker: Budget | undefined;
-  /** When the wait at `blocker` began. This and the next times are `LogClock.elapsedMs`. */
-  sinceMs = 0;
-  /** How long the turn has waited at each former blocker. */
-  readonly waitedMs: Map<Budget | undefined, number> = new Map<Budget | undefined, number>();
-  readonly keepsUntilMs: Map<Budget, number> = new Map<Budget, number>();
-  /** What the turn has added to `Line.kept`. */
-  keeps: Charge[] = [];
-
-  constructor(queue: ReadyQueue, lane: Lane, ticket: number) {
-    this.queue = queue;
-    this.lane = lane;
-    this.ticket = ticket;
-  }
-}
-
-/** The turns of one app. */
-class Line {
-  readonly turns: Map<Lane, Turn> = new Map<Lane, Turn>();
-  readonly kept: Map<Budget, Kept> = new Map<Budget, Kept>();
-  tickets = 0;
-  /** When a rate may have room again, or a keep ends. */
-  dueMs: number = Number.POSITIVE_INFINITY;
-  pausedUntilMs = 0;
-  lastRank: number = Number.NEGATIVE_INFINITY;
-
-  keep(charges: readonly Charge[], sign: 1 | -1): void {
-    for (const { budget, cost, rateCost } of charges) {
-      const { concurrency, rate } = this.kept.get(budget) ?? nothingKept;
-      this.kept.set(budget, { concurrency: concurrency + sign * cost, rate: rate + sign * rateCost });
-    }
-  }
-}
+type Part = ReadyQueue | RunList;
 
 export class BudgetTurns {
   readonly #state: ShardState;
   readonly #router: Router;
   readonly #decisions: Decisions;
-  readonly #lines = new Map<App, Line>();
+  readonly #lines = new Map<App, { readonly line: TurnLine; pausedUntilMs: number }>();
+  readonly #accounts: AccountLines;
 
   constructor(state: ShardState, router: Router, decisions: Decisions) {
     this.#decisions = decisions;
     this.#state = state;
     this.#router = router;
+    this.#accounts = new AccountLines(state.logClock);
   }
 
   /** When `review` must be called next, as `LogClock.elapsedMs`. */
   get dueMs(): number {
-    let dueMs = Number.POSITIVE_INFINITY;
-    for (const line of this.#lines.values()) dueMs = Math.min(dueMs, line.dueMs);
+    let { dueMs } = this.#accounts;
+    for (const { line } of this.#lines.values()) dueMs = Math.min(dueMs, line.dueMs);
     return dueMs;
   }
 
-  /** Call this before granting leases. */
+  /** Call this before granting leases and payments. */
   review(): void {
-    for (const [app, line] of this.#lines) {
-      if (this.#state.logClock.elapsedMs < line.pausedUntilMs) line.dueMs = line.pausedUntilMs;
-      else this.#review(line);
-      if (line.turns.size === 0) this.#lines.delete(app);
+    const { elapsedMs } = this.#state.logClock;
+    this.#accounts.review();
+    for (const [app, entry] of this.#lines) {
+      const { line, pausedUntilMs } = entry;
+      if (elapsedMs < pausedUntilMs) line.dueMs = pausedUntilMs;
+      else {
+        line.review();
+        entry.pausedUntilMs = elapsedMs + Math.floor(line.size / turnsPerPauseMs);
+      }
+      if (line.size === 0) this.#lines.delete(app);
     }
   }
 
-  /** Returns the queue's candidate if its budgets allow a lease now, otherwise 0. `lane` is the queue or its suspects. */
-  next(queue: ReadyQueue, lane: Lane = queue): number {
-    const row = this.#candidate(queue, lane);
-    if (row === 0) return 0;
-    let line = this.#lines.get(queue.app);
-    let turn = line?.turns.get(lane);
-    if (turn !== undefined && turn.row !== row) this.#review(line!);
-    if (turn?.blocker !== undefined) return 0;
-    // The review has checked a turn against the earlier ones. Since then, it has kept all its costs from other runs.
-    if (this.#fits(row, turn?.keeps.length ? undefined : line)) return row;
-    // A run that couldn't start anyway must keep nothing.
-    if (lane === queue && !this.#router.hasRoom(queue, this.#state.logClock.monoMs)) return 0;
-    if (!this.#isServed(queue)) return 0;
-    if (line === undefined) this.#lines.set(queue.app, (line = new Line()));
-    if (turn === undefined) line.turns.set(lane, (turn = new Turn(queue, lane, line.tickets++)));
-    this.#rank(turn, row);
-    if (turn.rank > line.lastRank) this.#weigh(line, turn);
-    else this.#review(line);
-    return turn.blocker === undefined && this.#fits(row, undefined) ? row : 0;
+  clear(): void {
+    for (const { line } of this.#lines.values()) line.clear();
+    this.#lines.clear();
+    this.#accounts.clear();
+  }
+
+  // Runs.
+
+  /** Returns the row of the queue's candidate if its budgets allow a lease now, otherwise 0. `part` is the queue or its suspects. */
+  next(queue: ReadyQueue, part: Part = queue): number {
+    const candidate = this.#candidate(queue, part);
+    if (candidate === undefined) return 0;
+    const isAllowed = this.#allows(queue.app, part, candidate, () => {
+      // A run that couldn't start anyway must keep nothing.
+      if (part === queue && !this.#router.hasRoom(queue, this.#state.logClock.monoMs)) return undefined;
+      if (!this.#isServed(queue)) return undefined;
+      return {
+        candidate: () => (this.#isServed(queue) ? this.#candidate(queue, part) : undefined),
+        block: (isBlocked) => part === queue && (queue.isBlocked = isBlocked),
+      };
+    });
+    return isAllowed ? candidate.row : 0;
+  }
+
+  /** True if the accounts of a suspect allow its lease. Suspects are in no value line, so each is a lane of its own. */
+  accountsAllow(queue: ReadyQueue, suspect: number): boolean {
+    const { runs, budgets } = this.#state;
+    if (budgets.misfit(suspect) !== undefined) return true;
+    const candidate = this.#candidateIn(suspect);
+    const isWaiting = (): boolean =>
+      runs.find(candidate.id) === suspect &&
+      runs.state.get(suspect) === taskd.RunState.READY &&
+      this.#mayStart(queue, suspect);
+    return this.#accounts.allow(candidate.id, candidate, () =>
+      isWaiting() ? { candidate: () => (isWaiting() ? this.#candidateIn(suspect) : undefined) } : undefined,
+    );
   }
 
   /** True if the budgets have room for a run that is to be leased in place of its queue's candidate. */
   hasRoomFor(row: number): boolean {
-    return this.#state.budgets.misfit(row) === undefined && this.#fits(row, undefined);
+    const { budgets, logClock } = this.#state;
+    return budgets.misfit(row) === undefined && fits(budgets.chargesOf(row), logClock.nowMs);
   }
 
-  /** Call this when the owner has decided to lease a run of a queue with budgets. Ends the turn of its lane. */
+  /** Call this when the owner has decided to lease a run of a queue with budgets. Ends its turns. */
   leased(queue: ReadyQueue, row: number): void {
-    this.#state.budgets.granted(row);
+    const { runs, budgets } = this.#state;
+    this.#accounts.granted(runs.id.get(row), budgets.granted(row));
     queue.leases++;
-    const line = this.#lines.get(queue.app);
-    const turn = line?.turns.get(this.#laneOf(queue, row));
-    if (turn !== undefined) this.#end(line!, turn);
+    this.#lines.get(queue.app)?.line.end(this.#partOf(queue, row));
   }
 
-  clear(): void {
-    for (const line of this.#lines.values()) for (const turn of line.turns.values()) this.#end(line, turn);
-    this.#lines.clear();
+  // Payments.
+
+  /** True if the budgets allow the candidate of a lane of payments now. */
+  mayPay(app: App, lane: Lane, candidate: Candidate): boolean {
+    const accountsAllow = (next: Candidate): boolean => this.#accounts.allow(lane, next, () => lane);
+    if (!accountsAllow(candidate)) return false;
+    return this.#allows(app, lane, candidate, () => ({
+      candidate: () => {
+        const next = lane.candidate();
+        return next !== undefined && accountsAllow(next) ? next : undefined;
+      },
+      block: (isBlocked) => lane.block?.(isBlocked),
+    }));
   }
+
+  paid(app: App, lane: Lane, { id, charges }: Candidate): void {
+    this.#accounts.granted(id, charges);
+    this.#lines.get(app)?.line.end(lane);
+  }
+
+  // Queries.
 
   /** For a run in a ready queue: the budget that holds it back, or the candidate before it. */
   waitReason(row: number): OwnReason | undefined {
-    const { queues, budgets, logClock } = this.#state;
+    const { queues, budgets } = this.#state;
     const queue = queues.of(row);
-    const line = this.#lines.get(queue.app);
-    const turn = line?.turns.get(this.#laneOf(queue, row));
-    const charges = budgets.chargesOf(row);
-    const charge = charges.find(({ budget }) => budget === turn?.blocker);
+    const keys = [this.#partOf(queue, row), queues.values.of(row) ?? this.#state.runs.id.get(row)] as const;
+    return this.reasonFor(queue.app, keys, budgets.chargesOf(row), row);
+  }
+
+  /** `keys` are those of the lane in the app's line and at accounts. `labels` may be the row of a run. */
+  reasonFor(
+    app: App,
+    keys: readonly [LaneKey, LaneKey],
+    charges: readonly Charge[],
+    labels: number | LabelList,
+  ): OwnReason | undefined {
+    const { budgets, logClock } = this.#state;
+    const { nowMs } = logClock;
+    const obstacleOf = (charge: Charge): 'rate' | 'concurrency' | undefined =>
+      charge.budget.obstacle(charge, nothingKept, nowMs);
+    const waitsAtAccount = (charge: Charge): boolean =>
+      charge.budget.whole !== undefined &&
+      (obstacleOf(charge) ?? this.#accounts.lineAt(charge.budget)?.blockerOf(keys[1])) !== undefined;
+    const blocker = this.#lines.get(app)?.line.blockerOf(keys[0]);
+    const charge = charges.find(waitsAtAccount) ?? charges.find(({ budget }) => budget === blocker);
     if (charge === undefined) return undefined;
     const { budget, cost } = charge;
-    const { nowMs } = logClock;
-    const obstacle = budget.obstacle(charge, nothingKept, nowMs);
-    const about = { budget: budget.name, cost };
+    const obstacle = obstacleOf(charge);
+    const about = { budget: budget.name, value: budget.whole && budgets.valueIn(labels, budget.whole.per), cost };
     if (obstacle === undefined) return { code: 'budgetTurn', ...about };
     if (obstacle === 'rate')
       return { code: 'budgetRate', ...about, limit: rateReason(budget.rate!), spent: budget.spent(nowMs) };
     return { code: 'budgetConcurrency', ...about, limit: budget.concurrency, inUse: budget.inUse };
   }
 
-  /** True if a run that a worker could take waits for the concurrency of a budget that the run in `row` uses. */
+  /** True if a run that a worker could take, or a payment, waits for a concurrency that the run in `row` holds. */
   isAwaited(row: number): boolean {
     const { queues, budgets } = this.#state;
-    const kept = this.#lines.get(queues.of(row).app)?.kept;
-    if (kept === undefined) return false;
-    return budgets.chargesOf(row).some(({ budget }) => {
-      const wanted = kept.get(budget)?.concurrency ?? 0;
+    return budgets.stakeOf(row).some(({ budget }) => {
+      const wanted = this.#keptOf(queues.of(row).app, budget).concurrency;
       return wanted > 0 && budget.concurrency > 0 && budget.inUse + wanted > budget.concurrency;
     });
   }
 
-  /** True if a run that a worker could take waits for the rate or the concurrency of this budget. */
+  /** True if a run that a worker could take, or a payment, waits for the rate or the concurrency of this budget. */
   waitsFor(app: App, budget: Budget): boolean {
-    const { concurrency, rate } = this.#lines.get(app)?.kept.get(budget) ?? nothingKept;
+    const { concurrency, rate } = this.#keptOf(app, budget);
     const wanted = { budget, cost: concurrency, rateCost: rate };
     return concurrency + rate > 0 && budget.obstacle(wanted, nothingKept, this.#state.logClock.nowMs) !== undefined;
   }
 
-  #review(line: Line): void {
-    for (const turn of line.turns.values()) {
-      const row = this.#isServed(turn.queue) ? this.#candidate(turn.queue, turn.lane) : 0;
-      if (row === 0) this.#end(line, turn);
-      else this.#rank(turn, row);
-    }
-    line.kept.clear();
-    line.dueMs = Number.POSITIVE_INFINITY;
-    line.pausedUntilMs = this.#state.logClock.elapsedMs + Math.floor(line.turns.size / turnsPerPauseMs);
-    line.lastRank = Number.NEGATIVE_INFINITY;
-    for (const turn of [...line.turns.values()].sort((a, b) => a.rank - b.rank)) this.#weigh(line, turn);
+  #keptOf(app: App, budget: Budget): Readonly<Kept> {
+    const line = budget.whole === undefined ? this.#lines.get(app)?.line : this.#accounts.lineAt(budget);
+    return line?.keptOf(budget) ?? nothingKept;
   }
 
-  /** Finds the turn's blocker, and keeps its costs. All earlier turns must have been weighed, and no later one. */
-  #weigh(line: Line, turn: Turn): void {
-    const { nowMs, elapsedMs } = this.#state.logClock;
-    const charges = this.#state.budgets.chargesOf(turn.row);
-    let blocking: Charge | undefined;
-    let waitMs = -1;
-    for (const charge of charges) {
-      const { budget } = charge;
-      const obstacle = budget.obstacle(charge, line.kept.get(budget) ?? nothingKept, nowMs);
-      if (obstacle === undefined) continue;
-      // Nothing says when a lease will end.
-      const ms = obstacle === 'rate' ? budget.window.waitMs(nowMs) : 0;
-      if (ms <= waitMs && budget !== turn.blocker) continue;
-      // A run that waits for the rate doesn't hold up the runs that have paid it, and go on after a suspension.
-      blocking = obstacle === 'concurrency' ? charge : { ...charge, cost: 0 };
-      waitMs = ms;
-      if (budget === turn.blocker) break;
-    }
-    if (blocking?.budget !== turn.blocker) this.#move(turn, blocking?.budget, waitMs);
-    if (waitMs > 0) line.dueMs = Math.min(line.dueMs, elapsedMs + Math.ceil(waitMs));
-    for (const [budget, untilMs] of turn.keepsUntilMs) {
-      if (untilMs <= elapsedMs || budget === turn.blocker) turn.keepsUntilMs.delete(budget);
-      else line.dueMs = Math.min(line.dueMs, untilMs);
-    }
-    if (blocking === undefined) turn.keeps = turn.keepsUntilMs.size > 0 ? charges : [];
-    else turn.keeps = [blocking, ...charges.filter(({ budget }) => turn.keepsUntilMs.has(budget))];
-    line.keep(turn.keeps, 1);
-    line.lastRank = turn.rank;
+  /** `TurnLine.allows` for the app's line. */
+  #allows(app: App, key: LaneKey, candidate: Candidate, laneOf: () => Lane | undefined): boolean {
+    const { logClock } = this.#state;
+    let entry = this.#lines.get(app);
+    if (entry === undefined && fits(candidate.charges, logClock.nowMs)) return true;
+    if (entry === undefined) this.#lines.set(app, (entry = { line: new TurnLine(logClock), pausedUntilMs: 0 }));
+    return entry.line.allows(key, candidate, laneOf);
   }
 
-  /** `waitMs` is the least time that the turn must wait at its new blocker. */
-  #move(turn: Turn, blocker: Budget | undefined, waitMs: number): void {
-    const { elapsedMs } = this.#state.logClock;
-    const former = turn.blocker;
-    if (former !== undefined) {
-      const waitedMs = (turn.waitedMs.get(former) ?? 0) + elapsedMs - turn.sinceMs;
-      const keepMs = Math.max(keepMsMin, turn.waitedMs.has(blocker) ? waitedMs : 0);
-      if (keepMs >= waitMs) turn.keepsUntilMs.set(former, elapsedMs + keepMs);
-      turn.waitedMs.set(former, waitedMs);
-    } else if (turn.waitedMs.size > 0) turn.waitedMs.set(former, 0);
-    turn.blocker = blocker;
-    turn.sinceMs = elapsedMs;
-    if (turn.lane === turn.queue) turn.queue.lacksBudget = blocker !== undefined;
-  }
-
-  #end(line: Line, turn: Turn): void {
-    line.turns.delete(turn.lane);
-    line.keep(turn.keeps, -1);
-    if (turn.lane === turn.queue) turn.queue.lacksBudget = false;
-  }
-
-  #rank(turn: Turn, row: number): void {
-    turn.row = row;
-    turn.rank = turn.ticket - passesMax * Math.max(this.#state.runs.priority.get(row), turn.queue.topPriority);
-  }
-
-  /** True if all budgets of the run have room for it, beside what the turns in `line` keep. */
-  #fits(row: number, line: Line | undefined): boolean {
-    const { budgets, logClock } = this.#state;
-    return budgets.chargesOf(row).every((charge) => {
-      const kept = line?.kept.get(charge.budget) ?? nothingKept;
-      return charge.budget.obstacle(charge, kept, logClock.nowMs) === undefined;
-    });
-  }
-
-  /** Returns the lane's next run, or 0. Sets aside the runs before it that can never fit, and holds throttled keys. */
-  #candidate(queue: ReadyQueue, lane: Lane): number {
-    const { runs, budgets, throttles } = this.#state;
+  /**
+   * Returns the part's next run that its accounts allow. Sets aside the runs before it that can never fit, and holds the
+   * keys and values that must wait.
+   */
+  #candidate(queue: ReadyQueue, part: Part): (Candidate & { readonly row: number }) | undefined {
+    const { runs, budgets, throttles, queues } = this.#state;
     const wantsOldest = queue.leases % passesMax === passesMax - 1;
     do {
-      const row = lane !== queue ? queue.suspects.head : wantsOldest ? queue.oldest(runs) : queue.first();
-      if (row !== 0 && lane === queue && !throttles.mayLease(row)) continue;
-      if (row !== 0 && throttles.holds(row)) return 0;
-      if (row === 0 || budgets.misfit(row) === undefined) return row;
-      queue.setAside(runs, row);
+      const row = part !== queue ? queue.suspects.head : wantsOldest ? queue.oldest(runs) : queue.first();
+      if (row !== 0 && part === queue && !throttles.mayLease(row)) continue;
+      if (row === 0 || throttles.holds(row)) return undefined;
+      if (budgets.misfit(row) !== undefined) {
+        queue.setAside(runs, row);
+        continue;
+      }
+      const candidate = this.#candidateIn(row);
+      const line = queues.values.of(row);
+      const isAllowed =
+        line === undefined
+          ? part === queue || this.accountsAllow(queue, row)
+          : this.#accounts.allow(line, candidate, () => this.#laneOf(queue, line));
+      if (isAllowed) return { ...candidate, row, priority: Math.max(candidate.priority, queue.topPriority) };
+      if (!line?.holds) return undefined;
     } while (this.#decisions.countSkip());
-    return 0;
+    return undefined;
   }
 
-  #laneOf(queue: ReadyQueue, row: number): Lane {
+  #laneOf(queue: ReadyQueue, line: ValueLine): Lane | undefined {
+    const { runs } = this.#state;
+    if (!this.#isServed(queue)) return undefined;
+    return {
+      candidate: () => {
+        const row = line.listed || line.behind.head;
+        return row !== 0 && this.#mayStart(queue, row) ? this.#candidateIn(row) : undefined;
+      },
+      block: (isBlocked) => (isBlocked ? queue.holdValue(runs, line) : queue.releaseValue(runs, line)),
+    };
+  }
+
+  #candidateIn(row: number): Candidate {
+    const { runs, budgets } = this.#state;
+    return { id: runs.id.get(row), priority: runs.priority.get(row), charges: budgets.chargesOf(row) };
+  }
+
+  #mayStart(queue: ReadyQueue, row: number): boolean {
+    const { budgets, throttles } = this.#state;
+    return this.#isServed(queue) && !throttles.holds(row) && budgets.misfit(row) === undefined;
+  }
+
+  #partOf(queue: ReadyQueue, row: number): Part {
     return isSuspect(this.#state.runs, row) ? queue.suspects : queue;
   }
 

@@ -1,19 +1,64 @@
-import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { App } from '../dispatch/ready-queue.js';
+/** Describes budgets and their values. Visits no runs. */
 
-/** Describes the app's budget `only`, or all in the order of their names if that is empty. Visits no runs. */
-export function budgetViews(app: App, only: string, nowMs: number): taskd.BudgetView.$Properties[] {
-  if (app.budgets.size === 0) return [];
-  const waiting = new Map<string, number>();
-  for (const { route, size, suspects, aside } of new Set([...app.busy, ...app.suspectQueues, ...app.asideQueues])) {
-    for (const name of route?.budgets ?? [])
-      waiting.set(name, (waiting.get(name) ?? 0) + size + suspects.size + aside.size);
+import { invalid } from '../../../../base/errors.js';
+import { ownValuesPageMax } from '../../../../model/budget-rules.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
+import type { ShardState } from '../shard-state.js';
+import type { Budget } from './budget.js';
+import { valueProblem } from './budget-machine.js';
+import type { PaymentDesk } from './payment-desk.js';
+
+/** The fields of `AppSettingsRequest`. */
+export interface BudgetQuery {
+  readonly budget?: string | null | undefined;
+  readonly budgetValue?: string | undefined;
+  readonly budgetValuesAfter?: string | null | undefined;
+}
+
+/** Throws INVALID if the query names a value that the budget can't have. */
+export function budgetViews(
+  { accounts, queues }: ShardState,
+  desk: PaymentDesk,
+  app: App,
+  { budget: only, budgetValue, budgetValuesAfter }: BudgetQuery,
+  nowMs: number,
+): taskd.BudgetView.$Properties[] {
+  if (app.budgets.size === 0 || (only && !app.budgets.has(only))) return [];
+  const users = new Map<string, ReadyQueue[]>();
+  for (const queue of new Set([...app.busy, ...app.suspectQueues, ...app.asideQueues])) {
+    for (const name of queue.route?.budgets ?? []) users.set(name, users.get(name)?.concat(queue) ?? [queue]);
   }
-  const names = only === '' ? [...app.budgets.keys()].sort() : app.budgets.has(only) ? [only] : [];
-  return names.map((name) => {
-    const budget = app.budgets.get(name)!;
-    const { limits, inUse } = budget;
-    const throttledUntilMs = app.throttles?.budget.get(budget.name)?.untilMs ?? null;
-    return { name, limits, spent: budget.spent(nowMs), inUse, waiting: waiting.get(name) ?? 0, throttledUntilMs };
+  const payments = desk.waitingCounts(app);
+  const view = (budget: Budget, runsIn: (queue: ReadyQueue) => number): taskd.BudgetView.$Properties => {
+    const { name, limits, inUse, throttleName } = budget;
+    const runs = (users.get(name) ?? []).reduce((sum, queue) => sum + runsIn(queue), 0);
+    const waiting = runs + (payments.get(throttleName) ?? 0);
+    const throttledUntilMs = app.throttles?.budget.get(throttleName)?.untilMs ?? null;
+    return { name, limits, spent: budget.spent(nowMs), inUse, waiting, throttledUntilMs };
+  };
+  if (!only || (!budgetValue && budgetValuesAfter == null)) {
+    return (only ? [only] : [...app.budgets.keys()].sort()).map((name) => {
+      const budget = app.budgets.get(name)!;
+      const whole = view(budget, ({ size, suspects, aside }) => size + suspects.size + aside.size);
+      return budget.per === '' ? whole : { ...whole, ownValues: accounts.ownCount(budget) };
+    });
+  }
+  const whole = app.budgets.get(only)!;
+  const problem = valueProblem(whole, budgetValue || 'any');
+  if (problem !== '') throw invalid(problem);
+  const values = budgetValue ? [budgetValue] : [];
+  if (!budgetValue) {
+    for (const value of accounts.ownValues(whole, budgetValuesAfter!))
+      if (values.push(value) === ownValuesPageMax) break;
+  }
+  return values.map((value) => {
+    const account = accounts.peek(whole, accounts.hashOf(value));
+    return {
+      ...view(account, (queue) => queues.values.count(queue, whole.per, value)),
+      limits: { ...account.limits, per: whole.per },
+      ownLimits: accounts.ownLimits(whole, value) ?? null,
+      value,
+    };
   });
 }

@@ -1,8 +1,9 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { SpendWindow } from './spend-window.js';
 
-/** What a lease takes from one budget. */
+/** What a lease or a payment takes from one budget. */
 export interface Charge {
+  /** For a budget with `per`, this is the account of the run's value. */
   readonly budget: Budget;
   /** Counts against the concurrency. */
   readonly cost: number;
@@ -10,7 +11,7 @@ export interface Charge {
   readonly rateCost: number;
 }
 
-/** The parts of a budget's limits that are kept for runs whose turn is earlier. See budget-turns.ts. */
+/** The parts of a budget's limits that are kept for runs whose turn is earlier. See turn-line.ts. */
 export interface Kept {
   concurrency: number;
   rate: number;
@@ -18,31 +19,50 @@ export interface Kept {
 
 export const nothingKept: Readonly<Kept> = { concurrency: 0, rate: 0 };
 
-/** One budget of an app: its limits, and how much of them is used. All times come from `LogClock`. */
+/**
+ * One budget of an app, or one of its accounts (see accounts.ts): its limits, and how much of them is used. All times come
+ * from `LogClock`.
+ */
 export class Budget {
   readonly name: string;
+  /** For an account: its budget, whose figures are the sums of its accounts. */
+  readonly whole: Budget | undefined;
+  /** For an account: the hash of its value. Otherwise empty. */
+  readonly hash: string;
+  /** The label for each of whose values the budget has an account, or empty. */
+  readonly per: string;
   readonly window: SpendWindow = new SpendWindow();
   /** 0: no limit. */
   concurrency = 0;
   rate: taskd.Rate | undefined;
   /** Leases below this offset were granted under laxer limits: see dispatch/recalls.ts. */
   limitedAt = 0;
-  /** The cost of all leases, including those that the owner has decided but not read back. */
+  /** The cost of all leases and payments, including those that the owner has decided but not read back. */
   inUse = 0;
-  /** The cost of the owner's leases whose attempts haven't started. It moves to `window` when they do. */
+  /** The cost of the owner's leases and payments whose work hasn't started. It moves to `window` when it does. */
   starting = 0;
-  /** The part of `starting` whose leases aren't read back. A checkpoint omits it, because replay adds it. */
+  /** The part of `starting` whose records aren't read back. A checkpoint omits it, because replay adds it. */
   pending = 0;
+  /** Called when the room may have grown, other than by the passing of time. Set while runs wait at an account. */
+  onRoom: (() => void) | undefined;
 
-  constructor(name: string) {
+  constructor(name: string, per = '', whole?: Budget, hash = '') {
     this.name = name;
+    this.per = per;
+    this.whole = whole;
+    this.hash = hash;
   }
 
   static restored(saved: taskd.SavedBudget): Budget {
-    const budget = new Budget(saved.name);
+    const budget = new Budget(saved.name, saved.limits!.per ?? '');
     budget.limits = saved.limits!;
-    budget.window.restore(saved);
-    return Object.assign(budget, { limitedAt: saved.limitedAt });
+    budget.restoreUse(saved);
+    return budget;
+  }
+
+  restoreUse(saved: taskd.SavedBudget): void {
+    this.window.restore(saved);
+    this.limitedAt = saved.limitedAt;
   }
 
   saved(nowMs: number): taskd.SavedBudget.$Properties {
@@ -50,14 +70,46 @@ export class Budget {
     return { name, limits, limitedAt, ...window.saved(starting - pending, nowMs) };
   }
 
+  /** The name of the throttle that holds the runs of this budget or account. */
+  get throttleName(): string {
+    return this.name + this.hash;
+  }
+
   get limits(): taskd.BudgetLimits.$Properties {
-    return { concurrency: this.concurrency || null, rate: this.rate ?? null };
+    return {
+      concurrency: this.concurrency || null,
+      rate: this.rate ?? null,
+      ...(this.per !== '' && { per: this.per }),
+    };
   }
 
   set limits({ concurrency, rate }: taskd.BudgetLimits.$Properties) {
     this.concurrency = concurrency ?? 0;
     this.rate = (rate as taskd.Rate | null) ?? undefined;
     this.window.perMs = rate?.perMs ?? 0;
+    this.onRoom?.();
+  }
+
+  /** Adds to the three counters. */
+  count(inUse: number, starting: number, pending = 0): void {
+    this.inUse += inUse;
+    this.starting += starting;
+    this.pending += pending;
+    this.whole?.count(inUse, starting, pending);
+    if (inUse < 0 || starting < 0) this.onRoom?.();
+  }
+
+  spend(cost: number, atMs: number): void {
+    if (cost === 0) return;
+    this.window.add(cost, atMs);
+    this.whole?.spend(cost, atMs);
+  }
+
+  /** See `SpendWindow.remove`. */
+  giveBack(cost: number, sinceMs: number, nowMs: number): void {
+    this.window.remove(cost, sinceMs, nowMs);
+    this.whole?.giveBack(cost, sinceMs, nowMs);
+    this.onRoom?.();
   }
 
   spent(nowMs: number): number {

@@ -13,6 +13,7 @@ import { Place, type RunTable } from '../runs/run-table.js';
 import type { Pauses } from './pauses.js';
 import { heldBy, type Route, withBudgets, withSteps, withThrottledBudget } from './route.js';
 import type { AppThrottles } from './throttle.js';
+import { type ValueLine, ValueLines } from './value-lines.js';
 
 const { RunState } = taskd;
 /** The highest value of RunState. */
@@ -123,9 +124,9 @@ export class App {
   }
 }
 
-/** Tracks the runs of a `ReadyQueue` that have the same key and the same priority. */
+/** Tracks the runs of a `ReadyQueue` that have the same key, priority and value line. */
 export interface KeyLine {
-  /** Number of these runs that are in their priority's keyed list (see `ReadyQueue`). */
+  /** Number of these runs that are in their priority's keyed list (see `ReadyQueue`), or wait only in their value line. */
   listed: number;
   /** The run that entered the keyed list last, or 0 if it has left that list. */
   newest: number;
@@ -144,6 +145,9 @@ export interface KeyLine {
  * in the keyed list (default: 1). Its other runs wait in `KeyLine.behind`. When a run leaves the keyed list, the next
  * waiting run with the same key is appended to that list. So keys are served round-robin, and a key with many runs
  * doesn't delay the others.
+ *
+ * If the queue has value lines (see value-lines.ts), a run passes its key's line, then its value line, and enters the keyed
+ * list even without a key. So values take turns, and keys take turns within each value.
  */
 export class ReadyQueue {
   readonly index: number;
@@ -173,11 +177,14 @@ export class ReadyQueue {
   /** Runs that can't start until one of their budgets is created or raised. They would block the others. */
   readonly aside: RunList = new RunList();
   /** True while the next run waits for a budget. Only the owner sets this and `leases`: see budgets/budget-turns.ts. */
-  lacksBudget = false;
+  isBlocked = false;
   /** Number of leases so far, if the runs use budgets. */
   leases = 0;
 
-  constructor(index: number, app: App, processor: string, needsArtifacts = false, route?: Route) {
+  readonly #values: ValueLines;
+
+  constructor(values: ValueLines, index: number, app: App, processor: string, needsArtifacts = false, route?: Route) {
+    this.#values = values;
     this.route = route;
     this.needsArtifacts = needsArtifacts;
     this.index = index;
@@ -187,6 +194,16 @@ export class ReadyQueue {
 
   get size(): number {
     return this.#size;
+  }
+
+  /** True if the next run waits for a budget, or all value lines are held. */
+  get lacksBudget(): boolean {
+    return this.isBlocked || (this.#mask === 0 && this.#size > 0);
+  }
+
+  /** The number of runs in the FIFO lists. */
+  get listed(): number {
+    return this.#lists.reduce((sum, { size }) => sum + size, 0);
   }
 
   get isPaused(): boolean {
@@ -217,23 +234,85 @@ export class ReadyQueue {
       this.app.suspectQueues.add(this);
       return;
     }
+    if (this.route !== undefined) this.#values.join(runs, this, row);
     const policy = runs.policyOf(row);
     const line = policy?.key ? this.#lineOf(runs, row, policy.key) : undefined;
-    const isBehind = line !== undefined && (line.isHeld || line.listed >= (policy!.share || 1));
-    const index = 2 * runs.priority.get(row) + (line === undefined ? 0 : 1);
-    const list = isBehind ? line.behind : this.#lists[index]!;
-    if (isBehind) runs.setPlace(row, Place.BEHIND_KEY);
-    else if (line !== undefined) {
-      line.listed++;
-      line.newest = row;
-    }
     // A run whose lease was returned unstarted keeps its place before younger runs.
     const isReturned = runs.lease.get(row) === -1 && runs.started.get(row) !== 0;
-    if (isReturned) list.insertById(runs, row);
-    else list.push(runs, row);
-    if (line?.isHeld) return;
-    this.#mask |= 1 << index;
+    if (line !== undefined && (line.isHeld || line.listed >= (policy!.share || 1))) {
+      runs.setPlace(row, Place.BEHIND_KEY);
+      add(runs, line.behind, row, isReturned);
+      if (line.isHeld) return;
+    } else {
+      if (line !== undefined) {
+        line.listed++;
+        line.newest = row;
+      }
+      this.#enlist(runs, row, line !== undefined, isReturned);
+    }
     this.#grow(1);
+  }
+
+  /** Puts a run that has passed its key's line into its list, or behind the other runs of its value. */
+  #enlist(runs: RunTable, row: number, isKeyed: boolean, isReturned = false): void {
+    const value = this.#valueOf(row);
+    if (value !== undefined && (value.listed !== 0 || value.holds > 0)) {
+      runs.setPlace(row, Place.BEHIND_VALUE);
+      add(runs, value.behind, row, isReturned);
+      return;
+    }
+    if (value !== undefined) value.listed = row;
+    const index = 2 * runs.priority.get(row) + (isKeyed || value !== undefined ? 1 : 0);
+    add(runs, this.#lists[index]!, row, isReturned);
+    this.#mask |= 1 << index;
+  }
+
+  /** The opposite of `#enlist`. The next run of its value goes to the end of the list. */
+  #unlist(runs: RunTable, row: number, isKeyed: boolean): void {
+    const value = this.#valueOf(row);
+    if (value !== undefined && value.listed !== row) {
+      runs.clearPlace(row, Place.BEHIND_VALUE);
+      value.behind.remove(runs, row);
+      return;
+    }
+    const index = 2 * runs.priority.get(row) + (isKeyed || value !== undefined ? 1 : 0);
+    const list = this.#lists[index]!;
+    list.remove(runs, row);
+    if (list.size === 0) this.#mask &= ~(1 << index);
+    if (value === undefined) return;
+    value.listed = 0;
+    if (value.holds === 0) this.#listNext(runs, value, false);
+  }
+
+  #listNext(runs: RunTable, value: ValueLine, isFirst: boolean): void {
+    const row = value.behind.head;
+    if (row === 0) return;
+    runs.clearPlace(row, Place.BEHIND_VALUE);
+    value.behind.remove(runs, row);
+    value.listed = row;
+    const index = 2 * runs.priority.get(row) + 1;
+    const list = this.#lists[index]!;
+    list.insertBefore(runs, row, isFirst ? list.head : 0);
+    this.#mask |= 1 << index;
+  }
+
+  #valueOf(row: number): ValueLine | undefined {
+    return this.route === undefined ? undefined : this.#values.of(row);
+  }
+
+  /** Takes the line's run out of the list, until each call has had its `releaseValue`. */
+  holdValue(runs: RunTable, value: ValueLine): void {
+    const { listed, behind } = value;
+    value.holds++;
+    if (listed === 0) return;
+    this.#unlist(runs, listed, true);
+    runs.setPlace(listed, Place.BEHIND_VALUE);
+    behind.insertBefore(runs, listed, behind.head);
+  }
+
+  /** The line was held when its turn had come, so it goes to the front. */
+  releaseValue(runs: RunTable, value: ValueLine): void {
+    if (--value.holds === 0) this.#listNext(runs, value, true);
   }
 
   #grow(count: number): void {
@@ -253,6 +332,7 @@ export class ReadyQueue {
     line.listed++;
     this.remove(runs, row);
     line.listed--;
+    if (this.route !== undefined) this.#values.join(runs, this, row);
     runs.setPlace(row, Place.BEHIND_KEY);
     line.behind.insertById(runs, row);
     return line;
@@ -263,11 +343,9 @@ export class ReadyQueue {
     line.isHeld = false;
     if (behind.size > 0) this.#grow(behind.size);
     for (let row = behind.head; row !== 0 && line.listed < (runs.policyOf(row)!.share || 1); row = behind.head) {
-      const index = 2 * runs.priority.get(row) + 1;
       runs.clearPlace(row, Place.BEHIND_KEY);
       behind.remove(runs, row);
-      this.#lists[index]!.push(runs, row);
-      this.#mask |= 1 << index;
+      this.#enlist(runs, row, true);
       line.listed++;
       line.newest = row;
     }
@@ -279,6 +357,11 @@ export class ReadyQueue {
    */
   handedBack(runs: RunTable, row: number): void {
     if (isSuspect(runs, row)) return;
+    const value = this.#valueOf(row);
+    if (value !== undefined) {
+      this.#valueHandedBack(runs, row, value);
+      return;
+    }
     const key = runs.policyOf(row)?.key;
     if (this.#lastBack === undefined) this.#wasKeyed = !key;
     this.#lastBack ??= 0;
@@ -302,6 +385,16 @@ export class ReadyQueue {
     const isFirst = after === 0 || runs.priority.get(after) !== priority;
     list.insertBefore(runs, row, isFirst ? list.head : runs.next.get(after));
     this.#lastBack = row;
+  }
+
+  /** The value gets its turn again, with the oldest of its runs that are past their keys. */
+  #valueHandedBack(runs: RunTable, row: number, value: ValueLine): void {
+    const { listed, behind } = value;
+    if (!runs.hasPlace(row, Place.BEHIND_VALUE) || listed === 0 || runs.id.get(listed) < runs.id.get(row)) return;
+    this.holdValue(runs, value);
+    behind.remove(runs, listed);
+    behind.insertById(runs, listed);
+    this.releaseValue(runs, value);
   }
 
   /** Removes a run in order to lease it. This uses up the turn of its list. */
@@ -340,13 +433,11 @@ export class ReadyQueue {
       return;
     }
     const key = runs.policyOf(row)?.key;
-    const index = 2 * runs.priority.get(row) + (key ? 1 : 0);
-    const list = this.#lists[index]!;
     if (this.#lastBack === row) this.#lastBack = runs.previous.get(row);
-    if (!key) list.remove(runs, row);
-    else if (!this.#removeKeyed(runs, row, key, list)) return;
-    if (list.size === 0) this.#mask &= ~(1 << index);
-    if (--this.#size === 0) {
+    if (!key) this.#unlist(runs, row, false);
+    const hasCounted = !key || this.#removeKeyed(runs, row, key);
+    if (this.route !== undefined) this.#values.leave(row);
+    if (hasCounted && --this.#size === 0) {
       const { busy } = this.app;
       const last = busy.pop()!;
       if (last !== this) {
@@ -393,31 +484,43 @@ export class ReadyQueue {
 
   #lineOf(runs: RunTable, row: number, key: string): KeyLine {
     const lines = ((this.#lines ??= [])[runs.priority.get(row)] ??= new LargeMap<string, KeyLine>());
-    let line = lines.get(key);
-    if (line === undefined) lines.set(key, (line = { listed: 0, newest: 0, behind: new RunList(), isHeld: false }));
+    const name = this.#lineName(row, key);
+    let line = lines.get(name);
+    if (line === undefined) lines.set(name, (line = { listed: 0, newest: 0, behind: new RunList(), isHeld: false }));
     return line;
   }
 
+  /** A value that waits must not hold up the runs of other values with the same key. */
+  #lineName(row: number, key: string): string {
+    const value = this.#valueOf(row);
+    return value === undefined ? key : `${value.id}\0${key}`;
+  }
+
   /** Returns false if the run didn't count for the queue's size. */
-  #removeKeyed(runs: RunTable, row: number, key: string, list: RunList): boolean {
+  #removeKeyed(runs: RunTable, row: number, key: string): boolean {
     const line = this.#lineOf(runs, row, key);
     const isListed = !runs.hasPlace(row, Place.BEHIND_KEY);
     if (isListed) {
-      list.remove(runs, row);
+      this.#unlist(runs, row, true);
       const next = line.isHeld ? 0 : line.behind.head;
       if (next !== 0 || line.newest === row) line.newest = next;
       if (next !== 0) {
         runs.clearPlace(next, Place.BEHIND_KEY);
         line.behind.remove(runs, next);
-        list.push(runs, next);
+        this.#enlist(runs, next, true);
       } else line.listed--;
     } else {
       runs.clearPlace(row, Place.BEHIND_KEY);
       line.behind.remove(runs, row);
     }
-    if (line.listed + line.behind.size === 0) this.#lines![runs.priority.get(row)]!.delete(key);
+    if (line.listed + line.behind.size === 0) this.#lines![runs.priority.get(row)]!.delete(this.#lineName(row, key));
     return isListed || !line.isHeld;
   }
+}
+
+function add(runs: RunTable, list: RunList, row: number, isById: boolean): void {
+  if (isById) list.insertById(runs, row);
+  else list.push(runs, row);
 }
 
 const fromUtf8 = new TextDecoder();
@@ -427,6 +530,7 @@ const toUtf8 = new TextEncoder();
 export class ReadyQueues {
   readonly #runs: RunTable;
   readonly apps: Map<number, App> = new Map<number, App>();
+  readonly values: ValueLines = new ValueLines();
   /**
    * The reference-counted queues, each identified by `bytes` and `key`. Normally, `bytes` is the processor's name and
    * `key` is the app's id. If a queue has a route or needs artifacts, `bytes` is a JSON object with the processor,
@@ -434,9 +538,9 @@ export class ReadyQueues {
    */
   readonly table: ByteInterner<ReadyQueue> = new ByteInterner((bytes, key, index) => {
     const text = fromUtf8.decode(bytes);
-    if (key >= 0) return new ReadyQueue(index, this.app(key), text);
+    if (key >= 0) return new ReadyQueue(this.values, index, this.app(key), text);
     const { processor, needsArtifacts, route } = JSON.parse(text) as ReadyQueue;
-    return new ReadyQueue(index, this.app(-key - 1), processor, needsArtifacts, route);
+    return new ReadyQueue(this.values, index, this.app(-key - 1), processor, needsArtifacts, route);
   });
 
   constructor(runs: RunTable) {
@@ -479,7 +583,12 @@ export class ReadyQueues {
 
   /** Gives the run the queue for the budgets of its policy. The run must not be in a queue. */
   routeBudgets(row: number): void {
-    this.#reroute(row, withBudgets(this.of(row).route, this.#runs.policyOf(row)!));
+    this.routeStep(row, this.of(row).route?.stepBudgets);
+  }
+
+  /** Like `routeBudgets`, with this `Route.stepBudgets`. */
+  routeStep(row: number, stepBudgets: readonly string[] | undefined): void {
+    this.#reroute(row, withBudgets(this.of(row).route, this.#runs.policyOf(row), stepBudgets));
   }
 
   /** Gives the run a queue that the budget's throttle holds. The run must not be leased or in a queue. */

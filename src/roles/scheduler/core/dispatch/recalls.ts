@@ -106,7 +106,7 @@ export class Recalls {
   isControlled(row: number): boolean {
     const { runs, queues, jobs } = this.#state;
     const { app, isPaused } = queues.of(row);
-    if (this.#state.budgets.usesOf(row).length > 0) return true;
+    if (this.#state.budgets.usesOf(row).length > 0 || this.#state.budgets.stakeOf(row).length > 0) return true;
     if (this.#state.throttles.holds(row)) return true;
     return isPaused || app.limitedAt > 0 || (runs.job.get(row) !== 0 && jobs.at(runs.job.get(row)).limitedAt > 0);
   }
@@ -159,7 +159,7 @@ export class Recalls {
     if (app.id !== appId) return 0;
     if (!limits) return isPaused ? Number.POSITIVE_INFINITY : 0;
     if (budget)
-      return this.#state.budgets.chargesOf(row).find((each) => each.budget.name === budget)?.budget.limitedAt ?? 0;
+      return this.#state.budgets.stakeOf(row).find((each) => each.budget.name === budget)?.budget.limitedAt ?? 0;
     if (!name) return app.limitedAt;
     const job = runs.job.get(row) === 0 ? undefined : jobs.at(runs.job.get(row));
     return job?.name === name ? job.limitedAt : 0;

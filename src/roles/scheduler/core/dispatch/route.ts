@@ -22,8 +22,10 @@ export interface Route {
   readonly bucket: number;
   /** Set if only workers with `takes_steps` may get the runs. 'resumed': the runs go on after a suspension. */
   readonly steps?: 'stored' | 'resumed' | undefined;
-  /** The names of the budgets that the runs use, sorted. Undefined if they use none. See budgets/budget-turns.ts. */
+  /** The names of the budgets that a lease needs, sorted. Undefined if there are none. See budgets/budget-turns.ts. */
   readonly budgets?: readonly string[] | undefined;
+  /** Those of `budgets` that the lease pays for a step. See `RunReport.awaited_step`. */
+  readonly stepBudgets?: readonly string[] | undefined;
   /** A budget that the runs don't use, but have throttled. They wait while it is throttled, and take nothing of it. */
   readonly throttledBudget?: string | undefined;
 }
@@ -38,9 +40,15 @@ export function withSteps(route: Route | undefined, steps: Route['steps']): Rout
   return normalized({ ...route, steps });
 }
 
-/** Returns the route with the budgets of `policy`. */
-export function withBudgets(route: Route | undefined, policy: taskd.RunPolicy): Route | undefined {
-  return normalized({ ...route, budgets: budgetsOf(policy) });
+/** Returns the route with the budgets of `policy`, and those of an awaited step. */
+export function withBudgets(
+  route: Route | undefined,
+  policy: taskd.RunPolicy | undefined,
+  stepBudgets: readonly string[] | undefined,
+): Route | undefined {
+  const own = policy && budgetsOf(policy);
+  const budgets = stepBudgets === undefined ? own : [...new Set([...(own ?? []), ...stepBudgets])].sort();
+  return normalized({ ...route, budgets, stepBudgets });
 }
 
 export function withThrottledBudget(route: Route | undefined, throttledBudget: string): Route | undefined {
@@ -54,14 +62,15 @@ export function heldBy(route: Route | undefined): readonly string[] | undefined 
 
 /** A queue is identified by the JSON of its route, so the fields must always have the same order. */
 function normalized(route: Partial<Route>): Route | undefined {
-  const { strategy = '', tags = [], worker = '', zone = '', bucket = 0, steps, budgets, throttledBudget } = route;
+  const { strategy = '', tags = [], worker = '', zone = '', bucket = 0 } = route;
+  const { steps, budgets, stepBudgets, throttledBudget } = route;
   const isPlain =
     (steps ?? budgets ?? throttledBudget) === undefined &&
     strategy === '' &&
     worker === '' &&
     zone === '' &&
     tags.length === 0;
-  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets, throttledBudget };
+  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets, stepBudgets, throttledBudget };
 }
 
 function budgetsOf({ uses }: taskd.RunPolicy): string[] | undefined {

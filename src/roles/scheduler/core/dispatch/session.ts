@@ -211,13 +211,18 @@ export class Session {
   get inUse(): number {
     if (this.#batches === undefined) return this.#credit.inUse;
     let inUse = this.#credit.inUse + this.#batchLeases;
-    for (const { full } of this.#batches.values()) inUse -= full;
+    for (const { counted } of this.#batches.values()) inUse -= counted;
     return inUse;
   }
 
   /** Undefined unless the worker runs the queue's processor in batches. */
   batchOf(queue: ReadyQueue): BatchCredit | undefined {
     return this.#batches?.get(queue.processor);
+  }
+
+  /** See `BatchCredit.waits`. */
+  batchWaits(processor: string, change: 1 | -1): void {
+    this.#batches?.get(processor)?.waits(change);
   }
 
   /** True if the worker may get the runs of this queue. */
@@ -263,7 +268,9 @@ export class Session {
     if (queue === undefined) return this.#batchLeases > 0 || this.#credit.hasRoom(monoMs);
     const batch = this.batchOf(queue);
     if (batch === undefined) return this.#credit.hasRoom(monoMs);
-    return this.#batchLeases < batchLeasesMax && (batch.isIncomplete || this.#credit.hasRoom(monoMs));
+    return (
+      this.#batchLeases < batchLeasesMax && (batch.isIncomplete || (!batch.isWaiting && this.#credit.hasRoom(monoMs)))
+    );
   }
 
   /**

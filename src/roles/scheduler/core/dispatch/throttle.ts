@@ -21,6 +21,16 @@ export class Throttle implements Due {
     this.name = name;
   }
 
+  /** True if it holds one value of a budget. See `Budget.throttleName`. */
+  get isOfValue(): boolean {
+    return this.scope === 'budget' && this.name.includes('\0');
+  }
+
+  /** For the scope 'budget': the budget's name. */
+  get budget(): string {
+    return this.name.split('\0')[0]!;
+  }
+
   get order(): number {
     return this.cause;
   }

@@ -5,4 +5,6 @@ export function keyHash(key: string): string {
   return `\0${Buffer.from(digestOf(Buffer.from(key))).toString('base64url', 0, 18)}`;
 }
 
-export const isKeyHash = (text: string): boolean => text.length === 25 && text.charCodeAt(0) === 0;
+export const keyHashLength = 25;
+
+export const isKeyHash = (text: string): boolean => text.length === keyHashLength && text.charCodeAt(0) === 0;

@@ -159,8 +159,11 @@ export class JobChanges {
   }
 
   #setLimits(row: number, job: Job): void {
-    const { key, concurrency, rate, share, uses } = policyOf(this.#state, job);
-    this.#setPolicy(row, { ...this.#state.runs.policyOf(row), key, concurrency, rate: rate ?? null, share, uses });
+    const { key, concurrency, rate, share, uses: given } = policyOf(this.#state, job);
+    const before = this.#state.runs.policyOf(row);
+    // A run keeps its labels, and could never start under a budget whose label it lacks.
+    const uses = this.#state.budgets.lackedLabel(row, given) === undefined ? given : (before?.uses ?? []);
+    this.#setPolicy(row, { ...before, key, concurrency, rate: rate ?? null, share, uses });
     this.#state.queues.routeBudgets(row);
   }
 

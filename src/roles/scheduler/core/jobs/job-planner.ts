@@ -275,7 +275,7 @@ export class JobPlanner {
     return (
       (put.policy == null ? '' : runPolicyProblem(put.policy as taskd.RunPolicy, true)) ||
       jobPolicyProblem(policy, put.cron, put.name) ||
-      this.#state.budgets.problem(this.#state.queues.app(job.appId), put.policy) ||
+      this.#state.budgets.problem(this.#state.queues.app(job.appId), put.policy?.uses, put.policy?.labels ?? []) ||
       (missing === undefined ? '' : `the app has no calendar ${missing}: create the calendar first`)
     );
   }

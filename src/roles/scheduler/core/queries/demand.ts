@@ -1,6 +1,6 @@
 /** An app's *demand* is the number of worker slots that its runs could use now. Autoscalers read it as a metric. */
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Budget } from '../budgets/budget.js';
+import type { Budget, Charge } from '../budgets/budget.js';
 import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
 import { Place } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
@@ -8,6 +8,7 @@ import type { ShardState } from '../shard-state.js';
 const { RunState } = taskd;
 /** Under a rate limit, count the runs that may start within this time. A new worker needs about as long to arrive. */
 const horizonMs = 60_000;
+const sampledLinesMax = 256;
 
 /** Yields the demand of each app in this shard. Doesn't visit the runs of a backlog. */
 export function* demands(state: ShardState): Iterable<readonly [appId: number, slots: number]> {
@@ -48,9 +49,36 @@ function startable(state: ShardState, { busy, suspectQueues, limits }: App, unsp
 }
 
 /** How many runs of the queue its budgets allow, if all cost as much as the first. Adds their costs to `taken`. */
-function withinBudgets({ budgets, logClock }: ShardState, queue: ReadyQueue, taken: Map<Budget, number>): number {
-  const charges = budgets.chargesOf(queue.first() || queue.suspects.head);
-  let count = queue.size + queue.suspects.size;
+function withinBudgets(state: ShardState, queue: ReadyQueue, taken: Map<Budget, number>): number {
+  const first = queue.first() || queue.suspects.head;
+  if (first === 0) return 0;
+  const charges = state.budgets.chargesOf(first);
+  const shared = charges.filter(({ budget }) => budget.whole === undefined);
+  const hasValues = shared.length < charges.length && queue.size > 0;
+  const count = (hasValues ? withinAccounts(state, queue, taken) : queue.size) + queue.suspects.size;
+  return within(state, shared, count, taken);
+}
+
+/** How many runs the accounts of the queue's value lines allow. Estimates that from the first lines if there are many. */
+function withinAccounts(state: ShardState, queue: ReadyQueue, taken: Map<Budget, number>): number {
+  const { runs, queues, budgets } = state;
+  let [lines, count] = [0, 0];
+  for (const row of queue.first() === 0 ? [] : queue.startingWith(runs, queue.first())) {
+    const charges = budgets.chargesOf(row).filter(({ budget }) => budget.whole !== undefined);
+    count += within(state, charges, queues.values.of(row)!.size, taken);
+    if (++lines === sampledLinesMax) return Math.min(queue.size, Math.round((count * queue.listed) / lines));
+  }
+  return count;
+}
+
+/** How many of `most` runs with these charges there is room for. Adds their costs to `taken`. */
+function within(
+  { logClock }: ShardState,
+  charges: readonly Charge[],
+  most: number,
+  taken: Map<Budget, number>,
+): number {
+  let count = most;
   for (const { budget, cost, rateCost } of charges) {
     const { concurrency, rate, inUse, window } = budget;
     let room = concurrency === 0 ? Number.POSITIVE_INFINITY : concurrency - inUse;

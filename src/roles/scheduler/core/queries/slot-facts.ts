@@ -67,7 +67,7 @@ export class SlotFacts {
     if (row === 0 || !runs.isLive(row) || detached.has(row)) return undefined;
     if (deadlines.applies(row) && (!runs.isLeased(row) || this.#owner.starts.isWaiting(row))) return undefined;
     const queue = queues.of(row);
-    const charges = this.#state.budgets.chargesOf(row);
+    const charges = this.#state.budgets.stakeOf(row);
     if (runs.isLeased(row)) {
       const { workerId } = workers.at(runs.worker.get(row));
       return { queue, lease: { token: runs.lease.get(row), workerId }, charges, awaited: [] };

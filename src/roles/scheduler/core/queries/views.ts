@@ -3,7 +3,7 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { budgetViews } from '../budgets/budget-views.js';
+import { type BudgetQuery, budgetViews } from '../budgets/budget-views.js';
 import type { Control } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
@@ -265,10 +265,10 @@ export class Views {
     return this.#state.queues.apps.get(appId);
   }
 
-  /** Describes the app's budget with this name, or all its budgets if the name is empty. */
-  budgetsOf(appId: number, monoMs: number, name = ''): taskd.BudgetView.$Properties[] {
+  /** Describes all of the app's budgets, unless `query` selects one or its values. */
+  budgetsOf(appId: number, monoMs: number, query: BudgetQuery = {}): taskd.BudgetView.$Properties[] {
     const app = this.#state.queues.apps.get(appId);
-    return app === undefined ? [] : budgetViews(app, name, this.logTimeMs(monoMs));
+    return app === undefined ? [] : budgetViews(this.#state, this.#owner.payments, app, query, this.logTimeMs(monoMs));
   }
 
   throttleCount(appId: number, scope: ThrottleScope): number {

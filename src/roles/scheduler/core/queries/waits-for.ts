@@ -20,7 +20,7 @@ const { RunState, StepKind } = taskd;
 /** How many of a suspended run's waits are named. */
 const namedWaitsMax = 3;
 
-/** Returns undefined while the run's processor executes. */
+/** Returns undefined while the run's processor executes, and none of its steps waits for a budget. */
 export function waitReason(state: ShardState, owner: Owner, row: number): OwnReason | undefined {
   const first = (state.queues.of(row).isPaused && pauseReason(state, owner, row)) || obstacle(state, owner, row);
   if (!state.runs.hasTrait(row, Trait.COMPENSATES) || state.runs.isCancelledByCaller(row)) return first;
@@ -40,13 +40,14 @@ function pauseReason(state: ShardState, owner: Owner, row: number): OwnReason | 
 }
 
 function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | undefined {
-  const { runs, jobs, workers, gates } = state;
+  const { runs, jobs, workers } = state;
   const runState = runs.state.get(row);
   if (state.detached.has(row)) return { code: 'callback' };
   const isHeld = runState === RunState.READY ? owner.heldRuns.holds(row) : owner.heldRuns.hasRefused(row);
   if (isHeld) return { code: 'stepMemory' };
   if (runState === RunState.RUNNING) {
-    if (!owner.starts.isWaiting(row)) return undefined;
+    const payment = owner.payments.waitReason(row);
+    if (payment !== undefined || !owner.starts.isWaiting(row)) return payment;
     if (state.throttles.holds(row)) return state.throttles.waitReason(row);
     const { workerId } = workers.at(runs.worker.get(row));
     const sessions = owner.router.serving(state.queues.of(row)).filter(({ info }) => info.workerId === workerId);
@@ -64,7 +65,15 @@ function obstacle(state: ShardState, owner: Owner, row: number): OwnReason | und
   if (runState === RunState.RETRY_WAIT) return { code: 'retry', attempt: runs.attempts.get(row) };
   if (state.journals.awaitsChildren(row)) return { code: 'childrenStop' };
   if (state.journals.isSuspended(row)) return stepsReason(state.journals.of(row)!);
-  if (runState === RunState.SCHEDULED) return timeReason(state, row);
+  const step = state.journals.of(row)?.awaitedStep?.name;
+  if (runState === RunState.SCHEDULED) return step ? { code: 'stepPaymentRetry', name: step } : timeReason(state, row);
+  const first = readyReason(state, owner, row);
+  const isOfStep = step && state.queues.of(row).route?.stepBudgets?.includes(first['budget'] as string);
+  return isOfStep ? { code: 'stepPayment', name: step, first } : first;
+}
+
+function readyReason(state: ShardState, owner: Owner, row: number): OwnReason {
+  const { runs, gates } = state;
   const throttle = state.throttles.waitReason(row);
   if (throttle !== undefined) return throttle;
   if (runs.hasMark(row, Mark.OFF_QUEUE)) return { code: 'leaseStored' };

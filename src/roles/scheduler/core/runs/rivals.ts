@@ -61,7 +61,7 @@ export function skippedFor(
   if (overlapOf(value, fields) !== Overlap.OVERLAP_SKIP || state.rules < replayRulesBudgets) return undefined;
   if (keysProblem(fields) !== '') return undefined;
   const { policy, problem } = checkedPolicy(value.subarray(fields.policy.start, fields.policy.end), 0);
-  if (problem !== '' || state.budgets.problem(app, policy) !== '') return undefined;
+  if (problem !== '' || state.budgets.problem(app, policy.uses, policy.labels) !== '') return undefined;
   // A cancelled run won't do the work.
   for (const row of state.lines.rivals(app, processor, policy.key)) {
     if (!isCancelled(state, row)) return state.runs.id.get(row);

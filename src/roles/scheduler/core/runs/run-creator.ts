@@ -287,7 +287,7 @@ export class RunCreator {
     const { budgets, queues, jobs } = this.#state;
     // The replay takes its budgets from a job that is in force.
     const followsJob = runs.job.get(dead) !== 0 && jobs.at(runs.job.get(dead)).isInForce;
-    const misfit = followsJob ? '' : budgets.problem(queues.of(dead).app, runs.policyOf(dead));
+    const misfit = followsJob ? '' : budgets.problem(queues.of(dead).app, runs.policyOf(dead)?.uses, dead);
     if (misfit !== '') {
       verdicts.set(id, { accepted: false, code: ErrorCode.INVALID, message: misfit });
       return false;
@@ -476,7 +476,7 @@ export class RunCreator {
   }
 
   /**
-   * Gives the run the labels of a submission, if that has any. This needs no replay rules: labels decide nothing, and a
+   * Gives the run the labels of a submission, if that has any. This needs no replay rules: only a budget with `per` reads them, and a
    * run with labels may reach an extra shard, or a child's shard, a moment before that has the new rules.
    */
   #applyLabels(row: number, value: Uint8Array): LabelledPolicy | undefined {
@@ -503,7 +503,7 @@ export class RunCreator {
     const index = end === start ? 0 : runs.policies.intern(rest ?? value, start, end, 0);
     let problem = index === 0 ? '' : runs.policies.problem(index);
     if (problem === '' && index !== 0) {
-      problem = this.#state.budgets.problem(app, runs.policies.at(index));
+      problem = this.#state.budgets.problem(app, runs.policies.at(index).uses, row);
       // A scheduler of 0.3.0 that loads this state rejects the submit only if it finds this verdict.
       if (problem !== '') this.#state.refuse(runs.id.get(row), ErrorCode.INVALID, problem);
     }

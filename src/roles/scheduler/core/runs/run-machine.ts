@@ -18,6 +18,7 @@
  * with stored steps ─RunCancel─▶ READY instead of CANCELLED, to compensate (see steps/compensations.ts)
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
  * RUNNING ─RunReport: suspended─▶ SCHEDULED ─an entry, or RunWoken─▶ READY (no attempt used; see steps/)
+ * RUNNING ─RunReport: suspended, with an awaited step─▶ READY, for the step's budgets (no attempt used)
  * RUNNING ─RunReport: throttled─▶ READY (no attempt used; see throttles.ts)
  * RUNNING ─RunReport: detached─▶ RUNNING, without a worker (see detached-leases.ts)
  * ```
@@ -34,12 +35,14 @@ import {
   replayRulesDetached,
   replayRulesFirst,
   replayRulesGateway,
+  replayRulesPayments,
   replayRulesStops,
   replayRulesTiming,
   replayRulesTogether,
 } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
+import { isAwaitable } from '../budgets/payment-rules.js';
 import {
   type LeasedFields,
   newLeasedFields,
@@ -156,7 +159,7 @@ export class RunMachine {
     this.waiting.setState(row, RunState.RUNNING);
     workers.at(worker).unclaimed.push(runs, row);
     this.#state.gates.countLease(row, appendMs);
-    if (runs.policy.get(row) !== 0) this.#state.budgets.leased(row, appendMs);
+    this.#state.budgets.leased(row, appendMs);
     return true;
   }
 
@@ -356,7 +359,7 @@ export class RunMachine {
     const { runs, journals, compensations } = this.#state;
     compensations.add(row);
     runs.due.set(row, Math.min(runs.due.get(row), appendMs));
-    if (journals.isSuspended(row)) this.steps.wake(row, appendMs);
+    if (journals.isSuspended(row) || this.steps.awaitsBudgets(row)) this.steps.wake(row, appendMs);
     else if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED)) {
       this.waiting.stopWaiting(row);
       this.waiting.due(row);
@@ -482,13 +485,17 @@ export class RunMachine {
    * The run waits for its next entry, or is ready at once if there is nothing to wait for. If that happens too often
    * without a new entry, the lease counts as lost. So a worker that only ever suspends can't keep the run busy for ever.
    */
-  #suspend(row: number, { knownEntries, isReady }: ReportFields, offset: number, appendMs: number): void {
-    const { runs, journals, hasResumptions } = this.#state;
+  #suspend(row: number, report: ReportFields, offset: number, appendMs: number): void {
+    const { runs, journals, hasResumptions, rules } = this.#state;
+    const { knownEntries, isReady, awaitedStep } = report;
     const journal = journals.ensure(row);
     if (hasResumptions) journal.saw(knownEntries);
     const hasWork = hasResumptions && (isReady || journal.isWoken);
-    const mustWait = journal.waits !== undefined && knownEntries === journal.length && !hasWork;
-    if (!mustWait && journal.idleSuspensions >= stopsMax) {
+    const isIdle = knownEntries === journal.length && !hasWork;
+    const awaitsBudgets =
+      isIdle && awaitedStep !== undefined && rules >= replayRulesPayments && isAwaitable(awaitedStep);
+    const mustWait = isIdle && journal.waits !== undefined;
+    if (!mustWait && !awaitsBudgets && journal.idleSuspensions >= stopsMax) {
       runs.abandoned.set(row, runs.abandoned.get(row) + 1);
       this.#lose(row, offset, appendMs);
       return;
@@ -498,7 +505,8 @@ export class RunMachine {
     if (!journal.isWoken) this.#state.outputs.suspended(row);
     this.#endLease(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
-    if (mustWait) {
+    if (awaitsBudgets) this.steps.awaitBudgets(row, awaitedStep, appendMs);
+    else if (mustWait) {
       journal.isSuspended = true;
       this.waiting.setState(row, RunState.SCHEDULED);
     } else {
@@ -555,22 +563,24 @@ export class RunMachine {
 
   /** Like `#endLease`, and gives back what the lease has taken from rates. */
   #endUnstartedLease(row: number): void {
-    this.#state.budgets.refund(row);
-    this.#endLease(row);
+    this.#endLease(row, true);
     this.#state.gates.refund(row);
   }
 
-  #endLease(row: number): void {
+  #endLease(row: number, isUnstarted = false): void {
     this.#releaseHolder(row);
     this.#state.outputs.leaseEnded(row);
+    this.#state.budgets.leaseEnded(row, isUnstarted);
     const journal = this.#state.journals.edit(row);
     if (journal !== undefined) {
       journal.stored = undefined;
       journal.isWoken = false;
+      // The next lease can pay for the step instead, unless the run has got other work.
+      const isAsBefore = isUnstarted && this.#state.runs.state.get(row) === RunState.RUNNING;
+      if (!isAsBefore || journal.awaitedStep === undefined) this.steps.stopAwaitingBudgets(row);
     }
     if (this.#state.runs.policy.get(row) === 0) return;
     this.#state.gates.leaseEnded(row);
-    this.#state.budgets.leaseEnded(row);
     this.#state.deadlines.leaseEnded(row);
   }
 

@@ -69,6 +69,8 @@ export const Place = {
   HELD: 8,
   /** The run has kept its permit through a suspension, and has no lease. See gates.ts. */
   RESTING: 16,
+  /** The run is in a ready queue, in `ValueLine.behind`. */
+  BEHIND_VALUE: 32,
   /** The run is in `ReadyQueue.aside`. */
   ASIDE: 128,
 } as const;

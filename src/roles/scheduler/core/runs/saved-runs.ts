@@ -161,8 +161,11 @@ function link(state: ShardState, row: number): void {
   if (state.detached.has(row)) state.detached.add(row);
   else workers.at(worker).unclaimed.push(runs, row);
   if (runs.policy.get(row) !== 0) state.gates.leased(row);
-  state.budgets.leased(row);
+  state.budgets.restored(row);
 }
+
+/** Where due runs wait if they aren't in a list of their queue, from the nearest to the farthest. */
+const laterPlaces = [Place.BEHIND_VALUE, Place.BEHIND_KEY, Place.AT_GATE];
 
 /**
  * Returns three lists of run ids for a checkpoint: due runs in the order of their queues, dead letters from oldest to
@@ -173,13 +176,13 @@ function link(state: ShardState, row: number): void {
  */
 function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.SavedOrder.$Properties | undefined> {
   const { runs, deadLetters, ended, journals } = state;
-  const heads = Array.from({ length: 4 }, () => new NumberList());
+  const heads = Array.from({ length: 5 }, () => new NumberList());
   yield* eachBelow(rows.length, (i) => {
     const head = rows[i]!;
     if (runs.previous.get(head) !== 0) return;
     const isDue = runs.state.get(head) === RunState.READY || runs.hasPlace(head, Place.HELD);
     if (!isDue && !runs.hasFlag(head, Flag.PARKED)) return;
-    const stage = runs.hasPlace(head, Place.AT_GATE) ? 3 : runs.hasPlace(head, Place.BEHIND_KEY) ? 2 : 1;
+    const stage = 2 + laterPlaces.findIndex((place) => runs.hasPlace(head, place));
     heads[runs.hasMark(head, Mark.OFF_QUEUE) ? 0 : stage]!.push(head);
   });
   const due: number[] = [];

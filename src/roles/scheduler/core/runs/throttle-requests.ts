@@ -9,6 +9,7 @@ import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
+import { missingLabel } from '../budgets/budget-ledger.js';
 import type { ShardState } from '../shard-state.js';
 import { leasedRow } from '../steps/step-requests.js';
 
@@ -22,23 +23,42 @@ export interface CheckedThrottles {
   readonly answers: taskd.StoredThrottle.$Properties[];
 }
 
-export function unknownBudget(name: string): string {
-  const problem = `Throttled names the budget "${name.slice(0, nameLengthMax)}", which the app doesn't have`;
-  return `${problem}: create it, or omit the name`;
+/** Returns the `per` of a budget in the app's home shard, or undefined if there is no such budget. */
+export type BudgetLookup = (name: string) => string | undefined;
+
+/**
+ * Checks the budget that a run throttles, and returns the name for the record. An extra shard has no budgets, so its replay
+ * can't find the run's value. There, the record has the name of the value's throttle.
+ */
+export function throttledBudget(
+  { queues, budgets }: ShardState,
+  row: number,
+  name: string,
+  lookUp: BudgetLookup,
+): { readonly name: string } | { readonly problem: string } {
+  const per = lookUp(name);
+  const about = `Throttled names the budget "${name.slice(0, nameLengthMax)}"`;
+  if (per === undefined) return { problem: `${about}, which the app doesn't have: create it, or omit the name` };
+  if (per === '' || row === 0) return { name };
+  const own = budgets.throttleName(row, name, per);
+  if (own === undefined) return { problem: `${about}, but ${missingLabel(name, per)}` };
+  return { name: queues.of(row).app.budgets.has(name) ? name : own };
 }
 
 export function checkThrottles(
   state: ShardState,
-  app: { readonly id: number; hasBudget(name: string): boolean },
+  app: { readonly id: number; readonly lookUp: BudgetLookup },
   throttles: readonly taskd.RunThrottle[],
   elapsedMs: number,
 ): CheckedThrottles {
   if (state.rules < replayRulesBudgets) return { records: [], answers: [] };
   const longest = new Map<string, taskd.RunThrottle.$Properties>();
-  const answers = throttles.map(({ run, token, budget, delayMs }) => {
+  const answers = throttles.map(({ run, token, budget: given, delayMs }) => {
     const row = leasedRow(state, app.id, { run, token });
     if (row === 0) return { code: ErrorCode.CONFLICT, message: 'the lease has ended' };
-    if (budget !== '' && !app.hasBudget(budget)) return { code: ErrorCode.INVALID, message: unknownBudget(budget) };
+    const checked = given === '' ? { name: '' } : throttledBudget(state, row, given, app.lookUp);
+    if ('problem' in checked) return { code: ErrorCode.INVALID, message: checked.problem };
+    const budget = checked.name;
     const { id, dueMs } = state.throttles.lookUp(row, budget);
     const leftMs = Math.max(0, dueMs - elapsedMs);
     if (delayMs <= Math.max(leftMs, longest.get(id)?.delayMs ?? 0)) return {};

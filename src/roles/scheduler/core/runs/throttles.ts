@@ -1,20 +1,25 @@
 /**
- * A *throttle* holds back the runs of one budget, key or processor, because a service has said "not now".
+ * A *throttle* holds back the runs of one budget, key or processor, because a service has said "not now". If the budget has
+ * `per`, it holds only those of one value, and has the `throttleName` of that account.
  *
  * Only records change throttles: a RunReport, a RunThrottle or a ThrottleCopy begins or prolongs one, and a ThrottleEnded
  * or a RunHurry ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer
  * follows `LogClock.elapsedMs`, so setting a wall clock neither shortens nor prolongs a throttle.
  *
  * A held run is READY, and keeps its due time and its permit. To begin or end a throttle costs the same whatever the
- * backlog: the queues of a processor or a budget are skipped, and a key's line stays out of its queue.
+ * backlog: the queues of a processor or a budget are skipped, and the line of a key or a value stays out of its queue.
  */
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
+import type { LabelList } from '../../../../model/labels.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { DueHeap } from '../../../../runtime/due-heap.js';
+import type { Charge } from '../budgets/budget.js';
+import type { BudgetLedger } from '../budgets/budget-ledger.js';
 import type { App, KeyLine, ReadyQueue, ReadyQueues } from '../dispatch/ready-queue.js';
 import { heldBy } from '../dispatch/route.js';
 import { AppThrottles, Throttle, type ThrottleScope } from '../dispatch/throttle.js';
+import type { ValueLine } from '../dispatch/value-lines.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { LogClock } from './rate-window.js';
 import type { RunList } from './run-list.js';
@@ -27,6 +32,7 @@ const shownMax = 20;
 interface ThrottleState {
   readonly runs: RunTable;
   readonly queues: ReadyQueues;
+  readonly budgets: BudgetLedger;
   readonly logClock: LogClock;
   readonly appendMs: number;
   readonly observer: { throttled(throttle: Throttle): void };
@@ -47,6 +53,8 @@ export class Throttles {
   readonly #byVersion = new Map<number, Throttle>();
   /** The lines that the throttles of keys hold, and the queue of each. */
   readonly #lines = new Map<Throttle, Map<KeyLine, ReadyQueue>>();
+  /** The same for the throttles of values. */
+  readonly #valueLines = new Map<Throttle, Map<ValueLine, ReadyQueue>>();
   readonly #hashes = new WeakMap<taskd.RunPolicy, string>();
   /** Undefined unless this process owns the shard. */
   #timers: DueHeap<Throttle> | undefined;
@@ -73,14 +81,19 @@ export class Throttles {
   }
 
   #targetOf(row: number, budget: string): Pick<Throttle, 'scope' | 'name'> {
-    if (budget !== '') return { scope: 'budget', name: budget };
+    // The owner refuses the name of a budget whose label the run lacks, but a worker may write its report itself.
+    const name = budget === '' ? undefined : this.#state.budgets.throttleName(row, budget);
+    if (name !== undefined) return { scope: 'budget', name };
     const key = this.#keyOf(row);
     if (key !== undefined) return { scope: 'key', name: key };
     return { scope: 'processor', name: this.#state.queues.of(row).processor };
   }
 
   copied({ appId, isBudget, name, leftMs }: taskd.ThrottleCopy, offset: number): boolean {
-    this.#prolong(this.#state.queues.app(appId), { scope: isBudget ? 'budget' : 'processor', name }, leftMs, offset);
+    const app = this.#state.queues.app(appId);
+    // The other shard could not tell which value was meant.
+    if (isBudget && app.budgets.get(name)?.per) return false;
+    this.#prolong(app, { scope: isBudget ? 'budget' : 'processor', name }, leftMs, offset);
     return true;
   }
 
@@ -145,6 +158,8 @@ export class Throttles {
     if (app.throttles!.size === 0) app.throttles = undefined;
     for (const [line, queue] of this.#lines.get(throttle) ?? []) queue.releaseLine(this.#state.runs, line);
     this.#lines.delete(throttle);
+    for (const [line, queue] of this.#valueLines.get(throttle) ?? []) queue.releaseValue(this.#state.runs, line);
+    this.#valueLines.delete(throttle);
   }
 
   // Queries.
@@ -156,7 +171,8 @@ export class Throttles {
   covers({ appId, scope, name }: Throttle, row: number): boolean {
     const queue = this.#state.queues.of(row);
     if (queue.app.id !== appId) return false;
-    if (scope === 'budget') return heldBy(queue.route)?.includes(name) === true;
+    if (scope === 'budget')
+      return [heldBy(queue.route), this.#state.budgets.throttleNames(row)].some((names) => names?.includes(name));
     return name === (scope === 'key' ? this.#keyOf(row) : queue.processor);
   }
 
@@ -173,13 +189,28 @@ export class Throttles {
   waitReason(row: number): OwnReason | undefined {
     const throttle = this.#of(row);
     if (throttle === undefined) return undefined;
-    const { scope, name, untilMs } = throttle;
-    // biome-ignore lint/style/noRestrictedGlobals: this formats a time, and reads no clock
-    const time = new Date(untilMs).toISOString();
+    const { scope, name } = throttle;
+    if (scope === 'budget') return this.#budgetReason(throttle, row);
+    const time = endOf(throttle);
     if (scope === 'key') return { code: 'keyThrottled', key: this.#state.runs.policyOf(row)!.key, time };
-    return scope === 'budget'
-      ? { code: 'budgetThrottled', budget: name, time }
-      : { code: 'processorThrottled', processor: name, time };
+    return { code: 'processorThrottled', processor: name, time };
+  }
+
+  /** Names a throttle that holds a payment, if any. */
+  reasonFor({ throttles }: App, charges: readonly Charge[], labels: LabelList): OwnReason | undefined {
+    const [throttle] = charges.flatMap(({ budget }) => throttles?.budget.get(budget.throttleName) ?? []);
+    return throttle && this.#budgetReason(throttle, labels);
+  }
+
+  #budgetReason(throttle: Throttle, labels: number | LabelList): OwnReason {
+    const { budget } = throttle;
+    return { code: 'budgetThrottled', budget, value: this.#valueOf(throttle, labels), time: endOf(throttle) };
+  }
+
+  /** For the throttle of a value: that value, according to the labels of one of its runs. */
+  #valueOf({ appId, budget, isOfValue }: Throttle, labels: number | LabelList): string | undefined {
+    const per = isOfValue ? this.#state.queues.app(appId).budgets.get(budget)?.per : undefined;
+    return per ? this.#state.budgets.valueIn(labels, per) : undefined;
   }
 
   /** Yields the runs that have left their queues because their key is throttled. No list is empty. */
@@ -189,14 +220,18 @@ export class Throttles {
     }
   }
 
-  /** A key's name is known only while one of its runs waits in a held line. */
+  /** A key or a value is known only while one of its runs waits in a held line. */
   shown({ throttles }: App): taskd.ThrottleView.$Properties[] {
     const shown: taskd.ThrottleView.$Properties[] = [];
     for (const throttle of throttles?.all() ?? []) {
       const { scope, name, untilMs } = throttle;
-      const row = [...(this.#lines.get(throttle)?.keys() ?? [])].find(({ behind }) => behind.size > 0)?.behind.head;
-      const key = row === undefined ? '' : this.#state.runs.policyOf(row)!.key;
-      if (shown.push({ scope, name: scope === 'key' ? key : name, untilMs }) === shownMax) break;
+      const lines = this.#lines.get(throttle) ?? this.#valueLines.get(throttle);
+      const row = [...(lines?.keys() ?? [])].find(({ behind }) => behind.size > 0)?.behind.head;
+      const view: taskd.ThrottleView.$Properties = { scope, name, untilMs };
+      if (scope === 'key') view.name = row === undefined ? '' : this.#state.runs.policyOf(row)!.key;
+      else if (throttle.isOfValue)
+        [view.name, view.value] = [throttle.budget, this.#valueOf(throttle, row ?? []) ?? ''];
+      if (shown.push(view) === shownMax) break;
     }
     return shown;
   }
@@ -205,9 +240,18 @@ export class Throttles {
   #of(row: number): Throttle | undefined {
     const { app, processor, route } = this.#state.queues.of(row);
     if (app.throttles === undefined) return undefined;
-    const found = [app.throttles.processor.get(processor), this.#ofKey(row)];
+    const found = [app.throttles.processor.get(processor), this.#ofKey(row), ...this.#ofValues(row)];
     for (const name of heldBy(route) ?? []) found.push(app.throttles.budget.get(name));
     return found.reduce((a, b) => ((b?.untilMs ?? 0) > (a?.untilMs ?? 0) ? b : a));
+  }
+
+  /** The throttles of the run's values that its queue doesn't name. */
+  #ofValues(row: number): Throttle[] {
+    const { app, route } = this.#state.queues.of(row);
+    const names = app.throttles?.budget.size ? heldBy(route) : undefined;
+    if (names === undefined) return [];
+    const own = this.#state.budgets.throttleNames(row)!;
+    return own.flatMap((name, i) => (name === names[i] ? [] : (app.throttles!.budget.get(name) ?? [])));
   }
 
   #ofKey(row: number): Throttle | undefined {
@@ -246,15 +290,29 @@ export class Throttles {
     this.#timers = undefined;
   }
 
-  /** Checks a queued run just before its lease. If its key is throttled, holds its line and returns false. */
+  /** Checks a queued run just before its lease. If its key or its value is throttled, holds that line and returns false. */
   mayLease(row: number): boolean {
-    const throttle = this.#byVersion.size === 0 ? undefined : this.#ofKey(row);
-    if (throttle === undefined) return true;
+    if (this.#byVersion.size === 0) return true;
+    const throttle = this.#ofKey(row);
+    if (throttle === undefined) return !this.#holdValue(row);
     const queue = this.#state.queues.of(row);
     const lines = this.#lines.get(throttle) ?? new Map<KeyLine, ReadyQueue>();
     for (const line of lines.keys()) if (line.listed + line.behind.size === 0) lines.delete(line);
     this.#lines.set(throttle, lines.set(queue.holdLine(this.#state.runs, row), queue));
     return false;
+  }
+
+  /** Returns false if none of the run's values is throttled. */
+  #holdValue(row: number): boolean {
+    const { runs, queues } = this.#state;
+    const [throttle] = this.#ofValues(row);
+    if (throttle === undefined) return false;
+    const lines = this.#valueLines.get(throttle) ?? new Map<ValueLine, ReadyQueue>();
+    for (const line of lines.keys()) if (line.size === 0) lines.delete(line);
+    const line = queues.values.of(row)!;
+    queues.of(row).holdValue(runs, line);
+    this.#valueLines.set(throttle, lines.set(line, queues.of(row)));
+    return true;
   }
 
   /** The elapsed time at which `takeDue` must be called next. */
@@ -279,4 +337,9 @@ export class Throttles {
     throttle.dueMs = dueMs;
     this.#timers.push(throttle);
   }
+}
+
+function endOf({ untilMs }: Throttle): string {
+  // biome-ignore lint/style/noRestrictedGlobals: this formats a time, and reads no clock
+  return new Date(untilMs).toISOString();
 }

@@ -99,7 +99,8 @@ export class CallMachine {
     }
     if (runs.isLive(row)) return refuse(heldUp);
     if (recencies.isSuperseded(row)) return refuse(superseded);
-    const misfit = rules >= replayRulesTogether ? budgets.problem(queues.of(row).app, runs.policyOf(row)) : '';
+    const misfit =
+      rules >= replayRulesTogether ? budgets.problem(queues.of(row).app, runs.policyOf(row)?.uses, row) : '';
     if (misfit !== '') return refuse(misfit);
     if (!this.#creator.childReplayed(id, row, appendMs)) return refuse(heldUp);
     calls.addGuest(guest);

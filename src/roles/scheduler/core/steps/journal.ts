@@ -65,6 +65,8 @@ export class Journal {
   isResumed = false;
   /** The times of the attempt's first lease, once that has ended and the attempt goes on. */
   began: { readonly dueMs: number; readonly startedMs: number } | undefined;
+  /** See `RunReport.awaited_step`. It counts only while the run's route has `stepBudgets`. */
+  awaitedStep: taskd.AwaitedStep.$Properties | undefined;
   /** True if a RunWoken came during the current lease. */
   isWoken = false;
   /** True if a failure has woken the run since the last entry. */

@@ -144,6 +144,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     compensatesSinceMs: journal.compensatesSinceMs,
     answeredEntries: journal.answeredEntries,
     heldCaller: journal.heldCaller,
+    awaitedStep: journal.awaitedStep ?? null,
     stored: journal.stored ?? null,
     redoSteps: journal.redoSteps ?? null,
     redoIfFailed: journal.redoIfFailed ?? null,
@@ -194,6 +195,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.seenEntries = saved.seenEntries ?? null;
   if (saved.startedMs !== 0) journal.began = { dueMs: saved.dueMs, startedMs: saved.startedMs };
   journal.heldCaller = saved.heldCaller ?? null;
+  journal.awaitedStep = saved.awaitedStep ?? undefined;
   return journal;
 }
 

@@ -8,7 +8,11 @@ import type { Entry, Journal, Wait } from './journal.js';
 import { SmallMap } from './small-map.js';
 import { opensWait, stepRefusal, usageOf } from './step-rules.js';
 
-const { StepKind } = taskd;
+const { RunState, StepKind } = taskd;
+
+/** A run in an extra shard tries again to pay for its step after this time, which doubles up to the maximum. */
+const payAgainMsMin = 250;
+const payAgainMsMax = 60_000;
 
 /** Applies the records that add entries to journals. `RunMachine` applies the report that suspends a run. */
 export class StepMachine {
@@ -109,12 +113,51 @@ export class StepMachine {
     this.add(row, entry);
   }
 
-  /** Makes the run READY if it is suspended, unless its cancelled children are still at work. */
+  /**
+   * Makes the run READY if it is suspended, unless its cancelled children are still at work. A run that awaits budgets
+   * for a step no longer does, because it has other work.
+   */
   wake(row: number, appendMs: number): void {
-    const { journals } = this.#state;
-    if (!journals.isSuspended(row) || journals.awaitsChildren(row)) return;
+    const { runs, journals } = this.#state;
+    if (journals.isSuspended(row) ? journals.awaitsChildren(row) : !this.awaitsBudgets(row)) return;
+    if (runs.isLeased(row)) {
+      journals.ensure(row).awaitedStep = undefined;
+      return;
+    }
     this.#waiting.stopWaiting(row);
+    this.stopAwaitingBudgets(row);
     this.#waiting.startSoon(row, appendMs);
+  }
+
+  awaitsBudgets(row: number): boolean {
+    const { journals } = this.#state;
+    return journals.isResumed(row) && journals.of(row)!.awaitedStep !== undefined;
+  }
+
+  /**
+   * Lets a run whose lease has just ended wait for the budgets of a step. Only the app's home shard has budgets. In
+   * another, the run can't wait in their line, so its worker asks again later.
+   */
+  awaitBudgets(row: number, step: taskd.AwaitedStep, appendMs: number): void {
+    const { journals, queues } = this.#state;
+    const journal = journals.ensure(row);
+    const names = step.uses.map(({ name }) => name!);
+    journal.awaitedStep = step;
+    if (names.every((name) => queues.of(row).app.budgets.has(name))) {
+      queues.routeStep(row, names);
+      this.#waiting.startSoon(row, appendMs);
+      return;
+    }
+    const waitMs = payAgainMsMin * 2 ** journal.idleSuspensions;
+    if (waitMs < payAgainMsMax) journal.idleSuspensions++;
+    this.#waiting.waitFor(row, RunState.SCHEDULED, Math.min(waitMs, payAgainMsMax), appendMs);
+  }
+
+  /** The run must not be leased or in a queue. */
+  stopAwaitingBudgets(row: number): void {
+    const { journals, queues } = this.#state;
+    if (queues.of(row).route?.stepBudgets !== undefined) queues.routeStep(row, undefined);
+    if (journals.of(row)?.awaitedStep !== undefined) journals.ensure(row).awaitedStep = undefined;
   }
 
   /** Call this when a lease of the run ends, and a later one will go on with its attempt. */
@@ -128,6 +171,8 @@ export class StepMachine {
     const { runs, journals, gates } = this.#state;
     const journal = journals.edit(row);
     if (journal === undefined) return;
+    this.stopAwaitingBudgets(row);
+    this.#state.payments.attemptEnded(row);
     runs.due.set(row, journals.dueMs(row));
     runs.started.set(row, journals.startedMs(row));
     journal.began = undefined;

@@ -60,7 +60,7 @@ class Shard extends Harness {
   }
 
   budget(name: string): taskd.IBudgetView {
-    return this.core.views.budgetsOf(appId, this.nowMs, name)[0]!;
+    return this.core.views.budgetsOf(appId, this.nowMs, { budget: name })[0]!;
   }
 
   /** Replaces this process by one that has loaded its checkpoint. */

@@ -1,0 +1,238 @@
+/**
+ * The payments of a shard, as replay knows them: what the tries of steps and the calls of batches hold of budgets. See
+ * payments.proto. payment-desk.ts is the owner's part.
+ */
+
+import type { Sliced } from '../../../../base/sliced.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Section } from '../checkpoints/section.js';
+import type { ShardState } from '../shard-state.js';
+import type { Charge } from './budget.js';
+import { Holding } from './holding.js';
+
+export type Payer = Pick<taskd.Payer, 'run' | 'token'> & { readonly shard?: number | null | undefined };
+
+export interface Payment {
+  readonly key: string;
+  readonly appId: number;
+  readonly name: string;
+  /** The first identifies the payment, even if its lease has ended. */
+  readonly payers: readonly Payer[];
+  /** The number of its leases in this shard that are valid. */
+  leases: number;
+  readonly holding: Holding;
+  /** What counts for the rates that were corrected, by the budget's name. */
+  used: Map<string, number> | undefined;
+}
+
+export const paymentKey = ({ shard, token }: Payer, name: string): string => `${shard ?? ''} ${token} ${name}`;
+
+export function paidCosts(charges: readonly Charge[]): taskd.PaidCost.$Properties[] {
+  return charges.map(({ budget, cost }) => ({ budget: budget.name, account: budget.hash, cost }));
+}
+
+const noCharges: readonly Charge[] = [];
+
+export class Payments implements Section<taskd.SavedPayment.$Properties> {
+  /** The payments whose leases are in another shard. Replay doesn't see these end, so the owner must watch them. */
+  readonly foreign: Set<Payment> = new Set<Payment>();
+  readonly #state: ShardState;
+  readonly #byKey = new Map<string, Payment>();
+  /** By the tokens of their valid leases in this shard. */
+  readonly #byToken = new Map<number, Set<Payment>>();
+  /** `Payment.used` for what attempts have paid for their runs' own `uses`, by row. */
+  readonly #usedByAttempts = new Map<number, Map<string, number>>();
+  #isOwner = false;
+
+  constructor(state: ShardState) {
+    this.#state = state;
+  }
+
+  get size(): number {
+    return this.#byKey.size;
+  }
+
+  find(key: string): Payment | undefined {
+    return this.#byKey.get(key);
+  }
+
+  /** What the payments of a lease in this shard hold. */
+  chargesOf(token: number): readonly Charge[] {
+    const payments = this.#byToken.get(token);
+    return payments === undefined ? noCharges : [...payments].flatMap(({ holding }) => holding.charges);
+  }
+
+  holdsBudget(appId: number, name: string): boolean {
+    for (const payment of this.#byKey.values()) {
+      if (payment.appId === appId && payment.holding.charges.some(({ budget }) => budget.name === name)) return true;
+    }
+    return false;
+  }
+
+  /** The row of a run in this shard, if its lease is valid. Otherwise 0. */
+  rowOf({ shard, run, token }: Payer): number {
+    const { runs } = this.#state;
+    const row = shard == null ? runs.find(run) : 0;
+    return row !== 0 && runs.isLeased(row) && runs.lease.get(row) === token ? row : 0;
+  }
+
+  /** Call this when this process has acquired the shard. */
+  activate(): void {
+    this.#isOwner = true;
+  }
+
+  /** Call this when this process loses the shard. It won't learn when the calls start. */
+  drop(): void {
+    this.#isOwner = false;
+    for (const { holding } of this.#byKey.values()) holding.start(this.#state.logClock.nowMs);
+  }
+
+  // Replay.
+
+  made({ appId, name, payers, costs }: taskd.PaymentMade, appendMs: number): boolean {
+    const given = payers as Payer[];
+    if (name === '' || !given.some((payer) => payer.shard != null || this.rowOf(payer) !== 0)) return false;
+    const charges = this.#chargesIn(appId, costs).map((charge) =>
+      charge.budget.rate === undefined ? charge : { ...charge, rateCost: charge.cost },
+    );
+    this.#add(appId, name, given, this.#hold(charges, appendMs));
+    return true;
+  }
+
+  /** The run's new lease pays for a step. */
+  prepaid(row: number, name: string, charges: readonly Charge[], appendMs: number): void {
+    const { runs, queues } = this.#state;
+    const payer = { run: runs.id.get(row), token: runs.lease.get(row) };
+    this.#add(queues.of(row).app.id, name, [payer], this.#hold(charges, appendMs));
+  }
+
+  changed({ payer, name, used, ends, isWithdrawn }: taskd.PaymentChanged, appendMs: number): boolean {
+    if (payer == null) return false;
+    if (name === '') return this.#attemptCorrected(this.rowOf(payer as Payer), used, appendMs);
+    const payment = this.#byKey.get(paymentKey(payer as Payer, name));
+    if (payment === undefined) return false;
+    if (ends) this.#end(payment, isWithdrawn);
+    else {
+      payment.holding.start(this.#state.logClock.nowMs);
+      this.#correct(payment.holding, (payment.used ??= new Map()), used, appendMs);
+    }
+    return true;
+  }
+
+  /** Call this before the run loses the lease's token. */
+  leaseEnded(row: number, isUnstarted: boolean): void {
+    if (this.#usedByAttempts.size > 0 && !this.#state.journals.isResumed(row)) this.#usedByAttempts.delete(row);
+    if (this.#byToken.size === 0) return;
+    const token = this.#state.runs.lease.get(row);
+    const payments = this.#byToken.get(token) ?? [];
+    this.#byToken.delete(token);
+    for (const payment of payments) {
+      // The other runs of a batch may have started.
+      if (--payment.leases === 0) this.#end(payment, isUnstarted && payment.holding.isUnstarted);
+    }
+  }
+
+  appDeleted(appId: number): void {
+    for (const payment of this.#byKey.values()) if (payment.appId === appId) this.#end(payment, false);
+  }
+
+  /** Call this when the run's next lease, if there is one, will pay its rates again. */
+  attemptEnded(row: number): void {
+    if (this.#usedByAttempts.size > 0) this.#usedByAttempts.delete(row);
+  }
+
+  #attemptCorrected(row: number, used: readonly taskd.Use.$Properties[], appendMs: number): boolean {
+    if (row === 0) return false;
+    const before = this.#usedByAttempts.get(row) ?? new Map<string, number>();
+    this.#usedByAttempts.set(row, before);
+    this.#correct(this.#state.budgets.paidByAttempt(row), before, used, appendMs);
+    return true;
+  }
+
+  /** A higher cost counts from now on. A lower one counts as if it had been paid in the first place. */
+  #correct(
+    { charges, paidMs }: Pick<Holding, 'charges' | 'paidMs'>,
+    before: Map<string, number>,
+    used: readonly taskd.Use.$Properties[],
+    appendMs: number,
+  ): void {
+    for (const { name, cost } of used as readonly taskd.Use[]) {
+      const charge = charges.find(({ budget }) => budget.name === name);
+      if (charge === undefined) continue;
+      const more = cost - (before.get(name) ?? charge.rateCost);
+      before.set(name, cost);
+      if (more > 0) charge.budget.spend(more, appendMs);
+      else charge.budget.giveBack(-more, paidMs, this.#state.logClock.nowMs);
+    }
+  }
+
+  #hold(charges: readonly Charge[], appendMs: number): Holding {
+    return new Holding(charges, appendMs, this.#isOwner ? 'own record' : 'record');
+  }
+
+  #chargesIn(appId: number, costs: readonly taskd.PaidCost.$Properties[]): Charge[] {
+    const { queues, accounts } = this.#state;
+    return (costs as readonly taskd.PaidCost[]).flatMap(({ budget: name, account, cost, rateCost }) => {
+      const whole = queues.apps.get(appId)?.budgets.get(name);
+      if (whole === undefined || (whole.per === '') !== (account === '')) return [];
+      return [{ budget: account === '' ? whole : accounts.open(whole, account), cost, rateCost }];
+    });
+  }
+
+  #add(appId: number, name: string, payers: readonly Payer[], holding: Holding): Payment {
+    const key = paymentKey(payers[0]!, name);
+    const former = this.#byKey.get(key);
+    if (former !== undefined) this.#end(former, false);
+    const payment: Payment = { key, appId, name, payers, leases: 0, holding, used: undefined };
+    this.#byKey.set(key, payment);
+    if (payers[0]!.shard != null) this.foreign.add(payment);
+    for (const payer of payers) {
+      if (this.rowOf(payer) === 0) continue;
+      const payments = this.#byToken.get(payer.token) ?? new Set<Payment>();
+      if (!payments.has(payment)) payment.leases++;
+      this.#byToken.set(payer.token, payments.add(payment));
+    }
+    return payment;
+  }
+
+  #end(payment: Payment, isRefunded: boolean): void {
+    this.#byKey.delete(payment.key);
+    this.foreign.delete(payment);
+    for (const { token } of payment.payers) {
+      const payments = this.#byToken.get(token);
+      if (payments?.delete(payment) && payments.size === 0) this.#byToken.delete(token);
+    }
+    payment.holding.release(this.#state.logClock.nowMs, isRefunded && payment.used === undefined);
+  }
+
+  // Checkpoints.
+
+  *saved(): Generator<taskd.SavedPayment.$Properties> {
+    for (const { appId, name, payers, holding, used } of this.#byKey.values()) {
+      const costs = paidCosts(holding.charges);
+      for (const [i, { budget, rateCost }] of holding.charges.entries())
+        costs[i]!.rateCost = used?.get(budget.name) ?? rateCost;
+      const saved = payers.map(({ shard = null, run, token }) => ({ shard, run, token }));
+      yield { appId, name, payers: saved, costs, paidMs: holding.paidMs };
+    }
+    for (const [row, used] of this.#usedByAttempts) {
+      const costs = Array.from(used, ([budget, rateCost]) => ({ budget, rateCost }));
+      yield { payers: [{ run: this.#state.runs.id.get(row) }], costs };
+    }
+  }
+
+  restore({ appId, name, payers, costs, paidMs }: taskd.SavedPayment): void {
+    if (name === '') {
+      const used = new Map(costs.map(({ budget, rateCost }) => [budget!, rateCost!]));
+      this.#usedByAttempts.set(this.#state.runs.find(payers[0]!.run!), used);
+    } else this.#add(appId, name, payers as Payer[], new Holding(this.#chargesIn(appId, costs), paidMs, 'checkpoint'));
+  }
+
+  loaded(): Sliced {
+    return this.#state.budgets.loaded();
+  }
+
+  sizeOf({ payers }: taskd.SavedPayment.$Properties): number {
+    return 1 + (payers!.length >> 3);
+  }
+}
