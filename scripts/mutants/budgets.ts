@@ -10,7 +10,7 @@ const readyQueue = `${core}/dispatch/ready-queue.js`;
 const rivals = `${core}/runs/rivals.js`;
 const savedRuns = `${core}/runs/saved-runs.js`;
 const throttles = `${core}/runs/throttles.js`;
-const turns = `${core}/budgets/budget-turns.js`;
+const turnLine = `${core}/budgets/turn-line.js`;
 
 export const orderMutants: MutantList = {
   subject: 'order',
@@ -45,16 +45,28 @@ export const budgetMutants: MutantList = {
       name: 'a concurrency adds up costs',
       edits: [[budget, 'kept.concurrency + cost > concurrency', 'kept.concurrency + 1 > concurrency']],
     },
-    { name: 'a lease counts before it is stored', edits: [[turns, 'this.#state.budgets.granted(row);', '']] },
-    { name: 'an ended lease gives its cost back', edits: [[machine, 'this.#state.budgets.leaseEnded(row);', '']] },
+    {
+      name: 'a lease counts before it is stored',
+      edits: [
+        [
+          `${core}/budgets/budget-ledger.js`,
+          'this.#granted.set(this.#state.runs.id.get(row), charges);',
+          'return charges;',
+        ],
+      ],
+    },
+    {
+      name: 'an ended lease gives its cost back',
+      edits: [[machine, 'this.#state.budgets.leaseEnded(row, isUnstarted);', '']],
+    },
     {
       name: 'a new owner knows what is spent',
-      edits: [[`${core}/budgets/budget-ledger.js`, 'budget.window.add(rateCost, appendMs);', ';']],
+      edits: [[`${core}/budgets/holding.js`, 'budget.spend(rateCost, paidMs);', ';']],
     },
-    { name: 'a checkpoint has what is spent', edits: [[budget, 'budget.window.restore(saved);', '']] },
+    { name: 'a checkpoint has what is spent', edits: [[budget, 'this.window.restore(saved);', '']] },
     {
       name: 'a run needs all its budgets',
-      edits: [[turns, 'budgets.chargesOf(row).every(', 'budgets.chargesOf(row).some(']],
+      edits: [[turnLine, 'return charges.every(', 'return charges.length === 0 || charges.some(']],
     },
   ],
 };
@@ -64,7 +76,7 @@ export const savedBudgetMutants: MutantList = {
   subject: 'budgets',
   simulation: 'budgets-tests',
   seeds: 1,
-  mutants: [{ name: 'a checkpoint has what is in use', edits: [[savedRuns, 'state.budgets.leased(row);', '']] }],
+  mutants: [{ name: 'a checkpoint has what is in use', edits: [[savedRuns, 'state.budgets.restored(row);', '']] }],
 };
 
 export const turnMutants: MutantList = {
@@ -75,13 +87,13 @@ export const turnMutants: MutantList = {
     {
       name: 'cheap runs do not pass the run whose turn it is',
       edits: [
-        [turns, 'line.keep(turn.keeps, 1);', ''],
-        [turns, 'line.keep(turn.keeps, -1);', ''],
+        [turnLine, 'this.#keep(turn.keeps, 1);', ''],
+        [turnLine, 'this.#keep(turn.keeps, -1);', ''],
       ],
     },
     {
       name: 'a run with two budgets does not starve',
-      edits: [[turns, 'turn.keepsUntilMs.set(former, elapsedMs + keepMs);', ';']],
+      edits: [[turnLine, 'if (keepMs >= waitMs)', 'if (false)']],
     },
     { name: 'keys take turns at a budget', edits: [[readyQueue, 'line.listed >= (policy.share || 1)', 'false']] },
   ],
