@@ -38,7 +38,7 @@ export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Delivered } from '../link/producer/producer.js';
 export type { ProducerOptions } from '../link/producer/producer-options.js';
 export type { AuditAction, AuditKind } from '../model/audit-actions.js';
-export type { BudgetLimits } from '../model/budgets.js';
+export type { BudgetLimits, BudgetOptions } from '../model/budgets.js';
 export type { Debounce } from '../model/debounce.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { JobAbout, JobLabels } from '../model/job-about.js';
@@ -104,7 +104,7 @@ export type {
   Retention,
   Wiped,
 } from './jobs/apps.js';
-export type { Budget } from './jobs/budgets.js';
+export type { Budget, BudgetValueOptions, BudgetValuePage, BudgetValuePageOptions } from './jobs/budgets.js';
 export type {
   ApplyOptions,
   BulkProgress,

@@ -6,7 +6,7 @@ import { checkOptions, shown } from '../base/options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { costMax, usesProblem } from './budget-rules.js';
 import { byName } from './labels.js';
-import { budgetLimitsProblem, ratePerMsMax } from './policy-rules.js';
+import { budgetLimitsProblem, labelProblem, ratePerMsMax } from './policy-rules.js';
 import type { Costs, Rate } from './setting-catalogue.js';
 
 /** The limits of a budget. Give at least one. A run's cost counts against both. */
@@ -17,17 +17,67 @@ export interface BudgetLimits {
   readonly concurrency?: number | undefined;
 }
 
+/** What `budgets.put` sets: the limits of a budget, or with `for`, those of one of its values. */
+export interface BudgetOptions extends BudgetLimits {
+  /**
+   * The name of a label, such as 'tenant'. Each value of that label then has the limits to itself, and each run that uses
+   * the budget must have the label. It can't change while the budget is in use, or while values have limits of their own.
+   */
+  readonly per?: string | undefined;
+  /**
+   * A value of the label, such as 'acme', in a budget that has `per`. Only this value gets the limits, and a limit that
+   * they omit is that of the budget. Can't be combined with `per`, and can't be undefined.
+   */
+  readonly for?: string;
+}
+
 /** Throws INVALID. @internal */
-export function checkedBudgetLimits(limits: BudgetLimits): taskd.BudgetLimits.$Properties {
-  checkOptions(limits, 'the budget', { rate: true, concurrency: true });
-  const { rate, concurrency } = limits;
+export function checkedBudgetPut(options: BudgetOptions): Pick<taskd.BudgetPut.$Properties, 'limits' | 'value'> {
+  checkOptions(options, 'the budget', { rate: true, concurrency: true, per: true, for: true });
+  const { per, rate, concurrency } = options;
+  const value = checkedFor(options);
+  if (per !== undefined && (typeof per !== 'string' || per === '')) {
+    throw invalid(`per is ${shown(per)}: give the name of a label, such as 'tenant'`);
+  }
+  if (value === undefined) return { limits: checkedLimits(options) };
+  if (per !== undefined)
+    throw invalid('give either per or for, not both: per is for the budget, and for is for one value');
+  if (rate === undefined && concurrency === undefined) {
+    throw invalid("for needs a limit: give rate, concurrency or both, or remove the value's own limits instead");
+  }
+  return { limits: checkedLimits(options), value };
+}
+
+/**
+ * Returns the option `for`, or undefined if it is absent. Throws INVALID, also for `{ for: undefined }`: a missing
+ * tenant must not stand for the whole budget. @internal
+ */
+export function checkedFor(options: Pick<BudgetOptions, 'for'>): string | undefined {
+  if (!('for' in options)) return undefined;
+  const value: unknown = options.for;
+  if (typeof value !== 'string' || value === '') {
+    throw invalid(
+      `for is ${shown(value)}: give a value of the budget's label, or leave out for to mean the whole budget`,
+    );
+  }
+  if (labelProblem('for', value) === '') return value;
+  throw invalid(
+    'for is too long for a label, or is not printable text: give the value as the runs have it in their label',
+  );
+}
+
+function checkedLimits({ rate, concurrency, per }: BudgetOptions): taskd.BudgetLimits.$Properties {
   checkInteger(concurrency, 'concurrency', 1, costMax);
   if (rate !== undefined) {
     checkOptions(rate, 'rate', { count: true, perMs: true }, { max: 'did you mean count?' });
     checkInteger(rate.count ?? null, 'rate.count', 1, costMax);
     checkInteger(rate.perMs ?? null, 'rate.perMs', 1, ratePerMsMax);
   }
-  const fields = { concurrency: concurrency ?? 0, rate: rate ? { count: rate.count, perMs: rate.perMs } : null };
+  const fields = {
+    concurrency: concurrency ?? 0,
+    rate: rate ? { count: rate.count, perMs: rate.perMs } : null,
+    ...(per !== undefined && { per }),
+  };
   const problem = budgetLimitsProblem(fields);
   if (problem !== '') throw invalid(problem);
   return fields;

@@ -289,6 +289,9 @@ export const appStats: z.ZodType = namedObject('AppStats', {
       namedObject('Throttle', {
         scope: namedEnum('ThrottleScope', ['budget', 'key', 'processor']),
         name: text.describe('Empty for a key of which no run is next in line'),
+        value: text
+          .optional()
+          .describe('Set if only one value of a budget is throttled. Empty if no run of that value is next in line'),
         untilMs: count,
       }),
     )

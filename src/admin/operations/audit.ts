@@ -33,7 +33,7 @@ export function changesOf(entry: AuditEntry): FieldChange[] {
     after['days'] = [...now].filter((day) => !old.has(day));
   }
   return [...new Set([...Object.keys(before), ...Object.keys(after)])]
-    .filter((field) => field !== 'version')
+    .filter((field) => field !== 'version' && field !== 'for')
     .map((field) => ({ field, before: given(field, before[field]), after: given(field, after[field]) }))
     .filter((change) => jsonText(change.before) !== jsonText(change.after));
 }

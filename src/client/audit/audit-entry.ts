@@ -19,8 +19,10 @@ export interface AuditValue {
   readonly payload?: Uint8Array;
   /** Replaces `job.arguments` or `payload` if they have more than 16 KiB. `sha256` is in hex digits. */
   readonly omitted?: { readonly bytes: number; readonly sha256: string };
-  /** The limits of an app, or of a budget. */
-  readonly limits?: AppLimits;
+  /** The limits of an app, or of a budget with its `per`. */
+  readonly limits?: AppLimits & { readonly per?: string };
+  /** Set if `limits` are the own limits of this value of a budget. */
+  readonly for?: string;
   /** The days of a calendar. */
   readonly days?: readonly string[];
   /** What is paused in the app: all of it, or some processors. */
@@ -106,13 +108,15 @@ export function placedEntry({ source, app, entry }: taskd.ListedAuditEntry): Pla
 
 function auditValue(value: taskd.AuditValue, shard: number, app: string, name: string): AuditValue {
   const { job, payload, omittedBytes, limits, calendar, shards, state, processor, signal } = value;
-  const { dueMs, fireMs, newRun, count, retention } = value;
+  const { dueMs, fireMs, newRun, count, retention, budget, budgetValue } = value;
   const { succeededMs, failedMs } = retention ?? {};
   const sha256 = Buffer.from(value.omittedDigest).toString('hex');
   return {
     ...(job ? { job: jobVersion(value, app, name) } : payload.length > 0 && { payload: new Uint8Array(payload) }),
     ...(omittedBytes > 0 && { omitted: { bytes: omittedBytes, sha256 } }),
-    ...((limits ?? value.budget) && { limits: limitsIn(limits ?? value.budget) }),
+    ...(limits && { limits: limitsIn(limits) }),
+    ...(budget && { limits: { ...(budget.per ? { per: budget.per } : {}), ...limitsIn(budget) } }),
+    ...(budgetValue !== '' && { for: budgetValue }),
     ...(calendar && { days: calendar.days!.map(dayText) }),
     ...pausedIn(value),
     ...(shards > 0 && { shards }),

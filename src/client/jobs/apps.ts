@@ -129,6 +129,8 @@ export interface AppThrottle {
   readonly scope: 'budget' | 'key' | 'processor';
   /** Empty for a key of which no run is next in line. */
   readonly name: string;
+  /** Set if only one value of a budget with `per` is throttled. Empty if no run of that value is next in line. */
+  readonly value?: string;
   /** When the runs may start again, in milliseconds since 1970. */
   readonly untilMs: number;
 }
@@ -409,7 +411,9 @@ async function statsOf(schedulers: Schedulers, app: App, deadline: Deadline): Pr
   const sum = (name: Exclude<keyof AppStats, 'workers' | 'paused' | 'throttles'>): number =>
     answers.reduce((total, answer) => total + answer[name], 0);
   // The home shard has a copy of the other shards' throttles.
-  const throttles = home.throttles.map(({ scope, name, untilMs }) => ({ scope, name, untilMs }) as AppThrottle);
+  const throttles = home.throttles.map(
+    ({ scope, name, value, untilMs }) => ({ scope, name, ...(value != null && { value }), untilMs }) as AppThrottle,
+  );
   return {
     scheduled: sum('scheduled'),
     ready: sum('ready'),

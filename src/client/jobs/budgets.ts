@@ -1,30 +1,68 @@
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { checkInteger } from '../../base/option-values.js';
+import { checkOptions, shown } from '../../base/options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
-import { type BudgetLimits, checkedBudgetLimits } from '../../model/budgets.js';
+import { ownValuesPageMax } from '../../model/budget-rules.js';
+import { type BudgetLimits, type BudgetOptions, checkedBudgetPut, checkedFor } from '../../model/budgets.js';
 import { checkName } from '../../model/job-definition.js';
 import { limitsIn } from '../../model/policy.js';
-import { replayRulesBudgets } from '../../model/replay-rules.js';
+import { replayRulesBudgets, replayRulesPayments } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import type { Controls } from './controls.js';
 import type { ShardLog } from './shard-log.js';
 
-/** A budget's limits, and how much of it is used now. */
+/**
+ * The limits of a budget or of one of its values, and how much is used now. In a whole budget with `per`, the limits are
+ * those of each value, while `spent`, `inUse` and `waiting` are the sums over all values.
+ */
 export interface Budget extends BudgetLimits {
   /** The name by which runs refer to the budget in their setting `uses`. */
   readonly name: string;
+  /** The label whose values each have the limits to themselves. Absent if all runs share the limits. */
+  readonly per?: string | undefined;
+  /** Set if this describes one value of that label. `rate` and `concurrency` are then the limits that hold for it. */
+  readonly for?: string | undefined;
+  /** The limits that `put` with `for` has given this value. Absent if it has none. */
+  readonly own?: BudgetLimits | undefined;
+  /** The number of values that have limits of their own. Set only for a whole budget with `per`. */
+  readonly ownValues?: number | undefined;
   /** The cost that counts against `rate` now. 0 if the budget has no rate. */
   readonly spent: number;
-  /** The cost of the runs that workers have: those that execute, and prefetched ones. */
+  /** The cost of the runs that workers have: those that execute, and prefetched ones. Includes steps and batches. */
   readonly inUse: number;
   /**
    * Number of due runs that use the budget, and wait for a budget or a worker. Runs that the limits or the order of their
-   * key hold back don't count.
+   * key hold back don't count. A step or a batch that waits at a worker counts as one.
    */
   readonly waiting: number;
   /** Set while `Throttled` holds back the budget's runs. */
   readonly throttledUntilMs?: number | undefined;
 }
+
+/** The options of `budgets.get` and `budgets.remove`. */
+export interface BudgetValueOptions {
+  /** One value of the label, in a budget that has `per`. Leave it out to mean the whole budget: undefined is refused. */
+  readonly for?: string;
+}
+
+/** The size and the start of a page of `budgets.values`. */
+export interface BudgetValuePageOptions {
+  /** Only values that sort after this one, such as the `next` of the previous page. Default: begin with the first. */
+  readonly after?: string | undefined;
+  /** Maximum number of values, at most 1,000. Default 100. */
+  readonly limit?: number | undefined;
+}
+
+/** One page of the values that have limits of their own, as `budgets.values` returns it. */
+export interface BudgetValuePage {
+  /** Sorted by `for`. The last page may be empty. */
+  readonly values: readonly Budget[];
+  /** Pass it as `after` to get the next page. Undefined: there are no more values. */
+  readonly next: string | undefined;
+}
+
+type Query = Pick<taskd.AppSettingsRequest.$Properties, 'budgetValue' | 'budgetValuesAfter'>;
 
 /** Manages the budgets of apps. A budget is a named limit that all runs share which name it in `uses`. */
 export class Budgets {
@@ -43,19 +81,27 @@ export class Budgets {
    * Creates a budget, or replaces its limits. What was spent still counts, so a program can call this at every start. An
    * app has at most 1,000 budgets, and need not exist yet.
    *
+   * With `for`, replaces the own limits of one value instead, also for its waiting runs. That rejects with NOT_FOUND if
+   * the budget doesn't exist, and with INVALID if it has no `per`. A put without `for` keeps the values' own limits. It
+   * rejects with CONFLICT if it would change `per` while there are any, or while a job or an unfinished run uses the budget.
+   *
    * Resolves once the limits hold at every worker, also for prefetched runs. Waits and rejects as `apps.pause` does.
    * Attempts that have started continue. A waiting run whose cost is above the new limits lets the others pass, and
    * waits until the budget is raised again.
    */
-  async put(appName: string, name: string, limits: BudgetLimits): Promise<void> {
+  async put(appName: string, name: string, limits: BudgetOptions): Promise<void> {
     checkName(name, 'the budget');
-    await this.#change(appName, { name, limits: checkedBudgetLimits(limits) });
+    await this.#change(appName, { name, ...checkedBudgetPut(limits) });
   }
 
-  /** Rejects with NOT_FOUND if there is no such budget. */
-  async get(appName: string, name: string): Promise<Budget> {
+  /**
+   * Describes a budget. With `for`, describes one value, which need not have runs or limits of its own. Rejects with
+   * NOT_FOUND if there is no such budget, and with INVALID if it gets `for` but has no `per`.
+   */
+  async get(appName: string, name: string, options: BudgetValueOptions = {}): Promise<Budget> {
     checkName(name, 'the budget');
-    const [budget] = await this.#ask(appName, name);
+    const budgetValue = selectedValue(options, 'budgets.get');
+    const [budget] = await this.#ask(appName, name, budgetValue === undefined ? undefined : { budgetValue });
     if (budget === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no budget ${name}`);
     return budget;
   }
@@ -65,29 +111,73 @@ export class Budgets {
     return this.#ask(appName, '');
   }
 
-  /** Deletes a budget. Rejects with CONFLICT if a job or an unfinished run uses it, and with NOT_FOUND if it doesn't exist. */
-  async remove(appName: string, name: string): Promise<void> {
+  /** Returns a page of the values that have limits of their own, with their use. Rejects as `get` with `for` does. */
+  async values(appName: string, name: string, options: BudgetValuePageOptions = {}): Promise<BudgetValuePage> {
     checkName(name, 'the budget');
-    await this.#change(appName, { name, remove: true });
+    checkOptions(options, 'budgets.values', { after: true, limit: true });
+    const { after = '', limit = 100 } = options;
+    if (typeof after !== 'string') throw invalid(`after is ${shown(after)}: give the next of the previous page`);
+    checkInteger(limit, 'limit', 1, ownValuesPageMax);
+    const found = await this.#ask(appName, name, { budgetValuesAfter: after });
+    // The answer is also empty if the budget doesn't exist.
+    if (found.length === 0) await this.get(appName, name);
+    const values = found.slice(0, limit);
+    const hasMore = found.length > limit || found.length === ownValuesPageMax;
+    return { values, next: hasMore ? values.at(-1)!.for : undefined };
   }
 
-  async #ask(appName: string, budget: string): Promise<Budget[]> {
+  /**
+   * Deletes a budget, with the own limits of its values. Rejects with CONFLICT if a job or an unfinished run uses it, and
+   * with NOT_FOUND if it doesn't exist.
+   *
+   * With `for`, deletes only the own limits of that value, so that the budget's limits hold for it again. Its runs don't
+   * prevent that. Rejects with NOT_FOUND if the value has no limits of its own.
+   */
+  async remove(appName: string, name: string, options: BudgetValueOptions = {}): Promise<void> {
+    checkName(name, 'the budget');
+    const value = selectedValue(options, 'budgets.remove');
+    await this.#change(appName, { name, remove: true, ...(value !== undefined && { value }) });
+  }
+
+  async #ask(appName: string, budget: string, ofValues?: Query): Promise<Budget[]> {
     const { budgets } = await this.#schedulers.queryApp(appName, (app, deadline) =>
-      this.#schedulers.ask(app.shard, appSettings, { ...appFields(app), budget }, deadline),
+      this.#schedulers.ask(app.shard, appSettings, { ...appFields(app), budget, ...ofValues }, deadline),
     );
-    return (budgets as taskd.BudgetView[]).map(({ name, limits, spent, inUse, waiting, throttledUntilMs }) => ({
-      ...{ name, ...limitsIn(limits), spent, inUse, waiting },
-      ...(throttledUntilMs != null && { throttledUntilMs }),
-    }));
+    // An older scheduler ignores the question about values, and describes the whole budget.
+    if (ofValues !== undefined && budgets.some(({ value }) => !value)) {
+      const why = 'a scheduler from an older release is still running: update it';
+      throw new TaskdError(ErrorCode.NOT_READY, `the values of a budget need newer schedulers, but ${why}`);
+    }
+    return (budgets as taskd.BudgetView[]).map(budgetOf);
   }
 
   #change(appName: string, put: taskd.BudgetPut.$Properties & { name: string }): Promise<void> {
     const what = 'the change of the budget';
-    return this.#schedulers.changeApp(appName, { verb: 'manage', create: !put.remove }, async (app, deadline) => {
-      await this.#schedulers.awaitRules(app, replayRulesBudgets, what, deadline);
+    // An older scheduler would ignore `per`, and would apply the limits of a value to the whole budget.
+    const rules = put.value || put.limits?.per ? replayRulesPayments : replayRulesBudgets;
+    const create = !put.remove && !put.value;
+    return this.#schedulers.changeApp(appName, { verb: 'manage', create }, async (app, deadline) => {
+      await this.#schedulers.awaitRules(app, rules, what, deadline);
       const value = taskd.BudgetPut.encode({ ...put, appId: app.appId }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.BUDGET_PUT, value, deadline);
       await this.#controls.confirm({ budget: put.name }, what, app, stored, deadline);
     });
   }
+}
+
+function selectedValue(options: BudgetValueOptions, call: string): string | undefined {
+  checkOptions(options, call, { for: true });
+  return checkedFor(options);
+}
+
+function budgetOf(view: taskd.BudgetView): Budget {
+  const { name, limits, value, ownLimits, ownValues, spent, inUse, waiting, throttledUntilMs } = view;
+  return {
+    name,
+    ...(limits?.per ? { per: limits.per, ...(value === '' ? { ownValues } : { for: value }) } : {}),
+    ...limitsIn(limits),
+    ...(ownLimits && { own: limitsIn(ownLimits) }),
+    ...{ spent, inUse, waiting },
+    ...(throttledUntilMs != null && { throttledUntilMs }),
+  };
 }

@@ -25,7 +25,9 @@ const entry = namedObject('AuditEntry', {
   app: text.nullable(),
   name: text.nullable().describe('The job, calendar, budget or token, or the job of the run'),
   run: text.nullable(),
-  before: value.describe('The old value. That of a job has the settings and the version of the job'),
+  before: value.describe(
+    'The old value. That of a job has the settings and the version of the job. The own limits of a value of a budget have "for"',
+  ),
   after: value.describe('The new value'),
   changes: z
     .array(namedObject('FieldChange', { field: text, before: z.unknown(), after: z.unknown() }))

@@ -1,4 +1,6 @@
 import { z } from 'zod';
+import { definedFields } from '../../../base/options.js';
+import { ownValuesPageMax } from '../../../model/budget-rules.js';
 import { budgetJson } from '../../operations/budgets.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
@@ -11,18 +13,32 @@ const count = z.int().min(0);
 
 const rateHelp = 'The attempts that start in any period of "perMs" may cost "count" together';
 const concurrencyHelp = 'The runs that execute at the same time may cost this much together';
+const perHelp = 'The name of a label. Each of its values has the limits to itself';
+
+const ofValue = z.strictObject({
+  for: z.string().optional().describe('One value of the label, in a budget with "per". Default: the whole budget'),
+});
 
 const limits = namedObject('BudgetLimits', {
   rate: rate.nullish().describe(rateHelp),
   concurrency: z.int().nullish().describe(concurrencyHelp),
+  per: z.string().nullish().describe(`${perHelp}. Not with "for"`),
 });
+
+const limitFields = {
+  rate: rate.optional().describe(rateHelp),
+  concurrency: count.optional().describe(concurrencyHelp),
+};
 
 const budget = namedObject('Budget', {
   name: z.string(),
-  rate: rate.optional().describe(rateHelp),
-  concurrency: count.optional().describe(concurrencyHelp),
+  per: z.string().optional().describe(`${perHelp}. Without "for", the figures are the sums over all values`),
+  for: z.string().optional().describe('Set if this describes one value. The limits are then those that hold for it'),
+  ...limitFields,
+  own: namedObject('OwnLimits', limitFields).optional().describe('The limits that were put for this value, if any'),
+  ownValues: count.optional().describe('For a whole budget with "per": how many values have limits of their own'),
   spent: count.describe('The cost of the attempts that have started in the current window of "rate"'),
-  inUse: count.describe('The cost of the runs that workers execute or have prefetched'),
+  inUse: count.describe('The cost of the runs that workers execute or have prefetched, and of their steps and batches'),
   waiting: count.describe('The number of due runs that use the budget, and wait for a budget or a worker'),
   throttledUntil: instant.optional().describe('Set while the budget is throttled: none of its runs starts until then'),
 });
@@ -41,30 +57,54 @@ export const budgetRoutes: readonly Route[] = [
     method: 'GET',
     path: budgetPath,
     id: 'getBudget',
-    summary: 'Show the limits and the use of a budget.',
+    summary: 'Show the limits and the use of a budget, or of one of its values.',
+    query: ofValue,
     status: 200,
     answer: budget,
-    handle: async ({ client, path }) => budgetJson(await client.budgets.get(path['app']!, path['budget']!)),
+    handle: async ({ client, path, query }) =>
+      budgetJson(await client.budgets.get(path['app']!, path['budget']!, definedFields(query))),
+  }),
+  route({
+    method: 'GET',
+    path: `${budgetPath}/values`,
+    id: 'listBudgetValues',
+    summary: 'List the values of a budget that have limits of their own, with their use.',
+    query: z.strictObject({
+      after: z.string().optional().describe('Value of "next" from the previous page'),
+      limit: z.coerce.number().int().min(1).max(ownValuesPageMax).default(100),
+    }),
+    status: 200,
+    answer: namedObject('BudgetValuePage', {
+      values: z.array(budget),
+      next: z.string().nullable().describe('Value of "after" for the next page; null if this is the last one'),
+    }),
+    handle: async ({ client, path, query }) => {
+      const { values, next } = await client.budgets.values(path['app']!, path['budget']!, query);
+      return { values: values.map(budgetJson), next: next ?? null };
+    },
   }),
   route({
     method: 'PUT',
     path: budgetPath,
     id: 'putBudget',
-    summary: 'Create a budget, or replace its limits. It needs a rate, a concurrency, or both.',
+    summary: 'Create a budget, or replace its limits or those of one value. Give a rate, a concurrency, or both.',
+    query: ofValue,
     body: limits,
     status: 200,
     answer: budget,
-    handle: async ({ client, path, body }) => {
-      await client.budgets.put(path['app']!, path['budget']!, present(body));
-      return budgetJson(await client.budgets.get(path['app']!, path['budget']!));
+    handle: async ({ client, path, query, body }) => {
+      const value = definedFields(query);
+      await client.budgets.put(path['app']!, path['budget']!, { ...present(body), ...value });
+      return budgetJson(await client.budgets.get(path['app']!, path['budget']!, value));
     },
   }),
   route({
     method: 'DELETE',
     path: budgetPath,
     id: 'deleteBudget',
-    summary: 'Delete a budget that no job and no unfinished run uses.',
+    summary: 'Delete a budget that no job and no unfinished run uses, or the own limits of one value.',
+    query: ofValue,
     status: 204,
-    handle: ({ client, path }) => client.budgets.remove(path['app']!, path['budget']!),
+    handle: ({ client, path, query }) => client.budgets.remove(path['app']!, path['budget']!, definedFields(query)),
   }),
 ];
