@@ -1,5 +1,5 @@
 /** The steps of console.long.test.ts that use budgets, throttles and output. */
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import type { TaskdClient } from '../../src/client/client.js';
 import { policyOf } from '../../src/model/policy.js';
 import { Throttled, Worker, type WorkerOptions } from '../../src/worker/worker.js';
@@ -56,6 +56,62 @@ export async function useBudgets(t: Test, page: Page, client: TaskdClient, serve
   await click('Try now');
   await shown(/^Succeeded$/);
   await shown('1 ×, last at');
+}
+
+export async function useBudgetValues(t: Test, page: Page, client: TaskdClient, servers: string): Promise<void> {
+  const dialog = page.getByRole('dialog');
+  const values = page.getByRole('region', { name: 'Values of plan' });
+  const row = (text: string) => page.getByRole('row').filter({ hasText: text });
+  const click = (name: string, within: Page | Locator = page) =>
+    within.getByRole('button', { name, exact: true }).click();
+  const save = async (fields: Record<string, string>): Promise<void> => {
+    for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label).fill(value);
+    await click('Save');
+    await dialog.waitFor({ state: 'detached' });
+  };
+  const acme = '<b>a&c</b>';
+  await work(t, servers, {
+    sync: () => Promise.reject(new Throttled(3_600_000, 'plan')),
+  });
+
+  await visit(page, `apps/${app}/settings`);
+  await click('New budget');
+  await save({ Name: 'plan', 'Per label': 'tenant', 'Cost at the same time': '1' });
+  await click('Edit', row('per tenant'));
+  await save({ 'Cost at the same time': '2' });
+  await row('per tenant').getByText('2 for each value').waitFor();
+  t.equal(await row('per tenant').locator('meter').count(), 0, 'sums are not drawn as a share of the limit');
+
+  await click('Values (0)');
+  await click('Set limits for a value');
+  await save({ Value: acme, 'Cost per period': '9/1h' });
+  await click('Edit', values);
+  await save({ 'Cost per period': '8/1h' });
+  await values.getByText('0 / 2 (of the budget)').waitFor();
+  const rate = { count: 8, perMs: 3_600_000 };
+  t.strictSame((await client.budgets.get(app, 'plan', { for: acme })).own, { rate });
+
+  const { id } = await client.runs.submit(app, { processor: 'sync', uses: { plan: 1 }, labels: { tenant: acme } });
+  await page.getByText(`plan for ${acme}`).waitFor();
+  await values.getByText('1 / 8').waitFor();
+  await client.runs.cancel(id);
+
+  await Promise.all(Array.from({ length: 20 }, (_, i) => client.budgets.put(app, 'plan', { for: `t${10 + i}`, rate })));
+  await click('Next page', values);
+  await row('t29').waitFor();
+  await values.getByRole('searchbox').fill('other');
+  await click('Look up');
+  await row('other').getByText('0 / 2').waitFor();
+  await click('Show the list');
+  page.once('dialog', (question) => question.accept());
+  await click('Reset', values.getByRole('row').filter({ hasText: acme }));
+  await page.mouse.move(0, 0);
+  await page.getByRole('button', { name: 'Values (20)' }).waitFor();
+  t.match(await client.budgets.get(app, 'plan'), { per: 'tenant', concurrency: 2 });
+
+  await visit(page, `audit?app=${app}&name=plan`);
+  await row('Changed budget').getByText(`for ${acme}`).waitFor();
+  await row('Created budget').getByText('Per label').waitFor();
 }
 
 export async function followOutput(t: Test, page: Page, client: TaskdClient, servers: string): Promise<void> {

@@ -24,7 +24,7 @@ const dialogs: Readonly<Record<string, readonly string[]>> = {
   'apps/*/jobs': ['Many at once'],
   'apps/*/runs': ['Many at once'],
   'apps/*/jobs/*': ['Run', 'Backfill'],
-  'apps/*/settings': ['New budget', 'New calendar', 'Delete app'],
+  'apps/*/settings': ['New budget', 'Set limits for a value', 'New calendar', 'Delete app'],
   tokens: ['New token'],
 };
 
@@ -45,6 +45,8 @@ async function fill(t: Test, client: TaskdClient, servers: string): Promise<stri
   t.teardown(() => worker.stop());
   await client.calendars.put(app, markup('calendar'), ['12-25']);
   await client.budgets.put(app, markup('budget'), { rate: { count: 10, perMs: 1_000 }, concurrency: 5 });
+  await client.budgets.put(app, markup('plan'), { per: markup('per'), concurrency: 5 });
+  await client.budgets.put(app, markup('plan'), { for: markup('for'), rate: { count: 10, perMs: 1_000 } });
   const common = { processor, arguments: markup('arguments'), retry: { attemptsMax: 1 } };
   const about = { description: markup('description'), owner: markup('owner') };
   const labels = { label: markup('label') };
@@ -134,6 +136,10 @@ export async function visitAllPages(t: Test, page: Page, client: TaskdClient, se
     await page.setViewportSize({ width: looks[0].width, height: 800 });
     await page.evaluate(`location.hash = ${JSON.stringify(address)}`);
     await settled();
+    if (kind === 'apps/*/settings') {
+      await page.getByRole('button', { name: 'Values (1)' }).click();
+      await settled();
+    }
     const links = await page.locator('a[href^="#/"]').evaluateAll((all) => all.map((a) => a.getAttribute('href')!));
     for (const link of links) if (!addresses.has(kindOf(link))) addresses.set(kindOf(link), link);
     await check(t, page, kind, 'html');

@@ -12,7 +12,7 @@ import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.j
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 import { useAudit } from './console-audit.js';
-import { followOutput, useBudgets } from './console-budgets.js';
+import { followOutput, useBudgets, useBudgetValues } from './console-budgets.js';
 import { useCharts } from './console-charts.js';
 import { replayGroup } from './console-failures.js';
 import * as forms from './console-forms.js';
@@ -454,6 +454,9 @@ t.test('the console', async (t) => {
   );
   await t.test('calls: budgets are edited, and throttles are shown and ended', async (t) =>
     useBudgets(t, await openPage(t, cluster), client, cluster.admin),
+  );
+  await t.test('calls: the values of a budget get limits of their own', async (t) =>
+    useBudgetValues(t, await openPage(t, cluster), client, cluster.admin),
   );
   await t.test('calls: output is live, and shows a restart', async (t) =>
     followOutput(t, await openPage(t, cluster), client, cluster.admin),

@@ -2,7 +2,7 @@ import { pathOf, send } from './api.js';
 import type { Job, Run, Submission } from './generated/api.js';
 import { attempt, notify } from './notices.js';
 import { may } from './rights.js';
-import { canCancel, isDeadLetter } from './run-states.js';
+import { canCancel, isActive, isDeadLetter } from './run-states.js';
 import { reasonsIn } from './run-tree.js';
 import { type TextKey, text } from './texts.js';
 
@@ -78,10 +78,11 @@ export const retryNow: Action<Run> = {
   name: 'retryNow',
   isAllowed: maySubmit,
   look: 'main',
-  // A sleep, and a wait for a signal or a child, can't be cut short.
-  applies: ({ waitReason, due }) =>
-    reasonsIn(waitReason).some(
-      ({ code }) => endableCodes.includes(code) || (delayCodes.includes(code) && Date.parse(due!) > Date.now()),
+  // A sleep, a wait for a signal or a child, and a step's wait at its worker can't be cut short.
+  applies: (run) =>
+    !isActive(run) &&
+    reasonsIn(run.waitReason).some(
+      ({ code }) => endableCodes.includes(code) || (delayCodes.includes(code) && Date.parse(run.due!) > Date.now()),
     ),
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
 };

@@ -67,7 +67,7 @@ const labels: Readonly<Record<string, TextKey>> = {
   ...{ cron: 'schedule', rights: 'rights', expires: 'expires', revoked: 'auditRevoked', id: 'auditTokenId' },
   ...{ argumentsBase64: 'auditBase64', argumentsArtifact: 'auditArtifact', shards: 'auditShards' },
   ...{ paused: 'auditPaused', pausedProcessors: 'auditPausedProcessors' },
-  ...{ succeededMs: 'succeededMs', failedMs: 'failedMs', count: 'runs' },
+  ...{ succeededMs: 'succeededMs', failedMs: 'failedMs', count: 'runs', per: 'budgetPer' },
   ...{ due: 'due', fire: 'fire', signal: 'auditSignal', value: 'value' },
   ...{ state: 'auditState', newRun: 'auditNewRun', days: 'auditDays', omitted: 'auditOmitted' },
 };

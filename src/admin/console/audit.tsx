@@ -4,6 +4,7 @@ import { authorColumns, changesColumn, Gaps } from './audit-entries.js';
 import type { AuditEntry, AuditPage } from './generated/api.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
+import { plainText } from './plain-text.js';
 import { isAdmin } from './rights.js';
 import { linkTo, type Place, refine } from './router.js';
 import { RunLink } from './run-link.js';
@@ -103,15 +104,17 @@ function Filters({ place: { parts, query } }: { place: Place }): VNode {
 
 const subjectColumn: Column<AuditEntry> = { title: 'auditSubject', cell: (entry) => <Subject of={entry} /> };
 
-function Subject({ of: { action, app, name, run } }: { of: AuditEntry }): VNode {
+function Subject({ of: { action, app, name, run, before, after } }: { of: AuditEntry }): VNode {
   if (app === null) return <span>{name}</span>;
   const isJob = name !== null && !/^(calendar|budget)\./.test(action);
   const label = name === null ? app : `${app} / ${name}`;
+  const value = (after ?? before)?.['for'];
   return (
     <span>
       <a href={linkTo(isJob ? ['apps', app, 'jobs', name] : ['apps', app, run === null ? 'settings' : 'runs'])}>
         {label}
       </a>{' '}
+      {typeof value === 'string' && text('forValue', plainText(value))}
       {run !== null && <RunLink id={run} />}
     </span>
   );

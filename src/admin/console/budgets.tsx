@@ -2,66 +2,28 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Action } from './actions.js';
 import { get, pathOf, send } from './api.js';
-import { Load } from './cluster.js';
-import { Dialog, FormEnd } from './dialog.js';
+import { BudgetThrottle, usageColumns } from './budget-columns.js';
+import { type Limits, LimitsDialog } from './budget-dialog.js';
+import { BudgetValues } from './budget-values.js';
 import type { Budget, BudgetList } from './generated/api.js';
 import { ActionButton, Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { plainText } from './plain-text.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
-import { SettingField } from './setting-field.js';
-import { budgetLimits, fieldsOf, parseField } from './settings.js';
 import { text } from './texts.js';
-import { timeText } from './time-text.js';
-import { durationText } from './times.js';
 
 const refreshMs = 2_000;
-const limitNames = ['rate', 'concurrency'] as const;
 
 /** The name is empty for a new budget. */
-type Edited = Pick<Budget, 'name' | (typeof limitNames)[number]>;
+type Edited = Limits & Pick<Budget, 'name' | 'per'>;
 
 const budgetPath = (app: string, name: string): string => pathOf(['apps', app, 'budgets', name]);
-
-const columns: readonly Column<Budget>[] = [
-  {
-    title: 'name',
-    cell: ({ name, throttledUntil }) => (
-      <span>
-        {plainText(name)}{' '}
-        {throttledUntil && (
-          <span class="state waiting" title={`${text('throttledUntil')} ${timeText(throttledUntil)}`}>
-            {text('throttled')}
-          </span>
-        )}
-      </span>
-    ),
-  },
-  {
-    title: 'budgetRate',
-    cell: ({ rate, spent }) =>
-      rate && (
-        <span>
-          <Load title="budgetRate" used={spent} of={rate.count} />{' '}
-          <span class="quiet id">{text('perPeriod', durationText(rate.perMs))}</span>
-        </span>
-      ),
-  },
-  {
-    title: 'budgetConcurrency',
-    cell: ({ concurrency, inUse }) =>
-      concurrency === undefined ? count(inUse) : <Load title="budgetConcurrency" used={inUse} of={concurrency} />,
-  },
-  {
-    title: 'waitingRuns',
-    cell: ({ waiting }) => <span class={waiting ? 'count waiting' : 'quiet'}>{count(waiting)}</span>,
-  },
-];
 
 /** The budgets of an app, with their use. */
 export function Budgets({ app }: { app: string }): VNode {
   const [edited, setEdited] = useState<Edited>();
+  const [openName, setOpenName] = useState<string>();
   const path = pathOf(['apps', app, 'budgets']);
   const loaded = useLoaded(path, refreshMs, async (signal) => (await get<BudgetList>(path, signal)).budgets);
   const remove: Action<Budget> = {
@@ -82,6 +44,23 @@ export function Budgets({ app }: { app: string }): VNode {
     setEdited(undefined);
     loaded.reload();
   };
+  const nameColumn: Column<Budget> = {
+    title: 'name',
+    cell: (budget) => (
+      <span>
+        {plainText(budget.name)} <BudgetThrottle of={budget} />
+        {budget.per !== undefined && (
+          <span class="row">
+            <span class="quiet">{text('perLabel', plainText(budget.per))}</span>
+            <button type="button" aria-expanded={budget.name === openName} onClick={() => setOpenName(budget.name)}>
+              {text('budgetValues', count(budget.ownValues!))}
+            </button>
+          </span>
+        )}
+      </span>
+    ),
+  };
+  const open = loaded.value?.find(({ name, per }) => name === openName && per !== undefined);
   const mayChange = may('manage', app);
   return (
     <>
@@ -100,11 +79,12 @@ export function Budgets({ app }: { app: string }): VNode {
             rows={budgets}
             nameOf={({ name }) => name}
             empty="noBudgets"
-            columns={columns}
+            columns={[nameColumn, ...usageColumns]}
             {...(mayChange && { buttons })}
           />
         )}
       />
+      {open && <BudgetValues key={open.name} app={app} of={open} onClose={() => setOpenName(undefined)} />}
       {edited && <BudgetDialog app={app} of={edited} taken={loaded.value ?? []} onClose={close} />}
     </>
   );
@@ -120,49 +100,35 @@ interface BudgetDialogProps {
 
 function BudgetDialog({ app, of, taken, onClose }: BudgetDialogProps): VNode {
   const [name, setName] = useState(of.name);
-  const [fields, setFields] = useState(fieldsOf(of));
-  const [problem, setProblem] = useState('');
+  const [per, setPer] = useState(of.per ?? '');
   const isNew = of.name === '';
-  const store = async (): Promise<void> => {
+  const store = async (limits: object): Promise<void> => {
     const stored = isNew ? name.trim() : name;
     if (isNew && taken.some((budget) => budget.name === stored)) throw new Error(text('budgetExists', stored));
-    const limits = limitNames.map((each) => [each, parseField(each, fields[each], budgetLimits[each])]);
-    if (limits.every(([, value]) => !value)) throw new Error(text('budgetNeedsLimit'));
-    await send('PUT', budgetPath(app, stored), Object.fromEntries(limits));
-  };
-  const save = (event: Event): void => {
-    event.preventDefault();
-    store().then(onClose, (error: Error) => setProblem(error.message));
+    await send('PUT', budgetPath(app, stored), { ...limits, per: per === of.per ? per : per.trim() || null });
   };
   return (
-    <Dialog title={isNew ? text('newBudget') : text('editJob', name)} onClose={onClose}>
-      <form class="stack" onSubmit={save}>
-        <label>
-          {text('name')}
-          <input
-            required
-            pattern=".*\S.*"
-            disabled={!isNew}
-            value={name}
-            onInput={(event) => setName(event.currentTarget.value)}
-          />
-        </label>
-        {limitNames.map((each) => (
-          <SettingField
-            key={each}
-            name={each}
-            setting={budgetLimits[each]}
-            value={fields[each]}
-            onChange={(value) => setFields({ ...fields, [each]: value })}
-          />
-        ))}
-        <p class="quiet">{text('budgetNote')}</p>
-        <FormEnd problem={problem} onClose={onClose}>
-          <button type="submit" class="main">
-            {text('save')}
-          </button>
-        </FormEnd>
-      </form>
-    </Dialog>
+    <LimitsDialog
+      {...{ of, store, onClose }}
+      title={isNew ? text('newBudget') : text('editJob', name)}
+      note="budgetNote"
+      needsLimit="budgetNeedsLimit"
+    >
+      <label>
+        {text('name')}
+        <input
+          required
+          pattern=".*\S.*"
+          disabled={!isNew}
+          value={name}
+          onInput={(event) => setName(event.currentTarget.value)}
+        />
+      </label>
+      <label>
+        {text('budgetPer')}
+        <input autocomplete="off" value={per} onInput={(event) => setPer(event.currentTarget.value)} />
+      </label>
+      <p class="quiet">{text('budgetPerNote')}</p>
+    </LimitsDialog>
   );
 }

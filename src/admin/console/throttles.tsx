@@ -21,6 +21,11 @@ export function ThrottleMark({ app, of }: ThrottlesProps): VNode | null {
   );
 }
 
+function valueText(value: string | undefined): string {
+  if (value === undefined) return '';
+  return value === '' ? text('forOneValue') : text('forValue', plainText(value));
+}
+
 /** Lists the budgets, keys and processors of an app that are throttled, if there are any. */
 export function Throttles({ app, of }: ThrottlesProps): VNode | null {
   if (of === undefined) return null;
@@ -28,9 +33,11 @@ export function Throttles({ app, of }: ThrottlesProps): VNode | null {
     { title: 'throttleScope', cell: ({ scope }) => text(scope) },
     {
       title: 'name',
-      cell: ({ scope, name }) =>
-        scope === 'budget' || name === '' ? (
-          plainText(name) || <span class="quiet">–</span>
+      cell: ({ scope, name, value }) =>
+        scope === 'budget' ? (
+          `${plainText(name)} ${valueText(value)}`
+        ) : name === '' ? (
+          <span class="quiet">–</span>
         ) : (
           <a href={linkTo(['runs'], { app, [scope]: name, state: 'waiting' })}>{plainText(name)}</a>
         ),
@@ -43,8 +50,11 @@ export function Throttles({ app, of }: ThrottlesProps): VNode | null {
       <p class="quiet">{text('throttledNote')}</p>
       <List
         rows={of}
-        // A key of which no run waits has no name.
-        nameOf={(throttle) => `${throttle.scope}/${throttle.name}/${throttle.name ? '' : of.indexOf(throttle)}`}
+        // A key or a value of which no run waits has no name.
+        nameOf={(throttle) => {
+          const { scope, name, value } = throttle;
+          return JSON.stringify([scope, name, name === '' || value === '' ? of.indexOf(throttle) : value]);
+        }}
         empty="none"
         columns={columns}
       />

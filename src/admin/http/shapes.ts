@@ -215,7 +215,11 @@ export const run: z.ZodObject = namedObject('Run', {
   stops: count.optional().describe('Attempts that a stopping worker has handed back, if there were any'),
   ...{ due: time, created: time, started: time, ended: time },
   ...{ worker: text.nullable(), arguments: payload, result: payload, error: text.nullable() },
-  waitsFor: text.nullable().describe('Why the run has not started yet, or which steps it waits for'),
+  waitsFor: text
+    .nullable()
+    .describe(
+      'Why the run has not started yet, or which steps it waits for. A RUNNING run can wait for the budget of a step',
+    ),
   waitReason: reason.optional().describe('"waitsFor" as data'),
   replayOf: text.nullable(),
   key: text.optional(),

@@ -55,7 +55,7 @@ const stats = {
   ...numbers(
     'scheduled ready running retryWait dead submittedTotal succeededTotal failedAttemptsTotal lostTotal cancelledTotal expiredTotal replayedTotal throttledTotal refusedTotal',
   ),
-  throttles: [{ scope: 'key', name: 'k', untilMs: 9 }],
+  throttles: [{ scope: 'budget', name: 'plan', value: 'acme', untilMs: 9 }],
   workers: [
     {
       ...texts('workerId peer zone'),
@@ -68,6 +68,7 @@ const stats = {
 };
 const budget = { name: 'tokens', ...numbers('spent inUse waiting') };
 const limits = { concurrency: 3, rate: { count: 4, perMs: 5 } };
+const own = { concurrency: 7, rate: { count: 8, perMs: 9 } };
 const failure = { ...texts('app job processor error'), count: 3 };
 const alarm = {
   kind: 'backlog',
@@ -142,8 +143,18 @@ const cases: Record<string, Case> = {
   },
   listBudgets: {
     message: taskd.AppSettingsResponse,
-    sent: { budgets: [{ ...budget, limits, throttledUntilMs: 1 }] },
-    json: { budgets: [{ ...budget, ...limits, throttledUntil: iso(1) }] },
+    sent: {
+      budgets: [
+        { ...budget, limits: { ...limits, per: 'tenant' }, ownValues: 6, throttledUntilMs: 1 },
+        { ...budget, limits: { ...limits, per: 'tenant' }, value: 'acme', ownLimits: own },
+      ],
+    },
+    json: {
+      budgets: [
+        { ...budget, ...limits, per: 'tenant', ownValues: 6, throttledUntil: iso(1) },
+        { ...budget, ...limits, per: 'tenant', for: 'acme', own },
+      ],
+    },
   },
   listFailures: {
     message: taskd.ListFailuresResponse,

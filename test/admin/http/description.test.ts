@@ -278,6 +278,41 @@ t.test('throttles and batch processors are answered as described', async (t) => 
   t.match((await call('getTimeline', { id })).body, { throttles: { count: 1 } });
 });
 
+t.test('the values of a budget are answered as described', async (t) => {
+  const [app, budget, value] = ['plans', 'plan', 'a&b=c/ü +'];
+  const idle = { name: budget, per: 'tenant', spent: 0, inUse: 0, waiting: 0 };
+  const put = await call('putBudget', { app, budget }, { per: 'tenant', concurrency: 2 });
+  t.strictSame(put.body, { ...idle, concurrency: 2, ownValues: 0 });
+  const own = { ...idle, for: value, concurrency: 5, own: { concurrency: 5 } };
+  t.strictSame((await call('putBudget', { app, budget, for: value }, { per: null, concurrency: 5 })).body, own);
+  await call('putBudget', { app, budget, for: 'zoo' }, { concurrency: 1 });
+  t.strictSame((await call('getBudget', { app, budget, for: value })).body, own);
+  t.strictSame((await call('listBudgetValues', { app, budget, limit: '1' })).body, { values: [own], next: value });
+  t.match((await call('listBudgetValues', { app, budget, after: value })).body, {
+    values: [{ for: 'zoo' }],
+    next: null,
+  });
+
+  const refuses = async (method: string, query: string, body: unknown, text: RegExp): Promise<void> => {
+    const answer = await server.ask(method, `/apps/${app}/budgets/${budget}${query}`, { headers, body });
+    t.match([answer.status, answer.text], [400, text], `${method} ${query}`);
+  };
+  await refuses('DELETE', '?for=', undefined, /for is/);
+  await refuses('DELETE', '?for', undefined, /for is/);
+  await refuses('DELETE', '', { for: 'zoo' }, /nothing was done/);
+  await refuses('PUT', '?for=', { concurrency: 1 }, /for is/);
+  await refuses('PUT', '', { for: 'zoo', concurrency: 1 }, /for/);
+  await refuses('PUT', '?for=zoo', { per: 'tenant', concurrency: 1 }, /either per or for/);
+  await refuses('GET', '/values?limit=1001', undefined, /limit/);
+
+  await call('deleteBudget', { app, budget, for: value });
+  t.match((await call('getBudget', { app, budget })).body, { concurrency: 2, ownValues: 1 });
+  t.match((await call('listAudit', { app, limit: '1' })).body.entries, [
+    { action: 'budget.delete', before: { for: value, concurrency: 5 }, changes: [{ field: 'concurrency' }] },
+  ]);
+  await call('deleteApp', { app });
+});
+
 t.test('steps and signals are answered as described', async (t) => {
   const app = 'flow';
   let charges = 0;

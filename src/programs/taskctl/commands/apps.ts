@@ -171,10 +171,13 @@ function shownPaused(paused: Paused | undefined): string {
   return paused.app ? 'whole app' : paused.processors.join(',');
 }
 
-/** Such as `budget openai for 30s, key acme for 2m`. */
+/** Such as `budget openai for 30s, budget plan (acme) for 1m, key acme for 2m`. */
 function shownThrottles(throttles: readonly AppThrottle[] | undefined, nowMs: number): string {
-  const shown = ({ scope, name, untilMs }: AppThrottle): string =>
-    `${name === '' ? `a ${scope}` : `${scope} ${name}`} for ${duration(Math.max(0, untilMs - nowMs))}`;
+  const shown = ({ scope, name, value, untilMs }: AppThrottle): string => {
+    const what = name === '' ? `a ${scope}` : `${scope} ${name}`;
+    const part = value === undefined ? '' : ` (${value || 'one value'})`;
+    return `${what}${part} for ${duration(Math.max(0, untilMs - nowMs))}`;
+  };
   return throttles?.map(shown).join(', ') ?? '-';
 }
 

@@ -28,7 +28,10 @@ const who: Column<AuditEntry> = ['WHO', ({ who, via }) => who || (via ? `(${via}
 const action: Column<AuditEntry> = ['ACTION', ({ action }) => action];
 const what: Column<AuditEntry> = [
   'WHAT',
-  ({ app, name, run }) => `${[app, name].filter(Boolean).join('/')} ${run}`.trim(),
+  ({ app, name, run, before, after }) => {
+    const value = (after ?? before)?.for;
+    return `${[app, name].filter(Boolean).join('/')} ${value === undefined ? run : `for ${value}`}`.trim();
+  },
 ];
 const version: Column<AuditEntry> = ['VERSION', ({ before, after }) => (after ?? before)?.job?.version ?? '-'];
 const replaces: Column<AuditEntry> = [

@@ -1,10 +1,12 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { budgetJson } from '../../../admin/operations/budgets.js';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
-import type { Budget } from '../../../client/jobs/budgets.js';
+import type { Budget, BudgetValueOptions } from '../../../client/jobs/budgets.js';
 import { needing } from '../../../link/needed-right.js';
-import { costMax } from '../../../model/budget-rules.js';
-import { parseName, rateForm, shownSettings } from '../../../text/job-settings.js';
+import { costMax, ownValuesPageMax } from '../../../model/budget-rules.js';
+import type { BudgetLimits } from '../../../model/budgets.js';
+import { parseKey, parseName, parseNewKey, rateForm, shownSettings } from '../../../text/job-settings.js';
+import type { Column } from '../../../text/output.js';
 import { parseCount } from '../../../text/quantities.js';
 import { distance, shownInstant } from '../../../text/shown-instants.js';
 import { orNone } from '../../../text/typed-text.js';
@@ -12,7 +14,18 @@ import { appName, newName } from '../new-names.js';
 import type { CommandContext, WithSession } from './session.js';
 import { changedOptions, withoutNull } from './setting-flags.js';
 
+interface PutFlags extends BudgetValueOptions {
+  readonly per?: string;
+}
+
+interface ValuesFlags {
+  readonly after?: string;
+  readonly limit: number;
+}
+
 const limitNames = ['rate', 'concurrency'];
+
+const forFlag = (help: string): Option => new Option('--for <value>', help).argParser(parseKey);
 
 export function addBudgets(program: Command, withSession: WithSession): void {
   const budgets = program.command('budgets').description('budgets: named limits that runs share');
@@ -34,34 +47,49 @@ export function addBudgets(program: Command, withSession: WithSession): void {
       'maximum cost of the runs that execute at the same time',
       orNone(parseCount(1, costMax)),
     )
+    .option(
+      '--per <label>',
+      'give each value of this label the limits to itself, such as each tenant; "none" ends that',
+      orNone(parseNewKey, true),
+    )
+    .addOption(
+      forFlag("change only this value's own limits; a limit that it lacks is that of the budget").conflicts('per'),
+    )
     .addHelpText(
       'after',
       `
 Examples:
   taskctl budgets put chat requests --rate 500/1m --concurrency 20
   taskctl budgets put chat tokens --rate 90000/1m
-  taskctl runs submit chat answer --uses requests=1 --uses tokens=1200`,
+  taskctl runs submit chat answer --uses requests=1 --uses tokens=1200
+  taskctl budgets put chat plan --per tenant --concurrency 2
+  taskctl budgets put chat plan --for acme --concurrency 10`,
     )
-    .action((typed: string, name: string, flags: object, command: Command) => {
+    .action((typed: string, name: string, flags: PutFlags, command: Command) => {
       const change = changedOptions(flags, limitNames);
+      if (flags.per !== undefined) change['per'] = flags.per === 'none' ? null : flags.per;
       if (Object.keys(change).length === 0) command.error('error: give --rate, --concurrency, or both');
+      const value = flags.for === undefined ? {} : { for: flags.for };
       return withSession(async (session) => {
         const { client } = session;
         const app = await appName(client, typed);
-        const before = await needing('manage', client.budgets.get(app, name)).catch((error: unknown) => {
+        const before = await needing('manage', client.budgets.get(app, name, value)).catch((error: unknown) => {
           if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
         });
-        const limits = withoutNull({ rate: before?.rate ?? null, concurrency: before?.concurrency ?? null, ...change });
-        await client.budgets.put(app, before?.name ?? newName('the budget', name), limits);
-        return show(session, app, name);
+        const kept: Partial<Budget> = (flags.for === undefined ? before : before?.own) ?? {};
+        const { rate = null, concurrency = null, per = null } = kept;
+        const limits = withoutNull({ rate, concurrency, per, ...change });
+        await client.budgets.put(app, before?.name ?? newName('the budget', name), { ...limits, ...value });
+        return show(session, app, name, value);
       });
     });
 
   onBudget('get')
     .description('show the limits and the use of a budget')
-    .addHelpText('after', '\nExample:\n  taskctl budgets get chat tokens')
-    .action((app: string, name: string) =>
-      withSession(async (session) => show(session, await appName(session.client, app), name)),
+    .addOption(forFlag('show only this value of a budget with --per'))
+    .addHelpText('after', '\nExamples:\n  taskctl budgets get chat tokens\n  taskctl budgets get chat plan --for acme')
+    .action((app: string, name: string, value: BudgetValueOptions) =>
+      withSession(async (session) => show(session, await appName(session.client, app), name, value)),
     );
 
   budgets
@@ -73,6 +101,7 @@ Examples:
       `
 SPENT is the cost of the attempts in the current window of RATE, and IN USE the cost of the runs that workers have.
 WAITING counts the due runs that use the budget, and wait for a budget or a worker.
+If a budget has PER, each value of that label has the limits to itself, and the three figures are sums over all values.
 
 Example:
   taskctl budgets ls chat`,
@@ -80,44 +109,104 @@ Example:
     .action((typed: string) =>
       withSession(async ({ client, output, nowMs }) => {
         const app = await appName(client, typed);
-        output.list(
-          await client.budgets.list(app),
-          [
-            ['NAME', ({ name }) => name],
-            ['RATE', (budget) => rateText(budget) ?? '-'],
-            ['SPENT', ({ rate, spent }) => (rate === undefined ? '-' : spent)],
-            ['CONCURRENCY', ({ concurrency }) => concurrency ?? '-'],
-            ['IN USE', ({ inUse }) => inUse],
-            ['WAITING', ({ waiting }) => waiting],
-            ['THROTTLE ENDS', ({ throttledUntilMs }) => distance(throttledUntilMs, nowMs)],
-          ],
-          budgetJson,
-          `no budgets in ${app}`,
-        );
+        const found = await client.budgets.list(app);
+        const columns = [nameColumn, ...(found.some(({ per }) => per) ? perColumns : []), ...usageColumns(nowMs)];
+        output.list(found, columns, budgetJson, `no budgets in ${app}`);
         return undefined;
       }),
+    );
+
+  onBudget('values')
+    .description('list the values of a budget that have limits of their own, with their use')
+    .option('--after <value>', 'only values that sort after this one', parseKey)
+    .option('--limit <n>', 'maximum number to list', parseCount(1, 1_000_000), 100)
+    .addHelpText(
+      'after',
+      `
+OWN names the limits that were put for the value. Its other limit is that of the budget.
+
+Example:
+  taskctl budgets values chat plan`,
+    )
+    .action((app: string, name: string, flags: ValuesFlags) =>
+      withSession(async (session) => listValues(session, await appName(session.client, app), name, flags)),
     );
 
   onBudget('rm')
     .alias('remove')
     .description('delete a budget; refused while a job or an unfinished run uses it')
-    .addHelpText('after', '\nExample:\n  taskctl budgets rm chat tokens')
-    .action((app: string, name: string) =>
+    .addOption(forFlag("delete only this value's own limits, so that those of the budget hold for it again"))
+    .addHelpText('after', '\nExamples:\n  taskctl budgets rm chat tokens\n  taskctl budgets rm chat plan --for acme')
+    .action((app: string, name: string, value: BudgetValueOptions) =>
       withSession(async ({ client, output }) => {
-        await client.budgets.remove(await appName(client, app), name);
-        output.done(`budget ${app}/${name} is deleted`, { app, name });
+        await client.budgets.remove(await appName(client, app), name, value);
+        const sentence =
+          value.for === undefined
+            ? `budget ${app}/${name} is deleted`
+            : `the own limits of ${value.for} in budget ${app}/${name} are deleted`;
+        output.done(sentence, { app, name, ...value });
         return undefined;
       }),
     );
 }
 
-const rateText = ({ rate }: Budget): string | undefined => shownSettings({ rate }, 0)['rate'];
+const rateText = ({ rate }: BudgetLimits): string | undefined => shownSettings({ rate }, 0)['rate'];
+const ownText = ({ own }: Budget): string | undefined => own && Object.keys(own).join(', ');
+/** A budget without a rate can have values with a rate of their own. */
+const spentOf = ({ rate, spent }: Budget): number | undefined => (rate !== undefined || spent > 0 ? spent : undefined);
 
-async function show({ client, output, nowMs }: CommandContext, app: string, name: string): Promise<undefined> {
-  const budget = await client.budgets.get(app, name);
-  const { rate, spent, concurrency, inUse, waiting, throttledUntilMs } = budget;
+const nameColumn: Column<Budget> = ['NAME', ({ name }) => name];
+const perColumns: readonly Column<Budget>[] = [
+  ['PER', ({ per }) => per ?? '-'],
+  ['OWN VALUES', ({ ownValues }) => ownValues ?? '-'],
+];
+const valueColumns: readonly Column<Budget>[] = [
+  ['VALUE', (budget) => budget.for!],
+  ['OWN', (budget) => ownText(budget)!],
+];
+
+function usageColumns(nowMs: number): Column<Budget>[] {
+  return [
+    ['RATE', (budget) => rateText(budget) ?? '-'],
+    ['SPENT', (budget) => spentOf(budget) ?? '-'],
+    ['CONCURRENCY', ({ concurrency }) => concurrency ?? '-'],
+    ['IN USE', ({ inUse }) => inUse],
+    ['WAITING', ({ waiting }) => waiting],
+    ['THROTTLE ENDS', ({ throttledUntilMs }) => distance(throttledUntilMs, nowMs)],
+  ];
+}
+
+async function listValues(
+  { client, output, nowMs }: CommandContext,
+  app: string,
+  name: string,
+  { after, limit }: ValuesFlags,
+): Promise<undefined> {
+  const found: Budget[] = [];
+  let next = after;
+  do {
+    const size = Math.min(limit - found.length, ownValuesPageMax);
+    const page = await client.budgets.values(app, name, { after: next, limit: size });
+    found.push(...page.values);
+    next = page.next;
+  } while (next !== undefined && found.length < limit);
+  const none = `no values with limits of their own in budget ${app}/${name}`;
+  output.list(found, [...valueColumns, ...usageColumns(nowMs)], budgetJson, none);
+  if (next !== undefined) output.noteLimit(found.length, limit);
+  return undefined;
+}
+
+async function show(
+  { client, output, nowMs }: CommandContext,
+  app: string,
+  name: string,
+  value: BudgetValueOptions,
+): Promise<undefined> {
+  const budget = await client.budgets.get(app, name, value);
+  const { per, ownValues, concurrency, inUse, waiting, throttledUntilMs } = budget;
   const forPeople = {
-    ...{ name, rate: rateText(budget), spent: rate && spent, concurrency, inUse, waiting },
+    ...{ name, per, for: budget.for, own: ownText(budget), ownValues },
+    ...{ rate: rateText(budget), spent: spentOf(budget), concurrency, inUse, waiting },
     throttledUntil: throttledUntilMs && shownInstant(throttledUntilMs, nowMs),
   };
   output.one({ app, ...(output.isJson ? budgetJson(budget) : forPeople) });

@@ -85,7 +85,10 @@ async function* untilStopped<V>(values: AsyncIterable<V>, signal: AbortSignal): 
 }
 
 function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result }: Run, isResumed: boolean): string {
-  if (state === 'RUNNING') return `RUNNING: attempt ${attempt}${isResumed ? ' resumed' : ''} on ${workerId}`;
+  if (state === 'RUNNING') {
+    const wait = waitsFor === '' ? '' : `, waits for ${waitsFor}`;
+    return `RUNNING: attempt ${attempt}${isResumed ? ' resumed' : ''} on ${workerId}${wait}`;
+  }
   if (endedMs === 0) return waitsFor === '' ? state : `${state}: waits for ${waitsFor}`;
   const outcome =
     state !== 'SUCCEEDED' ? error.split('\n', 1)[0]! : result.length === 0 ? '' : jsonText(payloadValue(result));

@@ -5,7 +5,7 @@ import { applyJobs } from '../../../../src/programs/taskctl/apply-jobs.js';
 import { control } from '../../../../src/programs/taskctl/control.js';
 import { parseJobFile } from '../../../../src/programs/taskctl/job-file.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
-import { Throttled } from '../../../../src/worker/worker.js';
+import { type ProcessorContext, Throttled } from '../../../../src/worker/worker.js';
 import { onSplitStage, type SplitStage } from '../../../roles/scheduler/split/split-stage.js';
 import { lines } from '../../../support/fake-control-client.js';
 import { noNameServers } from '../../../support/fake-name-servers.js';
@@ -17,12 +17,12 @@ const { files } = nodeRuntime(silentLogger);
 async function taskctl({ client, runtime }: SplitStage, line: string): Promise<string> {
   let printed = '';
   const print = (text: unknown): void => void (printed += text);
-  const { jobs, runs, budgets, apps } = client;
+  const { jobs, runs, budgets, apps, audit } = client;
   await control(line.split(' '), {
     ...{ files, lines, nowMs: runtime.clock.wallMs(), environment: {}, nameServers: noNameServers },
     onStop: () => {},
     sink: { out: print, err: print },
-    connect: async () => ({ jobs, runs, budgets, apps, close: async () => {} }) as unknown as ControlClient,
+    connect: async () => ({ jobs, runs, budgets, apps, audit, close: async () => {} }) as unknown as ControlClient,
   });
   return printed;
 }
@@ -95,6 +95,77 @@ t.test('budgets are changed and shown, and jobs and runs use them', (t) =>
 
       await run('jobs rm a j');
       t.match(await run('budgets rm a gpu'), 'budget a/gpu is deleted');
+    },
+    { schedulers: 1 },
+  ),
+);
+
+t.test('the values of a budget are changed, listed and shown', (t) =>
+  onSplitStage(
+    async (stage) => {
+      const run = (line: string): Promise<string> => taskctl(stage, line);
+      const json = async (line: string): Promise<unknown> => JSON.parse(await run(`--json budgets ${line}`));
+      await run('budgets put a api --concurrency 1');
+      t.notMatch(await run('budgets ls a'), 'PER');
+      t.match(await run('budgets put a api --for acme --concurrency 2'), /the budget api has no per/);
+      t.match(await run('budgets put a nothing --for acme --concurrency 2'), /create it with per first/);
+      t.match(await json('put a api --per tenant'), { per: 'tenant', concurrency: 1 });
+      t.notMatch(await run('budgets put a api --per none'), /tenant/);
+
+      await run('budgets put a plan --per tenant --concurrency 1');
+      t.match(await run('budgets put a plan --concurrency 2'), /^per +tenant\nownValues +0\nconcurrency +2$/m);
+      t.match(await run('budgets values a plan'), 'no values with limits of their own');
+      const rate = { count: 9, perMs: 3_600_000 };
+      t.strictSame(await json('put a plan --for acme --rate 9/h'), {
+        ...{ app: 'a', name: 'plan', per: 'tenant', for: 'acme', rate, concurrency: 2, own: { rate } },
+        ...{ spent: 0, inUse: 0, waiting: 0 },
+      });
+      t.match(await json('put a plan --for acme --concurrency 5'), { own: { rate, concurrency: 5 } });
+      await run('budgets put a plan --for none --concurrency 3');
+      t.match(await run('budgets put a plan --for none --concurrency none'), /for needs a limit/);
+      t.match(await run('budgets put a plan --for acme --per tenant'), /--for.*cannot be used with.*--per/);
+      for (const verb of ['put', 'get', 'rm']) t.match(await run(`budgets ${verb} a plan --for=`), /it is empty/);
+      t.match(await run('budgets ls a'), /^NAME +PER +OWN VALUES .*\napi +- +- .*\nplan +tenant +2 /);
+      t.match(
+        await run('budgets values a plan'),
+        /^acme +concurrency, rate +9\/1h +0 +5 .*\nnone +concurrency +- +- +3 /m,
+      );
+      t.match(await run('budgets values a plan --limit 1'), /the list ends at 1/);
+      t.match(await run('budgets get a plan --for bolt'), /^for +bolt\nconcurrency +2$/m);
+      const audit = await run('audit --app a --name plan');
+      t.match(audit, /budget.change +a\/plan for acme +concurrency: - -> 5$/m);
+      t.match(audit, /budget.create +a\/plan +per: "tenant", concurrency: 1$/m);
+
+      const refuse = (): never => {
+        throw new Throttled(600_000, 'plan');
+      };
+      await stage.worker({ p: refuse });
+      await run('runs submit a p --uses plan=1 --label tenant=acme');
+      await stage.elapse(1_000);
+      t.match(await run('apps ls'), /budget plan \(acme\) for 9m/);
+      t.match(await run('budgets values a plan'), /^acme .* in 9m/m);
+
+      t.match(await run('budgets rm a plan --for acme'), 'the own limits of acme in budget a/plan are deleted');
+      t.match(await json('get a plan'), { ownValues: 1 });
+    },
+    { schedulers: 1 },
+  ),
+);
+
+t.test('a running run shows the budget that its step waits for', (t) =>
+  onSplitStage(
+    async (stage) => {
+      await stage.client.budgets.put('a', 'db', { concurrency: 1 });
+      const query = (name: string, { step }: ProcessorContext): Promise<void> =>
+        step(name, () => stage.elapse(2_000), { uses: { db: 1 } });
+      await stage.worker({ p: (_: unknown, context) => Promise.all([query('one', context), query('two', context)]) });
+      const { id } = await stage.client.runs.submit('a', { processor: 'p' });
+      await stage.elapse(1_000);
+      const wait = 'the concurrency of the budget "db".*, for its step "two"';
+      const shown = await taskctl(stage, `runs get ${id}`);
+      t.match(shown, /^state +RUNNING$/m);
+      t.match(shown, new RegExp(`^waitsFor +${wait}`, 'm'));
+      t.match(await taskctl(stage, `runs watch ${id}`), new RegExp(`^RUNNING: attempt 1 on .*, waits for ${wait}`));
     },
     { schedulers: 1 },
   ),

@@ -1,5 +1,6 @@
 /** The operations on an app, its budgets and its calendars. */
-import { mentions, no, type Operation, type Rows } from '../row.js';
+import { mentions, no, type Operation, omits, type Rows, type Values } from '../row.js';
+import type { Stage } from '../stage.js';
 import { budget, waitingRun } from './hooks.js';
 import { notInPython, rate } from './samples.js';
 
@@ -10,6 +11,14 @@ const waits = no('it waits for the end of the wipe');
 const wipeId = '00000000-0000-4000-8000-000000000000';
 const wipeStep = { with: { waitMs: 0, id: wipeId }, library: waits, taskctl: waits, python: waits };
 const forTheConsole = no('it serves the console');
+const acme = { value: 'acme', python: 'for_' };
+
+/** A budget with `per`, of which the values `acme` and `bolt` have limits of their own. */
+async function plan({ client }: Stage, { app, fresh: budget = 'plan' }: Values): Promise<Values> {
+  await client.budgets.put(app, budget, { per: 'tenant', concurrency: 2 });
+  for (const value of ['acme', 'bolt']) await client.budgets.put(app, budget, { for: value, concurrency: 3 });
+  return { budget };
+}
 
 export const appOperations: readonly Operation[] = [
   {
@@ -108,6 +117,54 @@ export const appOperations: readonly Operation[] = [
     taskctl: 'budgets put {app} {budget}',
     python: 'budgets.put {app} {budget}',
     rows: limits,
+  },
+  {
+    id: 'putBudget',
+    at: 'BudgetPut.limits',
+    echoesExcept: [],
+    beforeEach: async (_, { fresh }) => ({ budget: fresh }),
+    given: { concurrency: 1 },
+    library: ({ budgets }, options, { app, budget }) => budgets.put(app, budget, options),
+    taskctl: 'budgets put {app} {budget}',
+    python: 'budgets.put {app} {budget}',
+    rows: { per: { value: 'tenant' } },
+  },
+  {
+    id: 'putBudget',
+    echoesExcept: [],
+    async beforeEach({ client }, { app, fresh: budget }) {
+      await client.budgets.put(app, budget, { per: 'tenant', concurrency: 2 });
+      return { budget };
+    },
+    given: { concurrency: 1 },
+    library: ({ budgets }, options, { app, budget }) => budgets.put(app, budget, options),
+    taskctl: 'budgets put {app} {budget}',
+    python: 'budgets.put {app} {budget}',
+    rows: { for: { ...acme, at: 'BudgetPut.value' } },
+  },
+  {
+    id: 'getBudget',
+    before: plan,
+    library: ({ budgets }, options, { app, budget }) => budgets.get(app, budget, options),
+    taskctl: 'budgets get {app} {budget}',
+    python: 'budgets.get {app} {budget}',
+    rows: { for: { ...acme, effect: mentions('acme') } },
+  },
+  {
+    id: 'listBudgetValues',
+    before: plan,
+    library: ({ budgets }, options, { app, budget }) => budgets.values(app, budget, options),
+    taskctl: 'budgets values {app} {budget}',
+    python: no('it iterates over all pages'),
+    rows: { after: { value: 'acme', effect: omits('acme') }, limit: { value: 1, effect: omits('bolt') } },
+  },
+  {
+    id: 'deleteBudget',
+    beforeEach: plan,
+    library: ({ budgets }, options, { app, budget }) => budgets.remove(app, budget, options),
+    taskctl: 'budgets rm {app} {budget}',
+    python: 'budgets.remove {app} {budget}',
+    rows: { for: { ...acme, at: 'BudgetPut.value' } },
   },
   {
     id: 'getBudget',

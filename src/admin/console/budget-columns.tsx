@@ -1,0 +1,78 @@
+/** The columns that the budgets of an app and the values of a budget share. */
+import type { VNode } from 'preact';
+import { Load } from './cluster.js';
+import type { Budget } from './generated/api.js';
+import type { Column } from './list.js';
+import { count } from './quantities.js';
+import { type TextKey, text } from './texts.js';
+import { timeText } from './time-text.js';
+import { durationText } from './times.js';
+
+export function BudgetThrottle({ of: { throttledUntil } }: { of: Budget }): VNode | null {
+  if (!throttledUntil) return null;
+  return (
+    <span class="state waiting" title={`${text('throttledUntil')} ${timeText(throttledUntil)}`}>
+      {text('throttled')}
+    </span>
+  );
+}
+
+interface UseProps {
+  readonly of: Budget;
+  readonly title: TextKey;
+  readonly used: number;
+  readonly limit: number;
+  /** The period of a rate. */
+  readonly perMs?: number;
+  readonly isOwn: boolean;
+}
+
+function Use({ of, title, used, limit, perMs, isOwn }: UseProps): VNode {
+  const period = perMs !== undefined && <span class="quiet id">{text('perPeriod', durationText(perMs))}</span>;
+  // What all values use together is no share of the limit of one.
+  if (of.per !== undefined && of.for === undefined) {
+    return (
+      <span>
+        {text('limitOfEach', count(limit))} {period}
+        <br />
+        <span class="quiet">{text('inTotal', count(used))}</span>
+      </span>
+    );
+  }
+  return (
+    <span>
+      <Load title={title} used={used} of={limit} /> {period}{' '}
+      {of.for !== undefined && !isOwn && <span class="quiet id">{text('ofBudget')}</span>}
+    </span>
+  );
+}
+
+export const usageColumns: readonly Column<Budget>[] = [
+  {
+    title: 'budgetRate',
+    cell: (of) =>
+      of.rate && (
+        <Use
+          of={of}
+          title="budgetRate"
+          used={of.spent}
+          limit={of.rate.count}
+          perMs={of.rate.perMs}
+          isOwn={!!of.own?.rate}
+        />
+      ),
+  },
+  {
+    title: 'budgetConcurrency',
+    cell: (of) =>
+      of.concurrency === undefined ? (
+        count(of.inUse)
+      ) : (
+        <Use of={of} title="budgetConcurrency" used={of.inUse} limit={of.concurrency} isOwn={!!of.own?.concurrency} />
+      ),
+  },
+  {
+    title: 'waitingRuns',
+    cell: ({ waiting }) => <span class={waiting ? 'count waiting' : 'quiet'}>{count(waiting)}</span>,
+  },
+];

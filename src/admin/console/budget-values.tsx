@@ -1,0 +1,173 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Action } from './actions.js';
+import { get, pathOf, send } from './api.js';
+import { BudgetThrottle, usageColumns } from './budget-columns.js';
+import { type Limits, LimitsDialog } from './budget-dialog.js';
+import type { Budget, BudgetValuePage } from './generated/api.js';
+import { ActionButton, Answer, type Column, List } from './list.js';
+import { useLoaded } from './loading.js';
+import { plainText } from './plain-text.js';
+import { may } from './rights.js';
+import { text } from './texts.js';
+
+const refreshMs = 2_000;
+const pageSize = '20';
+
+/** The value is empty until the user has typed a new one. */
+interface Edited {
+  readonly value: string;
+  readonly own: Limits;
+}
+
+/** One value that was looked up, or a page of those with limits of their own. */
+type Shown = { readonly for: string } | { readonly after?: string };
+
+const columns: readonly Column<Budget>[] = [
+  {
+    title: 'labelValue',
+    cell: (value) => (
+      <span>
+        {plainText(value.for!)} <BudgetThrottle of={value} />
+      </span>
+    ),
+  },
+  ...usageColumns,
+];
+
+interface BudgetValuesProps {
+  readonly app: string;
+  /** A budget with `per`. */
+  readonly of: Budget;
+  readonly onClose: () => void;
+}
+
+/** Lists the values of a budget that have limits of their own, and looks up any other. */
+export function BudgetValues({ app, of: { name, per }, onClose }: BudgetValuesProps): VNode {
+  const [shown, setShown] = useState<Shown>({});
+  const [typed, setTyped] = useState('');
+  const [edited, setEdited] = useState<Edited>();
+  const parts = ['apps', app, 'budgets', name];
+  const loaded = useLoaded(JSON.stringify(shown), refreshMs, async (signal): Promise<BudgetValuePage> => {
+    if ('for' in shown) return { values: [await get<Budget>(pathOf(parts, shown), signal)], next: null };
+    return get(pathOf([...parts, 'values'], { after: shown.after, limit: pageSize }), signal);
+  });
+  const reset: Action<Budget> = {
+    name: 'removeOwnLimits',
+    question: 'removeOwnLimitsSure',
+    applies: ({ own }) => own !== undefined,
+    perform: (value) => send('DELETE', pathOf(parts, { for: value.for })),
+  };
+  const buttons = (value: Budget): VNode => (
+    <>
+      <button type="button" onClick={() => setEdited({ value: value.for!, own: value.own ?? {} })}>
+        {text('edit')}
+      </button>
+      <ActionButton action={reset} row={value} name={value.for!} onDone={loaded.reload} />
+    </>
+  );
+  const lookUp = (event: Event): void => {
+    event.preventDefault();
+    setShown(typed.trim() === '' ? {} : { for: typed.trim() });
+  };
+  const closeDialog = (): void => {
+    setEdited(undefined);
+    loaded.reload();
+  };
+  const title = text('valuesOf', plainText(name));
+  const mayChange = may('manage', app);
+  return (
+    <section class="budget-values" aria-label={title}>
+      <header class="subtitle">
+        <h3>{title}</h3>
+        <button type="button" onClick={onClose}>
+          {text('close')}
+        </button>
+      </header>
+      <p class="quiet">{text('valuesNote', plainText(per!))}</p>
+      <form class="filters" onSubmit={lookUp}>
+        <input
+          type="search"
+          aria-label={text('labelValue')}
+          placeholder={text('labelValue')}
+          value={typed}
+          onInput={(event) => setTyped(event.currentTarget.value)}
+        />
+        <button type="submit">{text('lookUp')}</button>
+        {mayChange && (
+          <button type="button" onClick={() => setEdited({ value: '', own: {} })}>
+            {text('newOwnLimits')}
+          </button>
+        )}
+      </form>
+      <Answer
+        of={loaded}
+        show={({ values, next }) => (
+          <>
+            <List
+              key={JSON.stringify(shown)}
+              rows={values}
+              nameOf={(value) => value.for!}
+              empty="noOwnValues"
+              columns={columns}
+              {...(mayChange && { buttons })}
+            />
+            <div class="pages">
+              {Object.keys(shown).length > 0 && (
+                <button type="button" onClick={() => setShown({})}>
+                  {text('for' in shown ? 'allOwnValues' : 'firstPage')}
+                </button>
+              )}
+              {next !== null && (
+                <button type="button" onClick={() => setShown({ after: next })}>
+                  {text('nextPage')}
+                </button>
+              )}
+            </div>
+          </>
+        )}
+      />
+      {edited && <OwnLimitsDialog parts={parts} name={name} of={edited} onClose={closeDialog} />}
+    </section>
+  );
+}
+
+interface OwnLimitsDialogProps {
+  /** The path of the budget. */
+  readonly parts: readonly string[];
+  readonly name: string;
+  readonly of: Edited;
+  readonly onClose: () => void;
+}
+
+function OwnLimitsDialog({ parts, name, of, onClose }: OwnLimitsDialogProps): VNode {
+  const [value, setValue] = useState(of.value);
+  const isNew = of.value === '';
+  const store = async (limits: object): Promise<void> => {
+    const stored = isNew ? value.trim() : value;
+    // The input's pattern refuses a blank value, for which `pathOf` would name the whole budget.
+    const path = pathOf(parts, { for: stored });
+    if (isNew && (await get<Budget>(path)).own !== undefined) throw new Error(text('ownLimitsExist', stored));
+    await send('PUT', path, limits);
+  };
+  return (
+    <LimitsDialog
+      {...{ store, onClose }}
+      title={text('ownLimitsOf', plainText(name))}
+      of={of.own}
+      note="ownLimitsNote"
+      needsLimit="ownNeedsLimit"
+    >
+      <label>
+        {text('labelValue')}
+        <input
+          required
+          pattern=".*\S.*"
+          disabled={!isNew}
+          value={value}
+          onInput={(event) => setValue(event.currentTarget.value)}
+        />
+      </label>
+    </LimitsDialog>
+  );
+}
