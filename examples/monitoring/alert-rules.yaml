@@ -29,6 +29,7 @@ groups:
         for: 1m
         annotations:
           summary: "A run of app {{ $labels.app }} has been due for more than 5 minutes: check its workers, budgets and throttles"
+      # Never fires for a budget with per, which has no taskd_budget_limit. TaskdRunsWait covers its runs.
       - alert: TaskdBudgetUsedUp
         expr: >-
           max by (app, budget) (taskd_budget_used / taskd_budget_limit) > 0.9
@@ -36,8 +37,11 @@ groups:
         for: 15m
         annotations:
           summary: "Runs of {{ $labels.app }} wait for the budget {{ $labels.budget }}: see taskctl budgets ls {{ $labels.app }}"
+      # Leaves out keys and the values of budgets: in a large app, one of them is nearly always throttled.
       - alert: TaskdThrottled
-        expr: max by (app, scope) (max_over_time(taskd_app_throttles{scope!="key"}[2m])) > 0
+        expr: >-
+          max by (app, scope) (max_over_time(taskd_app_throttles{scope="processor"}[2m])) > 0
+          or label_replace(max by (app) (max_over_time(taskd_budget_throttled[2m])), "scope", "budget", "", "") > 0
         for: 15m
         annotations:
           summary: "A service keeps throttling a {{ $labels.scope }} of {{ $labels.app }}: see taskctl apps ls"
