@@ -13,13 +13,14 @@ import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
-import type { App } from '../../link/schedulers.js';
+import { type App, appFields } from '../../link/schedulers.js';
 import { erasedRunsMax } from '../../model/erasure.js';
 import { replayRulesErasure } from '../../model/replay-rules.js';
 import { finalStates, type Run, type RunState } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { appSettings } from '../../net/wire/methods.js';
 import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { OwnResults } from './own-results.js';
@@ -140,12 +141,19 @@ export class RunEraser {
    */
   async eraseChildrenOf(app: string, deletedAt: ReadonlyMap<number, number>): Promise<void> {
     this.#own.clear();
-    for await (const page of searchPages(this.#sources, { filter: { app } }, this.deadline)) {
-      // The others were submitted after the deletion.
-      const erased = page.runs.map(foundRunOf).flatMap((run) => (run.isErased ? run.id : []));
-      await this.erase(async () => (await this.#children(erased)).filter((run) => run.app !== app || !run.isErased));
-    }
-    // What is left descends from runs that have expired.
+    const isBelow = (offsets: ReadonlyMap<number, number>, id: string): boolean => {
+      const { shard, run } = parseRunId(id);
+      return run < (offsets.get(shard) ?? Number.POSITIVE_INFINITY);
+    };
+    // A search by parents reads most of the history, so it is only for the children that name no ancestor in this app:
+    // those of older releases, and those in the app itself that were created after its deletion.
+    const ancestorsFrom = await this.#ancestorsFrom(app, deletedAt.keys());
+    const lateCallers = new Set<string>();
+    await this.#eraseChildrenOfSome(app, ({ id, caller, isErased }) => {
+      if (!isErased && caller !== undefined && isBelow(deletedAt, caller)) lateCallers.add(caller);
+      return isBelow(ancestorsFrom, id);
+    });
+    if (lateCallers.size > 0) await this.#eraseChildrenOfSome(app, ({ id }) => lateCallers.has(id));
     const isDeleted = (ancestor: Ancestor): boolean =>
       ancestor.app === app && ancestor.run < (deletedAt.get(ancestor.shard) ?? Number.POSITIVE_INFINITY);
     for await (const page of this.#below([{ app }])) {
@@ -153,6 +161,26 @@ export class RunEraser {
       const ids = [...new Set(ancestors.map(({ shard, run }) => formatRunId(shard, run)))];
       await this.erase(() => this.#children(ids));
     }
+  }
+
+  /** Calls `isChosen` for each run of the app, and erases the children of the erased ones that it chooses. */
+  async #eraseChildrenOfSome(app: string, isChosen: (run: Run) => boolean): Promise<void> {
+    for await (const page of searchPages(this.#sources, { filter: { app } }, this.deadline)) {
+      const ids = page.runs.map(foundRunOf).flatMap((run) => (isChosen(run) && run.isErased ? run.id : []));
+      await this.erase(async () => (await this.#children(ids)).filter((run) => run.app !== app || !run.isErased));
+    }
+  }
+
+  /** Returns `AppSettingsResponse.ancestors_from` of the shards that have it. */
+  async #ancestorsFrom(name: string, shards: Iterable<number>): Promise<Map<number, number>> {
+    const { schedulers } = this.#sources;
+    const { app } = await schedulers.locate(name, { verb: 'manage', deadline: this.deadline });
+    const offsets = new Map<number, number>();
+    for (const shard of shards) {
+      const { ancestorsFrom } = await schedulers.ask(shard, appSettings, appFields({ ...app, shard }), this.deadline);
+      if (ancestorsFrom != null) offsets.set(shard, ancestorsFrom);
+    }
+    return offsets;
   }
 
   async eraseRemovedJobs(name: string, removedJobs: taskd.RemovedJobs.$Properties): Promise<void> {

@@ -295,3 +295,25 @@ t.test('a child is erased in its own app and shard, and one that a shard hides s
     { shard: 3, appId: 4, runs: [1] },
   ]);
 });
+
+t.test("an app's erasure searches by parent only for old runs, and for the callers of late children", async (t) => {
+  const erased = (run: number) => ({ run: view(run, 'CANCELLED', { isErased: true }) });
+  const late = { run: view(40, 'READY', { links: { caller: 30 } }) };
+  for (const [ancestorsFrom, expected] of [
+    [15, [10, 30]],
+    [null, [30, 20, 10, 30]],
+  ] as const) {
+    const parents: number[] = [];
+    const { runs } = scripted({
+      'scheduler.appSettings': () => ({ ancestorsFrom }),
+      'scheduler.listApps': () => ({ usedShards: [3] }),
+      'history.searchRuns': () => ({}),
+      'scheduler.searchRuns': ({ filter }: taskd.SearchRunsRequest) => {
+        for (const { run, app } of filter!.parents ?? []) if (!app) parents.push(run!);
+        return { runs: filter!.app ? [late, erased(30), erased(20), erased(10)] : [] };
+      },
+    });
+    await runs.erasing((eraser) => eraser.eraseChildrenOf('shop', new Map([[3, 35]])));
+    t.same(parents, expected);
+  }
+});

@@ -608,9 +608,10 @@ export class Replayer {
     if (message === undefined || message.generation !== ownership.generation + 1) return false;
     if (message.rules > this.#state.rules) {
       const wasFirst = this.#state.rules === replayRulesFirst;
-      const getsRecencies = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
+      const getsTogether = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
       this.#state.rules = message.rules;
-      if (getsRecencies) yield* this.#state.recencies.rulesChanged(yield* rowsById(this.#state.runs));
+      if (getsTogether) this.#state.ancestorsFrom = offset;
+      if (getsTogether) yield* this.#state.recencies.rulesChanged(yield* rowsById(this.#state.runs));
       if (wasFirst) this.runs.rulesChanged();
     }
     ownership.epoch = offset;

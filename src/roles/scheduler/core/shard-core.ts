@@ -194,6 +194,11 @@ export class ShardCore {
     return this.#state.rules;
   }
 
+  /** See `AppSettingsResponse.ancestors_from`. */
+  get ancestorsFrom(): number | null {
+    return this.#state.ancestorsFrom;
+  }
+
   /** The shard's owner according to the log, or undefined if there is none. */
   get owner(): { readonly owner: string; readonly host: string; readonly port: number } | undefined {
     const { owner, host, port } = this.#state.ownership;

@@ -231,6 +231,8 @@ export class ShardState {
   readonly stats: RunStats = new RunStats(this.runs, this.queues, this.jobs);
   /** The replay rules in force. */
   rules: number = replayRulesFirst;
+  /** The offset of the Acquire from which on children carry their ancestors (see erasure/ancestors.ts), or null. */
+  ancestorsFrom: number | null = null;
   readonly ownership: Ownership = { epoch: -1, generation: 0, owner: '', host: '', port: 0 };
   /** Invalid runs that the owner must refuse: run id → reason. */
   readonly bad: Map<number, Refusal> = new Map<number, Refusal>();
@@ -374,6 +376,7 @@ export class ShardState {
     yield {
       ...{ nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs },
       ...{ epoch, duplicates, originals },
+      ancestorsFrom: this.ancestorsFrom,
       ownership: { generation, owner, address: { host, port } },
       deadLettersDropped: this.deadLetters.droppedTotal,
       log: this.space.saved(),
@@ -385,6 +388,7 @@ export class ShardState {
     Object.assign(this, { nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs });
     const { generation, owner, address } = saved.ownership!;
     Object.assign(this.ownership, { epoch, generation, owner, host: address!.host, port: address!.port });
+    this.ancestorsFrom = saved.ancestorsFrom ?? null;
     this.deadLetters.droppedTotal = saved.deadLettersDropped;
     this.duplicates.restore([saved.duplicates, saved.originals]);
     this.logClock.batchRead(appendMs, monoMs);

@@ -287,6 +287,7 @@ export class QueryService {
       call.reply({
         limits: app?.limits ?? null,
         retention: app?.retention ?? null,
+        ancestorsFrom: driver.core.ancestorsFrom,
         mayRecall: (app?.limitedAt ?? 0) > 0,
         calendarNames: [...(app?.calendars.keys() ?? [])].sort(),
         calendar: days === undefined ? null : { name, days: [...days] },
