@@ -120,7 +120,7 @@ async function measure(size: number): Promise<Figures> {
   let server = await startTaskd(argv);
   try {
     await executeFlows(server.listen, largeApp, flowsOf(size));
-    const dueMs = await fill(server.listen, sizes, 4_000 + sizes.jobs / 7 + flowsOf(size) / 10);
+    const dueMs = await fill(server.listen, sizes, 12_000 + sizes.jobs / 7 + flowsOf(size) / 10);
     const fillMb = peakMb(server.program.pid);
     await server.program.stop('SIGKILL');
     const killedMs = performance.now();
