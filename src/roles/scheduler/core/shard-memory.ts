@@ -58,7 +58,7 @@ export class ShardMemory {
     let copiedBytes = 0;
     for (const job of jobs.all()) copiedBytes += job.argumentsBytes;
     // What is large counts once more for each KiB.
-    let units = jobs.size + Math.floor(copiedBytes / 1_024);
+    let units = jobs.size + this.#state.accounts.size + Math.floor(copiedBytes / 1_024);
     if (runs.size > weighedRunsMax) units += backlogMin;
     else if (unfinished + dead < backlogMin && journals.size > 0) {
       runs.walkDown(Number.POSITIVE_INFINITY, (row) => {

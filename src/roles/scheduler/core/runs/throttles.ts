@@ -213,10 +213,13 @@ export class Throttles {
     return per ? this.#state.budgets.valueIn(labels, per) : undefined;
   }
 
-  /** Yields the runs that have left their queues because their key is throttled. No list is empty. */
-  *heldLines(): Generator<RunList> {
+  /** Yields the first run of each line that a throttle holds, and the number of runs that its queue's size omits. */
+  *heldLines(): Generator<Pick<RunList, 'head' | 'size'>> {
     for (const lines of this.#lines.values()) {
       for (const { behind } of lines.keys()) if (behind.size > 0) yield behind;
+    }
+    for (const lines of this.#valueLines.values()) {
+      for (const { behind } of lines.keys()) if (behind.size > 0) yield { head: behind.head, size: 0 };
     }
   }
 
