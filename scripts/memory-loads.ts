@@ -116,6 +116,19 @@ export const loads: Record<GrowingType, Load> = {
     isSmall: true,
     send: ({ budgets }, round, app) => times(100, (i) => budgets.put(app(round), `b${i}`, { concurrency: 1 })),
   },
+  PAYMENT_MADE: {
+    isSmall: true,
+    async send(client, round, app) {
+      if (round === 0) await client.budgets.put(app(), 'calls', { concurrency: 1e9 });
+      return submits(4)(client, round, app);
+    },
+    processors: {
+      p: (_: unknown, { step, signal }: ProcessorContext) => {
+        const stopped = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
+        return Promise.all(list(500, (i) => step(`${i}`.padEnd(100, '.'), () => stopped, { uses: { calls: 1 } })));
+      },
+    },
+  },
   APP_PAUSE: {
     isSmall: true,
     send: ({ apps }, round, app) => times(50, (i) => apps.pause(app(round), { processor: `p${i}` })),

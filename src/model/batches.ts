@@ -2,6 +2,8 @@
 import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
+import { checkedUses, usesIn } from './budgets.js';
+import type { Costs } from './setting-catalogue.js';
 
 /** How a worker collects the runs of a `BatchProcessor`. */
 export interface BatchSettings {
@@ -12,6 +14,12 @@ export interface BatchSettings {
    * `startWithinMs` of one of its runs is about to end. The wait doesn't count toward a run's `timeoutMs`.
    */
   readonly waitMs: number;
+  /**
+   * What each call costs, by the name of the budget, such as `{ connections: 1 }`. A batch pays when it is full or its
+   * wait is over. Until it is paid, it takes no slot, its runs have not started, and it can take more runs. A budget
+   * with `per` is not allowed. If the payment is refused, the attempts of the batch's runs fail with the reason.
+   */
+  readonly uses?: Costs | undefined;
 }
 
 /** @internal */
@@ -23,16 +31,16 @@ export const batchWaitMsMax = 600_000;
 export const stepsInBatch =
   "a batch processor can't use steps, because its runs share one call: put the steps into a flow that calls it";
 
-const names: OptionNames<BatchSettings> = { size: true, waitMs: true };
+const names: OptionNames<BatchSettings> = { size: true, waitMs: true, uses: true };
 
 /** Returns a copy of the option `batch` of `owner`. Throws INVALID if it is wrong. @internal */
 export function checkBatch(given: unknown, owner: string): BatchSettings {
   checkOptions(given, `${owner}: batch`, names);
-  const { size, waitMs } = given as Partial<BatchSettings>;
+  const { size, waitMs, uses } = given as Partial<BatchSettings>;
   if (size === undefined || waitMs === undefined) {
     throw invalid(`${owner}: batch needs both size and waitMs, as in { size: 100, waitMs: 50 }`);
   }
   checkInteger(size, `${owner}: batch.size`, 1, batchSizeMax);
   checkInteger(waitMs, `${owner}: batch.waitMs`, 0, batchWaitMsMax);
-  return { size, waitMs };
+  return { size, waitMs, ...(uses !== undefined && { uses: usesIn(checkedUses(uses)) }) };
 }

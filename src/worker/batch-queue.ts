@@ -7,8 +7,10 @@
  * ```
  * A lease of a batch is queued like any other until the batch has its slot. So a cancel, a drain or a new session
  * removes it in the usual way, and no attempt is used. An open batch that is due still takes leases while it waits for
- * a slot.
+ * a slot. A batch that pays waits for that too, and is *ready* when it is due and its payment is answered.
  */
+import type { PaidCall } from './payments/corrections.js';
+import type { Refusal } from './steps/journal-link.js';
 
 /** How one lease waits for its batch. Times are on the monotonic clock. */
 export interface BatchTerms {
@@ -21,15 +23,33 @@ export interface BatchTerms {
   readonly quietMs: number;
 }
 
+/** The payments of a batch whose processor has `batch.uses`. */
+export interface BatchPayment<L> extends PaidCall {
+  /** When the batch was paid or refused. Infinite until then. */
+  readonly answeredMs: number;
+  /** A lease has left the batch. It must not call the core. */
+  left(): void;
+  /** A call for these leases is about to be made. Returns why it must not be. Each further call must first pay. */
+  begin(leases: readonly L[]): Refusal | undefined | Promise<Refusal | undefined>;
+  /** The lease that must not end before the others of the call, because the payment could end with it. */
+  lastToEnd(leases: readonly L[]): L | undefined;
+}
+
 export class LeaseBatch<L> {
   /** The leases that have neither ended nor been forgotten, in the order of arrival. */
   readonly leases: Set<L> = new Set<L>();
-  /** From this time on, the batch waits only for a slot. */
+  /** From this time on, the batch waits only for its payment and a slot. */
   dueMs: number = Number.POSITIVE_INFINITY;
   /** The earliest `BatchTerms.latestMs` of its leases. */
   latestMs: number = Number.POSITIVE_INFINITY;
   /** Told of each lease that leaves. It must not call the core. */
   listener: { left(lease: L): void } | undefined;
+  payment: BatchPayment<L> | undefined;
+
+  /** From this time on, the batch waits only for a slot. */
+  get readyMs(): number {
+    return this.payment === undefined ? this.dueMs : Math.max(this.dueMs, this.payment.answeredMs);
+  }
 
   /** Makes the batch due. */
   stopCollecting(nowMs: number): void {
@@ -38,6 +58,7 @@ export class LeaseBatch<L> {
 
   leave(lease: L): void {
     this.leases.delete(lease);
+    this.payment?.left();
     this.listener?.left(lease);
   }
 }
@@ -47,9 +68,14 @@ export class BatchQueue<L> {
   readonly #closed: LeaseBatch<L>[] = [];
   #open: LeaseBatch<L> | undefined;
 
-  /** When the next batch is due. Infinite if there is none. */
-  get dueMs(): number {
-    return this.#first()?.dueMs ?? Number.POSITIVE_INFINITY;
+  /** When the next batch is ready. Infinite if there is none, or if that isn't known yet. */
+  get readyMs(): number {
+    return this.#first()?.readyMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** True if the next batch has its payment. */
+  get isPaid(): boolean {
+    return Number.isFinite(this.#first()?.payment?.answeredMs);
   }
 
   /** Returns the batch that the lease has joined. */
@@ -63,19 +89,19 @@ export class BatchQueue<L> {
     return batch;
   }
 
-  /** Removes and returns the batch that has been due for the longest time. */
+  /** Removes and returns the batch that has been ready for the longest time. */
   take(nowMs: number): LeaseBatch<L> | undefined {
     const batch = this.#first();
-    if (batch === undefined || batch.dueMs > nowMs) return undefined;
+    if (batch === undefined || batch.readyMs > nowMs) return undefined;
     if (batch === this.#open) this.#open = undefined;
-    else this.#closed.shift();
+    else this.#closed.splice(this.#closed.indexOf(batch), 1);
     return batch;
   }
 
   #first(): LeaseBatch<L> | undefined {
     while (this.#closed[0]?.leases.size === 0) this.#closed.shift();
-    const closed = this.#closed[0];
+    const closed = this.#closed.find(({ leases, readyMs }) => leases.size > 0 && Number.isFinite(readyMs));
     const open = this.#open?.leases.size ? this.#open : undefined;
-    return closed === undefined || (open !== undefined && open.dueMs < closed.dueMs) ? open : closed;
+    return closed === undefined || (open !== undefined && open.readyMs < closed.readyMs) ? open : closed;
   }
 }

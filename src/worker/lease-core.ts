@@ -170,6 +170,8 @@ export class LeaseCore<L extends HeldLease> {
   /** Both kinds of queues. They take turns at free slots. */
   readonly #queues: (SlotQueue<L> | BatchQueue<L>)[] = [...this.#slotQueues];
   #nextQueue = 0;
+  /** True if the latest slot went to a paid batch out of turn. */
+  #wasOutOfTurn = false;
   /**
    * Guarded leases whose start isn't confirmed yet. A lease that leaves the phase BEGINNING stays in this array until
    * `takeBeginning` removes it.
@@ -357,15 +359,23 @@ export class LeaseCore<L extends HeldLease> {
       return undefined;
     }
     for (let tried = 0; tried < this.#queues.length && !this.#slots.isFull; tried++) {
-      const queue = this.#queues[this.#nextQueue]!;
-      this.#nextQueue = (this.#nextQueue + 1) % this.#queues.length;
+      const paid = this.#batchQueues.size === 0 || this.#wasOutOfTurn ? undefined : this.#paidQueue(nowMs);
+      const queue = paid ?? this.#queues[this.#nextQueue]!;
+      if (paid === undefined) this.#nextQueue = (this.#nextQueue + 1) % this.#queues.length;
       const lease = queue instanceof SlotQueue ? this.#takeLease(queue) : this.#takeBatch(queue, nowMs);
       if (lease === undefined) continue;
+      this.#wasOutOfTurn = paid !== undefined;
       this.#slots.used++;
       if (!lease.isGuarded) return lease;
       if (isSerial) break;
       tried = -1;
     }
+    return undefined;
+  }
+
+  /** A paid batch holds its budgets, so it goes first. It never does so twice in a row, or other runs would starve. */
+  #paidQueue(nowMs: number): BatchQueue<L> | undefined {
+    for (const queue of this.#batchQueues.values()) if (queue.isPaid && queue.readyMs <= nowMs) return queue;
     return undefined;
   }
 
@@ -393,10 +403,10 @@ export class LeaseCore<L extends HeldLease> {
     if (lease.isGuarded) this.#beginning.push(lease);
   }
 
-  /** The next time after `nowMs` at which a batch becomes due. Infinite if there is none. */
+  /** The next time after `nowMs` at which a batch becomes ready. Infinite if there is none. */
   nextBatchMs(nowMs: number): number {
-    const times = Array.from(this.#batchQueues.values(), ({ dueMs }) => dueMs);
-    return Math.min(...times.filter((dueMs) => dueMs > nowMs));
+    const times = Array.from(this.#batchQueues.values(), ({ readyMs }) => readyMs);
+    return Math.min(...times.filter((readyMs) => readyMs > nowMs));
   }
 
   /** Like `next`, but needs no free slot. A guarded lease never starts this way, and is not overtaken. See `Lookahead`. */
@@ -404,7 +414,7 @@ export class LeaseCore<L extends HeldLease> {
     const mayStart = this.#isClaimed && this.isValid(nowMs) && this.#currentFolder.unreportedCount < unreportedMax;
     if (!mayStart || this.#beginning.length > 0) return undefined;
     // Otherwise no slot might ever become free for the batch.
-    for (const { dueMs } of this.#batchQueues.values()) if (dueMs <= nowMs) return undefined;
+    for (const { readyMs } of this.#batchQueues.values()) if (readyMs <= nowMs) return undefined;
     const lease = this.#slotQueues[0]!.take((each) => !each.isGuarded && accepts(each));
     if (lease === undefined) return undefined;
     this.#queuedCount--;
@@ -623,9 +633,9 @@ function isQueued({ phase }: HeldLease): boolean {
   return phase === LeasePhase.QUEUED;
 }
 
-/** How long a lease has waited to start. The time in which its batch collects doesn't count. */
+/** How long a lease has waited to start. The time in which its batch collects or waits to pay doesn't count. */
 function waitedMs({ arrivedMs, batch }: HeldLease, nowMs: number): number {
-  return nowMs - (batch?.dueMs ?? arrivedMs);
+  return nowMs - (batch?.readyMs ?? arrivedMs);
 }
 
 /** True if a lease has waited too long to start, although there is a slot for it. */

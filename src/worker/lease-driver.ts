@@ -9,7 +9,7 @@
  * with long computations would delay pings, reports and timeouts.
  */
 
-import { assert } from '../base/errors.js';
+import { assert, ErrorCode } from '../base/errors.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { beginLeases, reports, returnLeases } from '../net/wire/methods.js';
 import type { Clock, Timer } from '../runtime/clock.js';
@@ -27,6 +27,7 @@ import { LogFallback } from './log-fallback.js';
 import { SessionOutput } from './output/session-output.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
 import { OwnerSession, type SessionEvents, type WorkerProfile } from './owner-session.js';
+import { PaymentChannel } from './payments/payment-channel.js';
 import type { Processor } from './processors/processor.js';
 import { ProcessorPool } from './processors/processor-pool.js';
 import { aheadTimeoutMsMin, inheritedGraceMs } from './proxy.js';
@@ -34,7 +35,7 @@ import type { ShardDrivers } from './shard-drivers.js';
 import type { SlotDeadlock } from './slot-deadlock.js';
 import type { Slots } from './slots.js';
 import { StartPace } from './start-pace.js';
-import { SessionSteps } from './steps/session-steps.js';
+import { drainGraceMs, SessionSteps } from './steps/session-steps.js';
 import type { StepCallers } from './steps/step-callers.js';
 import { Waits } from './waits.js';
 import type { WorkerEmitter } from './worker-events.js';
@@ -49,6 +50,8 @@ const pumpMs = 20;
 const serverGraceMs = 5_000;
 /** How long a draining worker waits for large arguments and results to be transferred. */
 const transferGraceMs = 30_000;
+
+const unreachable = { code: ErrorCode.DRAINING, message: 'the worker is stopping, and no scheduler answers' };
 
 export interface LeaseDriverOptions
   extends Omit<WorkerProfile, 'processors' | 'processorSlots' | 'takesAny' | 'adopter'>,
@@ -119,6 +122,8 @@ export class LeaseDriver {
   readonly #output: SessionOutput;
   readonly #pace = new StartPace();
   readonly #throttles: OwnThrottles;
+  /** Only in the driver of the home shard, once the worker has paid for something. */
+  #channel: PaymentChannel | undefined;
   /** Undefined if the worker has no batch processor. */
   readonly #batching: Batching | undefined;
   #isClosed = false;
@@ -157,6 +162,7 @@ export class LeaseDriver {
       if (home === undefined) shards.home.waits.check();
       shards.inTurnAfter(this, wake);
     });
+    const payments = (): PaymentChannel => shards.home.#openChannel();
     this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, {
       needsSlot: ({ ownSlots }) => worker.state !== 'working' || this.#slots.isFull || ownSlots?.isFull === true,
       awaitsInStep: (attempt, calls) => callers.awaits(attempt, calls),
@@ -164,10 +170,13 @@ export class LeaseDriver {
         this.wake();
         return this.#throttles.thrown(attempt, budget, delayMs);
       },
-      suspended: (attempt, known, isReady) => this.#runner.suspend(attempt, known, isReady),
+      suspended: (attempt, known, isReady, awaited) => this.#runner.suspend(attempt, known, isReady, awaited),
+      payments,
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
     });
-    this.#batching = options.batches?.size ? new Batching(runtime, options.batches, () => this.wake()) : undefined;
+    this.#batching = options.batches?.size
+      ? new Batching(runtime, options.batches, payments, () => this.wake())
+      : undefined;
     this.#output = new SessionOutput(runtime, this.core, () => this.session, {
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
       stalled: (attempt) => {
@@ -192,6 +201,7 @@ export class LeaseDriver {
         this.isClaimed = true;
         this.adopter?.claimed();
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
+        this.#channel?.claimed();
         shards.home.waits.check();
         this.wake();
         home?.claimed();
@@ -230,6 +240,14 @@ export class LeaseDriver {
     return this.#isClosed || this.#worker.state === 'stopped';
   }
 
+  #openChannel(): PaymentChannel {
+    return (this.#channel ??= new PaymentChannel(
+      this.#clock,
+      this.session,
+      ({ shard, folder }) => folder === this.#shards.of(shard).core.folder,
+    ));
+  }
+
   start(): void {
     this.#planTick();
     this.session.connect();
@@ -241,6 +259,7 @@ export class LeaseDriver {
   beginDrain(): void {
     for (const waiting of this.core.drain()) this.#returnLease(waiting);
     this.session.drain();
+    this.#steps.holdUnpaid();
     this.wake();
   }
 
@@ -334,6 +353,7 @@ export class LeaseDriver {
       if (this.session.location !== undefined) this.#fallback.append(this.session.location, now);
       if (this.#isStopped) return;
       this.#checkOffline(now);
+      if (this.core.isDraining && now - this.core.ownerHeardMs >= drainGraceMs) this.#channel?.refuseAll(unreachable);
       // Return leases that have waited too long for a slot. Don't do this if the scheduler is of taskd's first release,
       // because it would immediately dispatch the same runs to this worker again.
       if (this.#ownerLimitsPrefetch) this.#returnStuck(now);
@@ -345,8 +365,12 @@ export class LeaseDriver {
   #returnStuck(now: number): void {
     for (const stuck of this.core.takeStuck(now)) this.#returnLease(stuck);
     // A throttled run would be returned only when its batch starts, and would then have to wait for another.
-    if (this.#batching !== undefined)
-      for (const held of this.core.takeQueued(({ isHeld }) => isHeld === true)) this.#returnLease(held);
+    // A run's deadline can pass while its batch waits to pay.
+    if (this.#batching !== undefined) {
+      const mayNotStart = (attempt: Attempt): boolean =>
+        attempt.isHeld === true || this.isLate(attempt) || this.#batching!.isOverdue(attempt, now);
+      for (const each of this.core.takeQueued(mayNotStart)) this.#returnLease(each);
+    }
     if (this.adopter !== undefined) for (const unready of this.core.takeUnready(now)) this.#returnLease(unready);
     // Keep the first, so that runs start even if each confirmation is slow.
     for (const attempt of this.#begun.splice(1).filter(isRunning)) {
@@ -391,6 +415,7 @@ export class LeaseDriver {
       const terms = this.#batching?.termsOf(dispatch, now, this.session.skipsTime);
       if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);
       else if (this.core.dispatched(attempt, dispatch.epoch, now, terms) === 'return') this.#returnLease(attempt);
+      else if (attempt.batch !== undefined) this.#batching!.queued(attempt);
     }
     for (const token of push.held) void this.core.lease(token)?.flow.hold();
     for (const token of push.awaited) this.core.lease(token)?.batch?.stopCollecting(now);
@@ -412,6 +437,7 @@ export class LeaseDriver {
       const attempt = this.core.lease(token);
       if (attempt !== undefined) this.#runner.cancelFinally(attempt);
     }
+    this.#channel?.received(push.payments as taskd.PaymentAnswer[]);
     this.waits.check();
     this.wake();
   }
@@ -474,6 +500,7 @@ export class LeaseDriver {
     this.#isPumpPlanned = false;
     if (this.#isStopped) return;
     const beganMs = this.#clock.monotonicMs();
+    const payMs = this.#batching?.payDue(beganMs);
     // The messages that `#flush` queues are sent together with the announcements of starts.
     this.#flush();
     for (let now = beganMs; now - beganMs < pumpMs; ) {
@@ -481,7 +508,7 @@ export class LeaseDriver {
       if (attempts.length === 0) {
         this.#flush();
         for (const driver of this.#shards.all) driver.#steps.freeSlots();
-        this.#batching?.wakeAt(this.core.nextBatchMs(now));
+        this.#batching?.wakeAt(Math.min(payMs!, this.core.nextBatchMs(now)));
         return;
       }
       const batchMs = now;
@@ -548,6 +575,7 @@ export class LeaseDriver {
   // ---- reports
 
   #flush(): void {
+    this.#shards.home.#channel?.flush();
     const { connection, location } = this.session;
     if (connection === undefined || location === undefined) return;
     const { shard } = location;

@@ -405,7 +405,11 @@ export class OwnerSession {
         takesSteps,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
-        batches: Array.from(this.#profile.batches ?? [], ([processor, settings]) => ({ processor, ...settings })),
+        batches: Array.from(this.#profile.batches ?? [], ([processor, { size, waitMs }]) => ({
+          processor,
+          size,
+          waitMs,
+        })),
         ...(adopter === undefined ? {} : { adopter }),
         ...(succession && { generation: succession.generation }),
       },
@@ -521,8 +525,10 @@ export class OwnerSession {
     this.#connectLater(error);
   }
 
-  /** The session may have been located by a scheduler that had not yet read of an upgrade. */
-  async #renewRules(session: OpenSession): Promise<void> {
+  /** Updates `location.rules`. The session may have been located by a scheduler that had not yet read of an upgrade. */
+  async renewRules(): Promise<void> {
+    const session = this.#session;
+    if (session === undefined) return;
     const { rules = 0 } = await this.#link.locate().catch(() => session.location);
     if (this.#session === session && rules >= replayRulesSteps) this.#location = { ...session.location, rules };
   }
@@ -543,7 +549,7 @@ export class OwnerSession {
         if (this.#session !== session) return;
         session.ownerCheckDueMs = undefined;
         this.#core.pingAnswered(message.sentMonotonicMs, this.#runtime.clock.monotonicMs());
-        if (this.lacksSteps) void this.#renewRules(session);
+        if (this.lacksSteps) void this.renewRules();
         this.#events.extraShards(message.extraShards);
         this.#events.changed();
       },

@@ -21,6 +21,7 @@ export type {
   BytesProcessor,
   JsonProcessor,
   ManagedProcessor,
+  PayingContext,
   Processor,
   ProcessorContext,
   ProcessorType,
@@ -31,5 +32,6 @@ export { StepFailed } from './steps/step-errors.js';
 export { type CodecCases, checkCodec } from './testing/check-codec.js';
 export { checkProcessorType, type ProcessorTypeCases } from './testing/check-processor-type.js';
 export { checkRetryRule, type RetryRuleCases } from './testing/check-retry-rule.js';
+export type { TestPayment } from './testing/memory-payments.js';
 export { type AttemptOutcome, runProcessor } from './testing/run-processor.js';
 export type { AttemptOptions, TestSignal } from './testing/test-run.js';

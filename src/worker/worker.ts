@@ -64,6 +64,7 @@ export type {
   FlowProcessor,
   JsonProcessor,
   ManagedProcessor,
+  PayingContext,
   Processor,
   ProcessorContext,
   ProcessorOf,
@@ -74,7 +75,16 @@ export type {
   StepDefaults,
   StrictProcessor,
 } from './processors/processor.js';
-export type { Call, ChildRun, StepInfo, StepOptions, Steps, StepValue, WaitOptions } from './steps/step-context.js';
+export type {
+  Call,
+  ChildRun,
+  PayingStepInfo,
+  StepInfo,
+  StepOptions,
+  Steps,
+  StepValue,
+  WaitOptions,
+} from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
 export type { AttemptInfo, WorkerEvents } from './worker-events.js';
 export type { WorkerRunOptions } from './worker-process.js';

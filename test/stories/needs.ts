@@ -64,6 +64,10 @@ export const needs: Readonly<Record<string, Need>> = {
     lackedBy: ['Python kit'],
     isIn: ({ expect }) => uses(expect, 'log'),
   },
+  'a budget that is used up or missing': {
+    lackedBy: kits,
+    isIn: (story) => uses(story, 'budgets'),
+  },
   'a lost worker or connection': {
     lackedBy: kits,
     isIn: ({ events }) => uses(events, 'killWorker', 'loseAnswer'),

@@ -7,6 +7,8 @@ export type Code = readonly Operation[];
 /** A single operation gives the promise of taskd itself to `all` or `race`. A list is an async function. */
 export type Branch = Operation | Code;
 
+type Costs = Readonly<Record<string, number>>;
+
 export interface Failing {
   /** How many of the first calls throw. */
   readonly fails?: number | 'always';
@@ -23,6 +25,10 @@ export interface Step extends Failing {
   /** Its `retry`, with 20 minutes between the tries. */
   readonly tries?: number;
   readonly cancellable?: false;
+  /** The budget `ample` always has room. Any other is missing, unless the story has it in `budgets`. */
+  readonly uses?: Costs;
+  /** What its function passes to `used`. */
+  readonly used?: Costs;
 }
 
 export type Operation =
@@ -104,6 +110,8 @@ export interface Story {
   readonly option?: 'strictCancel' | 'stepRetry';
   /** The run's `attemptsMax`. Default: 1. */
   readonly attempts?: number;
+  /** Each takes a cost of 1 in so many hours. Stories share their app, so use names that no other has. */
+  readonly budgets?: Readonly<Record<string, { readonly hours: number }>>;
   readonly code: Code;
   readonly events?: readonly Event[];
   readonly expect: Effects;

@@ -4,8 +4,19 @@ import { cancels } from './table/cancels.js';
 import { children } from './table/children.js';
 import { deploys } from './table/deploys.js';
 import { output } from './table/output.js';
+import { payments } from './table/payments.js';
 import { replays } from './table/replays.js';
 import { signals } from './table/signals.js';
 import { steps } from './table/steps.js';
 
-export const stories: readonly Story[] = [steps, signals, children, branches, deploys, cancels, replays, output].flat();
+export const stories: readonly Story[] = [
+  steps,
+  signals,
+  children,
+  branches,
+  deploys,
+  cancels,
+  replays,
+  output,
+  payments,
+].flat();

@@ -1,7 +1,7 @@
 /** Processors for test/worker/host-steps.long.test.ts. They run in their own thread or process. */
 import { threadId } from 'node:worker_threads';
 import { TaskdClient } from '../../src/client/client.js';
-import { type ProcessorContext, Throttled } from '../../src/worker/worker.js';
+import { type PayingContext, Throttled } from '../../src/worker/worker.js';
 
 interface Order {
   readonly way: string;
@@ -12,7 +12,7 @@ let tries = 0;
 let hasWorked = false;
 let asks = 0;
 
-export async function stepping({ way, servers }: Order, context: ProcessorContext): Promise<unknown> {
+export async function stepping({ way, servers }: Order, context: PayingContext): Promise<unknown> {
   const { step, waitFor, call, defer } = context;
   const host = `${process.pid}/${threadId}`;
   if (way === 'host') return host;
@@ -30,6 +30,10 @@ export async function stepping({ way, servers }: Order, context: ProcessorContex
     // The first execution's work outlasts its suspension.
     const work = new Promise((done) => (hasWorked ? done(1) : defer(() => done((hasWorked = true)))));
     return Promise.race([waitFor('never'), work]);
+  }
+  if (way === 'pays') {
+    const uses = { turns: 1, tokens: 100 };
+    return Promise.all(['a', 'b'].map((name) => step(name, ({ used }) => used({ tokens: 7 }), { uses })));
   }
   if (way === 'exit') process.exit(3);
   if (way === 'works until its host ends') {

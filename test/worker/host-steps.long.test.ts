@@ -53,6 +53,13 @@ for (const runIn of ['thread', 'process'] as const) {
     await runs.cancel(hanging);
     t.match(await runs.result(await submit('busy')), { attempt: 1, value: 1 });
 
+    await client.budgets.put('shop', 'turns', { rate: { count: 1, perMs: 3_600_000 } });
+    await client.budgets.put('shop', 'tokens', { rate: { count: 1_000, perMs: 3_600_000 } });
+    const paying = await submit('pays');
+    while ((await runs.steps(paying)).length < 1 || (await runs.get(paying)).state !== 'READY');
+    await client.budgets.put('shop', 'turns', { rate: { count: 2, perMs: 3_600_000 } });
+    t.match([await runs.result(paying), await client.budgets.get('shop', 'tokens')], [{ attempt: 1 }, { spent: 14 }]);
+
     const beside = await submit('works until its host ends');
     while ((await runs.get(beside)).state !== 'SCHEDULED');
     await runs.submit('shop', { processor: 'stepping', arguments: { way: 'exit' }, retry: { attemptsMax: 1 } });

@@ -113,7 +113,8 @@ class Flow:
             case {"step": name}:
                 retry = taskd.Retry(op["tries"], [HOUR / 3]) if "tries" in op else None
                 finish = _outcome if self._is_async else _without_loop
-                return ctx.step(name, lambda key: finish(self._in_step(op, key)), retry=retry, **spared)
+                options = {"retry": retry, "uses": op.get("uses"), **spared}
+                return ctx.step(name, lambda key: finish(self._in_step(op, key)), **options)
             case {"sleep": name, "hours": hours}:
                 return ctx.sleep(name, hours * HOUR)
             case {"waitFor": name}:
@@ -157,6 +158,8 @@ class Flow:
         self._notes.add("did", op["step"], key)
         calls = self._notes.count("did", op["step"])
         await self._run(op.get("does", []))
+        if "used" in op:
+            await _outcome(self._ctx.used(op["used"]))
         for index, event in enumerate(self._script["events"]):
             while event.get("during") == op["step"] and not self._notes.count("happened", index):
                 await self._pause(0.02)

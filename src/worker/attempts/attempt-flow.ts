@@ -56,6 +56,7 @@ export class AttemptFlow {
       answeredEntries: head?.answeredEntries ?? 0,
       busyMs: head?.busyMs ?? 0,
       isNewAttempt: head?.isNewAttempt ?? false,
+      wasSuspended: head?.seenEntries != null,
     };
   }
 
@@ -122,7 +123,8 @@ export class AttemptFlow {
 
   /** Returns true, and keeps the line, if an earlier execution has written it. */
   holdsBack(line: LogLine): boolean {
-    const isResumed = this.start.length > 0 && !this.start.isNewAttempt && this.remote === undefined;
+    const { length, wasSuspended, isNewAttempt } = this.start;
+    const isResumed = (length > 0 || wasSuspended) && !isNewAttempt && this.remote === undefined;
     if (!isResumed || this.execution?.isRepeating === false) return false;
     if ((this.repeatedLines ??= []).push(line) > repeatedLinesMax) this.repeatedLines.shift();
     return true;

@@ -19,6 +19,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { Timers } from '../../timer/timers.js';
 import { type LeaseCore, LeasePhase } from '../lease-core.js';
 import { ProcessorPool } from '../processors/processor-pool.js';
+import type { PayingStep } from '../steps/journal-link.js';
 import type { WorkerEmitter } from '../worker-events.js';
 import type { Attempt } from './attempt.js';
 import type { AttemptArtifacts } from './attempt-artifacts.js';
@@ -152,14 +153,14 @@ export class AttemptRunner {
   }
 
   /** Reports an attempt whose processor only waits. See `JournalLink.suspend`. */
-  suspend(attempt: Attempt, knownEntries = 0, isReady = false): void {
+  suspend(attempt: Attempt, knownEntries = 0, isReady = false, awaited?: PayingStep): void {
     attempt.suspended();
     if (attempt.flow.throttle !== undefined) this.#failed(attempt, new ReportedFailure(attempt.flow.throttle));
     else if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
-    else if (
-      this.finish(attempt, { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) })
-    ) {
-      this.#events.suspended(attempt);
+    else {
+      const report: Report = { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) };
+      if (awaited !== undefined && !isReady) report.awaitedStep = { name: awaited.name, uses: [...awaited.uses] };
+      if (this.finish(attempt, report)) this.#events.suspended(attempt);
     }
   }
 

@@ -11,8 +11,9 @@ import { type HandlerScope, inScope } from '../../runtime/node/scope.js';
 import { isTracing, Span } from '../../runtime/node/tracing.js';
 import { Emitter, tooLateToEmit } from '../output/emitter.js';
 import type { OutputHost } from '../output/output-link.js';
+import { Corrections } from '../payments/corrections.js';
 import { parseJsonArguments } from '../processors/json-arguments.js';
-import type { Processor, ProcessorContext, RunContext } from '../processors/processor.js';
+import type { PayingContext, Processor, ProcessorContext, RunContext } from '../processors/processor.js';
 import type { StepHost } from '../steps/journal-link.js';
 import type { StepTry } from '../steps/output-origin.js';
 import { AttemptFlow } from './attempt-flow.js';
@@ -72,6 +73,8 @@ export class Attempt extends DispatchedLease {
   declare span?: Span;
   /** True after `flow.hold`. If the attempt hasn't started, it must not. */
   declare isHeld?: true;
+  /** Absent until the attempt calls `used`. */
+  declare corrections?: Corrections;
 
   /** Copies `dispatch.arguments`, which may point into a reused receive buffer. Without `sink`, log lines are dropped. */
   constructor(dispatch: taskd.Dispatch, shard: number, processor?: Processor, sink?: LogSink, codec?: PayloadCodec) {
@@ -132,6 +135,21 @@ export class Attempt extends DispatchedLease {
     return this.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
   }
 
+  /** See `PayingContext.used`, and with `from`, `PayingStepInfo.used`. */
+  used(costs: unknown, from?: StepTry): Promise<void> {
+    const { execution, link } = this.flow;
+    // The next execution repeats this code, and corrects the costs then.
+    if (execution?.isSuspended) return Promise.resolve();
+    this.corrections ??= new Corrections(link.payments(), (text) => this.stopped ?? this.warn(text, true));
+    return this.corrections.add(costs, () => {
+      const step = execution?.tries.origin.current(from);
+      const isOver = this.report !== undefined || (this.hasEnded && this.deferred === undefined);
+      if (!isOver && (from === undefined || step !== undefined)) return step?.paid ?? this.batch?.payment;
+      const what = isOver ? 'the processor had returned or thrown' : 'its try of a step had ended';
+      throw this.stopped ?? invalid(`used was called after ${what}: await the code that calls it`);
+    });
+  }
+
   /** See `ProcessorContext.defer`. */
   defer(fn: unknown): void {
     (this.deferred ??= new Deferred(this.stepHost!.clock, this.scope, (text) => this.warn(text))).add(fn);
@@ -139,12 +157,14 @@ export class Attempt extends DispatchedLease {
   }
 
   /**
-   * Call this when the execution has ended. Calls the deferred functions, and waits until the output is stored.
-   * Returns undefined if there is nothing to do.
+   * Call this when the execution has ended. Calls the deferred functions, and waits until the output and the
+   * corrections of costs are stored. Returns undefined if there is nothing to do.
    */
   cleanUp(): Promise<void> | undefined {
     this.hasEnded = true;
-    const cleaned = this.deferred?.run();
+    let cleaned = this.deferred?.run();
+    // A deferred function may call `used` too.
+    cleaned = cleaned?.then(() => this.corrections?.settled()) ?? this.corrections?.settled();
     return this.output === undefined ? cleaned : this.output.close(cleaned);
   }
 
@@ -188,7 +208,7 @@ export class Attempt extends DispatchedLease {
     if (execution?.isSuspended) return new Promise(() => execution.suspension.failed(thrown));
     this.#flow?.writeRepeated();
     if (execution !== undefined) return execution.threw(thrown).finally(() => this.cleanUp());
-    const mustCleanUp = this.deferred !== undefined || this.output !== undefined;
+    const mustCleanUp = (this.deferred ?? this.output ?? this.corrections) !== undefined;
     const error = (mustCleanUp && this.flow.beginThrottle(thrown)) || thrown;
     return this.cleanUp()?.then(() => ({ error }));
   }
@@ -295,7 +315,7 @@ const noLabels: Labels = Object.freeze({});
  * The context passed to a processor. It can be copied and destructured. The functions for steps are getters, so that a
  * run without steps doesn't create them.
  */
-export class AttemptContext extends SignalContext implements ProcessorContext {
+export class AttemptContext extends SignalContext implements PayingContext {
   // Without `declare`, each field would first be set to undefined, for every run.
   declare readonly runId: string;
   declare readonly job: string;
@@ -314,13 +334,14 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
   declare readonly parts: RunContext['parts'];
   declare readonly caller: RunContext['caller'];
   declare readonly after: RunContext['after'];
-  declare step: ProcessorContext['step'];
+  declare step: PayingContext['step'];
   declare sleep: ProcessorContext['sleep'];
   declare waitFor: ProcessorContext['waitFor'];
   declare call: ProcessorContext['call'];
   declare patched: ProcessorContext['patched'];
   declare defer: ProcessorContext['defer'];
   declare emit: ProcessorContext['emit'];
+  declare used: PayingContext['used'];
   readonly #source: Attempt;
 
   constructor(source: Attempt) {
@@ -370,13 +391,13 @@ export class AttemptContext extends SignalContext implements ProcessorContext {
   };
 }
 
-const functionNames = ['step', 'sleep', 'waitFor', 'call', 'patched', 'defer', 'emit'] as const;
+const functionNames = ['step', 'sleep', 'waitFor', 'call', 'patched', 'defer', 'emit', 'used'] as const;
 for (const kind of functionNames) {
   Object.defineProperty(AttemptContext.prototype, kind, {
     configurable: true,
     get(this: AttemptContext) {
       const attempt = this.taskdAttempt;
-      if (kind === 'defer' || kind === 'emit') return (given: unknown) => attempt[kind](given);
+      if (kind === 'defer' || kind === 'emit' || kind === 'used') return (given: unknown) => attempt[kind](given);
       return (name: string, second: unknown, third: unknown) => attempt.flow.ask(kind, name, second, third);
     },
     // Users' code may assign its own value to the name.

@@ -13,6 +13,7 @@ import { storeSteps } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type LeaseCore, LeasePhase } from '../lease-core.js';
 import type { OwnerSession } from '../owner-session.js';
+import { leaseEnded } from '../payments/payment-channel.js';
 import type { Refusal } from '../steps/journal-link.js';
 import { isPassing } from '../steps/session-steps.js';
 import type { Attempt } from './attempt.js';
@@ -24,7 +25,6 @@ const tooOld: Refusal = {
   code: ErrorCode.UNSUPPORTED_VERSION,
   message: "throttles can't be stored while a scheduler of an older release is running: update all schedulers",
 };
-const leaseEnded: Refusal = { code: ErrorCode.CONFLICT, message: 'the lease has ended' };
 
 interface Thrown {
   readonly attempt: Attempt;
@@ -147,8 +147,9 @@ export class OwnThrottles {
   }
 }
 
-function nameOf({ attempt: { related, processorName }, budget }: Thrown): string {
-  if (budget !== '') return `budget ${budget}`;
+/** A budget with `per` holds only the runs with the thrower's own entry in `Dispatch.budgets`. */
+function nameOf({ attempt: { related, processorName, budgets }, budget }: Thrown): string {
+  if (budget !== '') return `budget ${budgets?.find((entry) => entry.startsWith(`${budget}\0`)) ?? budget}`;
   return related.key ? `key ${related.key}` : `processor ${processorName}`;
 }
 

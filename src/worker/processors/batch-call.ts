@@ -15,6 +15,7 @@ import { callHandler } from '../../runtime/node/who-awaits.js';
 import { type Attempt, AttemptContext } from '../attempts/attempt.js';
 import type { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
+import type { Refusal } from '../steps/journal-link.js';
 import type { RunContext } from './processor.js';
 
 /**
@@ -37,7 +38,7 @@ interface Member<A> {
 /** Returns the processor of a single run, which joins the call of `run` for the run's batch. */
 export function batched<A>(name: string, run: BatchRun<A>): (item: A, context: RunContext) => Promise<unknown> {
   // Otherwise the call would see what middleware has stored for one of the runs, such as its tenant.
-  const callWith = inPresentContext((members: readonly Member<A>[]) => call(name, run, members));
+  const callWith = inPresentContext((members: readonly Member<A>[]) => callWhenPaid(name, run, members));
   return (item, context) =>
     new Promise((resolve, reject) => {
       const attempt = AttemptContext.attemptOf(context);
@@ -118,6 +119,16 @@ class Gathering<A> {
   }
 }
 
+function callWhenPaid<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
+  const callUnless = (refusal: Refusal | undefined): void => {
+    if (refusal === undefined) call(name, run, members);
+    else for (const { reject } of members) reject(new Error(`a batch of "${name}" can't pay: ${refusal.message}`));
+  };
+  const answer = members[0]!.attempt.batch?.payment?.begin(members.map(({ attempt }) => attempt));
+  if (answer instanceof Promise) void answer.then(callUnless);
+  else callUnless(answer);
+}
+
 /** The first attempt stands for the call when `drain` or the search for deadlocks asks who is calling. */
 function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
   const scope: HandlerScope = { handler: members[0]!.attempt };
@@ -140,7 +151,10 @@ function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]):
       ),
     returned: (_, list) => {
       if (Array.isArray(list) && list.length === members.length) {
-        const settled = members.map((member, index) => settle(member, list[index]));
+        const last = members[0]!.attempt.batch?.payment?.lastToEnd(members.map(({ attempt }) => attempt));
+        const settled = members.map((member, index) =>
+          settle(member, member.attempt === last ? Promise.allSettled(list).then(() => list[index]) : list[index]),
+        );
         void Promise.all(settled).then(() => (scope.handler = undefined));
         return;
       }

@@ -3,9 +3,19 @@
  * only the calls of its `JournalLink` go to the worker.
  */
 import type { Attempt } from '../attempts/attempt.js';
-import type { JournalLink, JournalPage, Refusal, RemoteSteps, Step, StoreAnswer } from '../steps/journal-link.js';
+import type {
+  JournalLink,
+  JournalPage,
+  PaymentLink,
+  Refusal,
+  RemoteSteps,
+  Step,
+  StoreAnswer,
+} from '../steps/journal-link.js';
+import { type PaymentRequest, performPayment, remotePayments } from './host-payments.js';
 
 type Request =
+  | PaymentRequest
   | { readonly method: 'permit' }
   | { readonly method: 'held' }
   | { readonly method: 'executes'; readonly isExecuting: boolean }
@@ -42,6 +52,9 @@ export class RemoteJournal implements JournalLink {
   readonly #send: (call: JournalCall) => void;
   /** The latest call of each method. Earlier ones need no answer. */
   readonly #calls = new Map<Request['method'], { readonly number: number; resolve(value: unknown): void }>();
+  /** By number. Each of these needs its answer. */
+  readonly #paymentCalls = new Map<number, (value: never) => void>();
+  #payments: PaymentLink | undefined;
 
   constructor(leaseToken: number, send: (call: JournalCall) => void, suspend: JournalLink['suspend']) {
     this.#leaseToken = leaseToken;
@@ -73,6 +86,13 @@ export class RemoteJournal implements JournalLink {
     return this.#call({ method: 'throttle', budget, delayMs });
   }
 
+  payments(): PaymentLink {
+    return (this.#payments ??= remotePayments(
+      (request) => new Promise((resolve) => this.#paymentCalls.set(this.#post(request), resolve)),
+      (request) => this.#post(request),
+    ));
+  }
+
   executes(isExecuting: boolean): void {
     if (isExecuting !== this.#isExecuting) void this.#call({ method: 'executes', isExecuting });
     this.#isExecuting = isExecuting;
@@ -85,14 +105,19 @@ export class RemoteJournal implements JournalLink {
 
   answered({ number, value }: JournalAnswer): void {
     for (const call of this.#calls.values()) if (call.number === number) call.resolve(value);
+    this.#paymentCalls.get(number)?.(value as never);
+    this.#paymentCalls.delete(number);
   }
 
   #call<T>(request: Request): Promise<T> {
-    return new Promise((resolve) => {
-      const number = ++callsTotal;
-      this.#calls.set(request.method, { number, resolve });
-      this.#send({ kind: 'taskd journal', leaseToken: this.#leaseToken, number, request });
-    });
+    return new Promise((resolve) => this.#calls.set(request.method, { number: this.#post(request), resolve }));
+  }
+
+  /** Returns the number of the call. */
+  #post(request: Request): number {
+    const number = ++callsTotal;
+    this.#send({ kind: 'taskd journal', leaseToken: this.#leaseToken, number, request });
+    return number;
   }
 }
 
@@ -151,6 +176,8 @@ export class HostSteps implements RemoteSteps {
         return link.awaitsInStep?.(request.callIds);
       case 'throttle':
         return link.throttle?.(request.budget, request.delayMs);
+      case 'payment':
+        return performPayment(link.payments(), request);
       case 'store':
         return link.store(request.steps);
       case 'read':

@@ -15,6 +15,7 @@ import { Attempt } from '../attempts/attempt.js';
 import { copyOfError } from '../attempts/error-copy.js';
 import { failureReport, originalOf, type Report, resultReport } from '../attempts/report.js';
 import { AttemptStopped, type StopCause } from '../attempts/run-error.js';
+import type { PayingStep } from '../steps/journal-link.js';
 import { RemoteJournal } from './host-journal.js';
 import { HostLog } from './host-log.js';
 import { RemoteOutput } from './host-output.js';
@@ -159,9 +160,10 @@ async function run({
 /** Resolves when the processor has returned, or its execution is suspended. */
 function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined): Promise<Report> {
   return new Promise((resolve, reject) => {
-    const suspend = (knownEntries: number, isReady = false): void => {
+    const suspend = (knownEntries: number, isReady = false, awaited?: PayingStep): void => {
       attempt.suspended();
-      resolve({ outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, isReady });
+      const awaitedStep = awaited ? { name: awaited.name, uses: [...awaited.uses] } : null;
+      resolve({ outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, isReady, awaitedStep });
     };
     const linkOf = (): RemoteJournal => {
       const created = new RemoteJournal(attempt.token, answer, suspend);

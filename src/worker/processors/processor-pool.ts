@@ -24,7 +24,7 @@ import { type Report, ReportedFailure } from '../attempts/report.js';
 import type { AttemptStopped, StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
 import { Slots } from '../slots.js';
-import type { JournalStart } from '../steps/journal-link.js';
+import type { JournalStart, PayingStep } from '../steps/journal-link.js';
 import { HostSteps, type JournalCall, type StepsMessage } from './host-journal.js';
 import { OutputLines } from './host-log.js';
 import { type OutputCall, type OutputFlushed, performOutput } from './host-output.js';
@@ -61,7 +61,7 @@ export interface HostReport {
   readonly leaseToken: number;
   /** See `AttemptFlow.throttle`. */
   readonly throttle?: Report | undefined;
-  /** With OUTCOME_SUSPENDED, only `knownEntries` and `isReady` count: the worker decides how the attempt is reported. */
+  /** With OUTCOME_SUSPENDED, only the arguments of `JournalLink.suspend` count: the worker makes the report. */
   readonly report: Report;
   /** What the processor threw, if the attempt has failed. */
   readonly thrown?: ErrorCopy;
@@ -266,7 +266,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         host.suspended.set(leaseToken, source);
         if (host.suspended.size > suspendedMax) host.suspended.delete(host.suspended.keys().next().value!);
         source.flow.throttle = throttle;
-        source.flow.link.suspend(report.knownEntries!, report.isReady === true);
+        const awaited = (report.awaitedStep ?? undefined) as PayingStep | undefined;
+        source.flow.link.suspend(report.knownEntries!, report.isReady === true, awaited);
         return new Promise(() => {});
       }
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);

@@ -5,9 +5,10 @@ import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
+import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
-import type { Steps } from '../steps/step-context.js';
+import type { PayingStepInfo, StepOptions, Steps, StepValue } from '../steps/step-context.js';
 import { isStandardSchema, withParsed } from './schema-check.js';
 
 /** Information about the current attempt, and functions for logging. See `ProcessorContext` for steps. */
@@ -62,7 +63,7 @@ export interface RunContext extends RunLinks {
 
 /**
  * The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. `V` is what it
- * emits.
+ * emits. `PayingContext` adds `used`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a context without `V` must fit each entry of a task map
 export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> extends RunContext, Steps<T> {
@@ -89,6 +90,27 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
    * rejects, the step or the attempt fails. So it does if a buffered value is refused.
    */
   readonly emit: (value: V) => Promise<void>;
+}
+
+/** What a processor gets from a worker: a `ProcessorContext` with `used`, which its steps get too. */
+// biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
+export interface PayingContext<T extends TaskMap<T> = AnyTasks, V = any> extends ProcessorContext<T, V> {
+  /** As in `Steps`. */
+  readonly step: <R>(
+    name: string,
+    fn: (info: PayingStepInfo) => R,
+    options?: StepOptions,
+  ) => Promise<StepValue<Awaited<R>, T>>;
+  /**
+   * Sets the totals that this attempt has really used of the rates in the run's `uses`, such as `{ tokens: 400 }`. They
+   * may be higher or lower than what was paid, or 0. Repeating a call changes nothing. In a step's function, it corrects
+   * that try for the budgets in the step's `uses`. In a batch, it sets the totals of the whole call for those in
+   * `batch.uses`.
+   *
+   * Resolves when the totals are on disk. The attempt doesn't end before that, even if no code awaits it. Rejects with
+   * INVALID for a budget that was not paid. A rejection is also written to the run's log.
+   */
+  readonly used: (costs: Costs) => Promise<void>;
 }
 
 /** Settings that workers and all processors that are objects can have. */
@@ -137,7 +159,7 @@ export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.
  *
- * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps.
+ * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps, and `PayingContext` for `used`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: arguments are what the submitter sent; the processor says what it expects
 export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, context: C) => R | Promise<R>;
@@ -293,27 +315,27 @@ type Decoding<A, R, C> =
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ?
-          | SchemaProcessor<T[P]['args'], O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
-          | (UninferredBatch<O, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>> & {
+          | SchemaProcessor<T[P]['args'], O, T[P]['result'], PayingContext<T, Emitted<T[P]>>>
+          | (UninferredBatch<O, T[P]['result'], PayingContext<T, Emitted<T[P]>>> & {
               readonly schema: StandardSchema<T[P]['args'], O>;
             })
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
-          ? Decoding<T[P]['args'], T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>
+          ? Decoding<T[P]['args'], T[P]['result'], PayingContext<T, Emitted<T[P]>>>
           : never
-        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>)
+        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], PayingContext<T, Emitted<T[P]>>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
-  | (NotBatch<BytesProcessor<T[P]['result'], ProcessorContext<T, Emitted<T[P]>>>> & { readonly schema?: undefined })
+  | (NotBatch<BytesProcessor<T[P]['result'], PayingContext<T, Emitted<T[P]>>>> & { readonly schema?: undefined })
   | (BesideBatch<NotBytes<FileProcessor>> & { readonly batch?: undefined });
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */
 type Untyped<O> =
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  | BesideBatch<WithoutRun<any, unknown, ProcessorContext> | NotBatch<BytesProcessor<unknown, ProcessorContext>>>
-  | FlowProcessor<O>
-  | StrictProcessor<O>
-  | BatchProcessor
-  | SchemaProcessor<unknown, O, unknown, ProcessorContext>;
+  | BesideBatch<WithoutRun<any, unknown, PayingContext> | NotBatch<BytesProcessor<unknown, PayingContext>>>
+  | FlowProcessor<O, unknown, PayingContext>
+  | StrictProcessor<O, unknown, PayingContext>
+  | BatchProcessor<AnyInput, unknown, PayingContext>
+  | SchemaProcessor<unknown, O, unknown, PayingContext>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
 export type InferredProcessors<O> =
@@ -322,7 +344,12 @@ export type InferredProcessors<O> =
   | Readonly<
       Record<
         string,
-        Exclude<Untyped<never>, { readonly schema: unknown } | FlowProcessor<never> | StrictProcessor<never>>
+        Exclude<
+          Untyped<never>,
+          | { readonly schema: unknown }
+          | FlowProcessor<never, unknown, PayingContext>
+          | StrictProcessor<never, unknown, PayingContext>
+        >
       >
     >;
 

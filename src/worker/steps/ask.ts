@@ -4,7 +4,7 @@ import type { EarlyThrottle, Report } from '../attempts/report.js';
 import type { Emitter } from '../output/emitter.js';
 import type { StepDefaults } from '../processors/processor.js';
 import type { ExecutionCore, Slot, SlotKind } from './execution-core.js';
-import type { JournalLink, JournalStart, Step, StepHost } from './journal-link.js';
+import type { JournalLink, JournalStart, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
 import { StepPromise } from './step-promise.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
@@ -28,6 +28,10 @@ export class Ask {
   controller: AbortController | undefined;
   /** The error of an unstored failure. */
   thrown: unknown;
+  /** Only for a step that pays. With `declare`, other asks lack these fields. */
+  declare uses?: Uses;
+  /** The try in whose function such a step was called. */
+  declare outer?: StepTry | undefined;
 
   constructor(kind: SlotKind, name: string, handsBefore: number, onAwaited: (isAwaited: boolean) => void) {
     this.kind = kind;
@@ -58,6 +62,7 @@ export interface ExecutingAttempt extends TracedRun {
     noteRefusal(kind: string, name: string, isRepeated?: boolean): void;
   };
   emit(value: unknown, from: StepTry): Promise<void>;
+  used(costs: unknown, from: StepTry): Promise<void>;
   warn(text: string): void;
   cleanUp(): Promise<void> | undefined;
   wentOn(busyMs: number, warning?: string): void;

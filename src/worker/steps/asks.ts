@@ -111,6 +111,10 @@ export class Asks {
     if (kind === 'step') {
       const work = stepWork(name, given, options, attempt.flow.defaults.stepRetry);
       ask.isCancellable = work.isCancellable;
+      if (work.uses !== undefined) {
+        ask.uses = work.uses;
+        ask.outer = this.#tries.origin.current();
+      }
       this.#tries.prepare(ask, work);
     } else if (kind === 'call') {
       const step = callStep(name, given as ChildRun, options, clock, codec);
@@ -158,7 +162,8 @@ export class Asks {
   #enter(ask: Ask): void {
     const { attempt, core, unsettled } = this.#shared;
     const { kind, name, isCancellable } = ask;
-    const slot = core.ask(name, kind, ask, isCancellable, this.#tries.origin.current() !== undefined);
+    const mayBeNested = this.#tries.origin.current() !== undefined;
+    const slot = core.ask(name, kind, ask, isCancellable, mayBeNested, ask.uses !== undefined);
     if (slot.kind !== kind) {
       const problem = `this run has stored "${name}" as a ${slot.kind}, but the code uses the name for a ${kind}`;
       unsettled.delete(ask);

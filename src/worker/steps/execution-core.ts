@@ -13,6 +13,7 @@
  * - The failure of a step without retries is handed out *unstored*, so that the next attempt tries the step again. If
  *   the processor goes on, the failure is stored first, with the place that it had among the outcomes.
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
+ * - A step with `uses` stays NEW while it pays. Once it is paid, all rules for beginning apply to it again.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  */
 import { advanced, firstLine, hasPassed, placeOf, type Redo, repeats, toRedo } from '../../model/flow-rules.js';
@@ -44,6 +45,10 @@ export class Slot<A> implements Due {
   readonly name: string;
   readonly kind: SlotKind;
   state: 'new' | 'executing' | 'storing' | 'open' | 'done' | 'throttled' = 'new';
+  /** True for a step that must pay before each try. */
+  pays = false;
+  /** For the next try. 'withdrawn': it has waited, and the run will be suspended for it. */
+  payment: 'asked' | 'waiting' | 'paid' | 'withdrawn' | undefined;
   /** Undefined until the processor asks for this name. */
   ask: A | undefined;
   /** True once the processor has awaited it. Its outcome is then handed out, even if it has lost a race. */
@@ -98,7 +103,8 @@ export interface Hand<A> {
 
 /**
  * - `hand`: settle the slot's promise.
- * - `begin`: call the function of each step, and `store` the entry that opens each wait.
+ * - `begin`: call the function of each step, and `store` the entry that opens each wait. If a slot has a `payment`,
+ *   only pay for it.
  * - `idle`: the processor only waits. Linger, then suspend.
  * - `suspend`: end the attempt now.
  */
@@ -109,6 +115,10 @@ export type Action<A> =
   | { readonly kind: 'suspend'; readonly isReady: boolean };
 
 const suspendReady = { kind: 'suspend', isReady: true } as const;
+
+function canBegin({ state, payment }: Slot<unknown>): boolean {
+  return state === 'new' && (payment === undefined || payment === 'paid');
+}
 
 export class ExecutionCore<A> {
   /** Number of entries that were applied. */
@@ -149,6 +159,8 @@ export class ExecutionCore<A> {
   readonly #awaited = new Set<Slot<A>>();
   /** Those of `#pending` that are not cancellable. The cancel waits until there are none. */
   readonly #spared = new Set<Slot<A>>();
+  /** The slots that have a `payment`, oldest first. Undefined until a step pays. */
+  #paying: Set<Slot<A>> | undefined;
   readonly #outcomes = new DueHeap<Slot<A>>();
   #toBegin: Slot<A>[] = [];
   /** The unstored failures and answers of `patched` that were handed out. */
@@ -189,6 +201,18 @@ export class ExecutionCore<A> {
     return this.executing.size + this.#outbox.length + this.#earlyOwn > 0;
   }
 
+  /** The step that has waited longest for its payment. */
+  get firstUnpaid(): Slot<A> | undefined {
+    for (const slot of this.#paying ?? []) if (slot.payment === 'waiting' || slot.payment === 'withdrawn') return slot;
+    return undefined;
+  }
+
+  /** True if the processor awaits something, and only a wait or a budget can let it go on. */
+  get #isQuiet(): boolean {
+    if (this.isBusy || this.isBehind || this.#awaited.size === 0) return false;
+    return this.#paying === undefined || ![...this.#paying].some(({ payment }) => payment === 'asked');
+  }
+
   get outbox(): readonly Step[] {
     return this.#outbox;
   }
@@ -225,11 +249,12 @@ export class ExecutionCore<A> {
   }
 
   /** Returns the name's slot. If its `kind` differs, the journal has the name for another kind, and nothing is asked. */
-  ask(name: string, kind: SlotKind, ask: A, isCancellable: boolean, mayBeNested: boolean): Slot<A> {
+  ask(name: string, kind: SlotKind, ask: A, isCancellable: boolean, mayBeNested: boolean, pays = false): Slot<A> {
     const slot = this.#slotOf(name, kind);
     if (slot.kind !== kind) return slot;
     slot.ask = ask;
     slot.mayBeNested = mayBeNested;
+    slot.pays = pays;
     slot.askNumber = ++this.#asks;
     if (slot.state === 'done') return slot;
     this.#pending.add(slot);
@@ -262,6 +287,7 @@ export class ExecutionCore<A> {
   /** Gives the slot a failure that is stored only if the processor goes on after it. */
   failUnstored(slot: Slot<A>, failure: Step): void {
     this.executing.delete(slot);
+    this.#dropPayment(slot);
     slot.isUnstored = true;
     this.#finish(slot, { ...failure, insteadOf: openingKinds[slot.kind], afterEntries: this.known }, this.known);
   }
@@ -271,6 +297,37 @@ export class ExecutionCore<A> {
     this.executing.delete(slot);
     slot.state = 'throttled';
     this.isDraining = this.isHeld = true;
+  }
+
+  /** The budgets have no room for the slot now. From here on, it counts as a wait. */
+  waitsToPay(slot: Slot<A>): void {
+    slot.payment = 'waiting';
+  }
+
+  paid(slot: Slot<A>): void {
+    slot.payment = 'paid';
+    if (!this.#toBegin.includes(slot)) this.#toBegin.push(slot);
+  }
+
+  /** Returns the slots whose payments must be withdrawn, because they may not begin. `isOver`: no step may. */
+  takeUnwanted(isOver: boolean): Slot<A>[] {
+    const unwanted: Slot<A>[] = [];
+    for (const slot of this.#paying ?? []) {
+      const isWithdrawn = slot.payment === 'withdrawn';
+      const mayBegin = !isOver && !this.isStopped && (!this.isDraining || this.#isNested(slot));
+      if (!mayBegin && !isWithdrawn) unwanted.push(slot);
+      if (!mayBegin && slot.payment === 'waiting') slot.payment = 'withdrawn';
+      else if (mayBegin === isWithdrawn) {
+        this.#dropPayment(slot);
+        if (!this.#toBegin.includes(slot)) this.#toBegin.push(slot);
+      }
+    }
+    return unwanted;
+  }
+
+  #dropPayment(slot: Slot<A>): void {
+    slot.payment = undefined;
+    this.#paying?.delete(slot);
   }
 
   /** The first steps of the outbox are on disk. */
@@ -313,8 +370,8 @@ export class ExecutionCore<A> {
     if (this.#committing.size > 0) return undefined;
     if (this.#start.isCancelled && this.#cancelId === 0) return this.#nextBeforeCancel();
     if (this.#start.isCancelled) this.#cancelWaits();
-    this.#toBegin = this.#toBegin.filter(({ state }) => state === 'new');
-    const isQuiet = !this.isBusy && !this.isBehind && this.#awaited.size > 0;
+    this.#toBegin = this.#toBegin.filter(canBegin);
+    const isQuiet = this.#isQuiet;
     if (this.#toBegin.length === 0 && !isQuiet) return undefined;
     if (this.#commit()) return undefined;
     if (this.#toBegin.length === 0) return { kind: 'idle' };
@@ -330,8 +387,8 @@ export class ExecutionCore<A> {
 
   /** The run was cancelled, and the processor doesn't know yet. Only the steps that are not cancellable go on. */
   #nextBeforeCancel(): Action<A> | undefined {
-    const slots = this.isDraining ? [] : [...this.#spared].filter(({ state }) => state === 'new');
-    const isQuiet = !this.isBusy && !this.isBehind && this.#awaited.size > 0;
+    const slots = this.isDraining ? [] : [...this.#spared].filter(canBegin);
+    const isQuiet = this.#isQuiet;
     if ((slots.length === 0 && !isQuiet) || this.#commit()) return undefined;
     if (slots.length > 0) return this.#begin(slots);
     if (this.#spared.size > 0) return { kind: 'suspend', isReady: this.isDraining };
@@ -342,6 +399,12 @@ export class ExecutionCore<A> {
   #begin(slots: readonly Slot<A>[]): Action<A> | undefined {
     if (!this.#mayBegin()) return undefined;
     for (const each of slots) {
+      if (each.pays && each.payment === undefined) {
+        each.payment = 'asked';
+        (this.#paying ??= new Set()).add(each);
+        continue;
+      }
+      if (each.pays) this.#dropPayment(each);
       each.state = 'executing';
       this.executing.add(each);
     }
@@ -359,7 +422,7 @@ export class ExecutionCore<A> {
    */
   lingerMs(wallMs: number): number {
     const limitMs = 1_000 + this.known;
-    if (!this.#hasAwaitedSinceHand) return limitMs;
+    if (!this.#hasAwaitedSinceHand || this.#paying?.size) return limitMs;
     for (const { kind, wait } of this.#awaited) {
       if (kind === 'call' || kind === 'waitFor') return limitMs;
       if ((wait!.step.delayMs ?? wait!.step.untilMs! - wallMs) < limitMs) return limitMs;

@@ -20,6 +20,7 @@ import { ExecutionCore, type Hand, type Slot } from './execution-core.js';
 import type { Refusal, StoreAnswer } from './journal-link.js';
 import { StepAwaits } from './step-awaits.js';
 import type { Steps } from './step-context.js';
+import { StepPayments } from './step-payments.js';
 import { StepPromise } from './step-promise.js';
 import { StepSpans } from './step-spans.js';
 import { StepTries } from './step-tries.js';
@@ -44,6 +45,8 @@ export class Execution {
   readonly #awaits: StepAwaits;
   readonly #shared: Shared;
   readonly #core: ExecutionCore<Ask>;
+  /** Undefined until a step pays. */
+  #payments: StepPayments | undefined;
   #state: 'running' | 'failing' | 'ended' | 'suspended' = 'running';
   /** False after the journal has refused a call. */
   #isLinked = true;
@@ -133,6 +136,7 @@ export class Execution {
     if (this.#state === 'running' && !this.#core.isStopped) this.#asks.warnOfForgotten();
     this.#shared.spans?.returned();
     this.#state = 'ended';
+    this.#payments?.review(true);
     this.#awaits.stopLooking();
     this.suspension.stopLingering();
     this.#core.isCancelling = false;
@@ -171,7 +175,9 @@ export class Execution {
   readonly #turn = (): void => {
     this.#isPlanned = false;
     const core = this.#core;
-    if (this.#state === 'running' && this.#shared.broken === undefined) this.#act();
+    const mayAct = this.#state === 'running' && this.#shared.broken === undefined;
+    this.#payments?.review(!mayAct);
+    if (mayAct) this.#act();
     // A step that executes may be awaiting the outcome of another.
     else if (this.#state === 'failing' && core.executing.size > 0) this.#hand(core.nextOutcome());
     if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
@@ -216,7 +222,8 @@ export class Execution {
 
   #suspend(isReady: boolean): void {
     this.#state = 'suspended';
-    this.suspension.suspend(isReady, this.tries.longestThrottle());
+    this.#payments?.review(true);
+    this.suspension.suspend(isReady, this.tries.longestThrottle(), this.#payments?.awaited);
   }
 
   #hand(action: Hand<Ask> | undefined): void {
@@ -232,7 +239,13 @@ export class Execution {
     // Refuse the step here, so that its function doesn't do work that can't be stored.
     if (this.#core.storedCount >= stepsMax) {
       const message = `this run has stored ${stepsMax} steps, which is the limit: submit a new run for the rest of the work`;
+      if (slot.pays) this.#shared.link.payments().withdraw(slot.name);
       this.tries.failUnstored(slot, this.#errorOf({ code: ErrorCode.QUOTA, message }));
+      return;
+    }
+    if (slot.payment !== undefined) {
+      this.#payments ??= new StepPayments(this.#shared, this.tries, (error) => this.#break(error));
+      void this.#payments.pay(slot);
       return;
     }
     const opening = slot.ask!.begin!();

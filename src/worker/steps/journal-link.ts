@@ -32,6 +32,8 @@ export interface JournalStart {
   readonly answeredEntries?: number;
   readonly busyMs?: number;
   readonly isNewAttempt?: boolean;
+  /** A run that waits to pay for its first step is suspended without an entry. */
+  readonly wasSuspended?: boolean;
 }
 
 /** A failure that repeating the call would not mend. */
@@ -60,6 +62,51 @@ export interface JournalPage {
   readonly refusal?: Refusal;
 }
 
+/** A cost for each budget, sorted by name. See `checkedUses` and `checkedUsed`. */
+export type Uses = readonly taskd.Use.$Properties[];
+
+/** A step, and what each of its tries costs. */
+export interface PayingStep {
+  readonly name: string;
+  readonly uses: Uses;
+}
+
+/** Without a field: the try is paid, and that is on disk. */
+export interface PayAnswer {
+  /** The budgets have no room now. `PaymentLink.paid` gives the final answer. */
+  readonly isWaiting?: boolean;
+  /** Nothing is paid. CONFLICT: the lease has ended. */
+  readonly refusal?: Refusal;
+}
+
+/**
+ * The payments of one attempt, identified by the names of their steps. See payments.proto. A try goes through `pay`,
+ * `begin` and `end`, or through `pay` and `withdraw`. When the attempt ends, so do its payments.
+ *
+ * `begin`, `end`, `withdraw` and `correct` also work for a payment that an earlier process has made for this lease. The
+ * promises never reject. Those of `pay` and `paid` need not settle once the payment or the attempt has ended.
+ */
+export interface PaymentLink {
+  /**
+   * Pays for a try. `enclosing` has the budgets of the steps in whose functions this step was called. It may directly
+   * follow the `end` of the previous try. Repeating it before `end` or `withdraw` pays nothing more.
+   */
+  pay(step: PayingStep, enclosing?: readonly string[]): Promise<PayAnswer>;
+  /** Call this after `pay`, any number of times. Resolves when the try is paid, or with the reason why it isn't. */
+  paid(name: string): Promise<Refusal | undefined>;
+  /** The step's function is called now. */
+  begin(name: string): void;
+  /** The step's function has settled. Call this before the `store` of its outcome. */
+  end(name: string): void;
+  /** The try will not begin. Stops the wait, or gives back what was paid. */
+  withdraw(name: string): void;
+  /**
+   * Sets the totals that a try has really used, before its `end`. With the name '', those of the run's own `uses`. A
+   * budget that was not paid there is refused. Resolves when the totals are on disk, or with the reason why they aren't.
+   */
+  correct(name: string, used: Uses): Promise<Refusal | undefined>;
+}
+
 /**
  * An execution has at most one `store` and one `read` in progress. The promises never reject, and need not settle once
  * the attempt has ended.
@@ -83,9 +130,12 @@ export interface JournalLink {
   /**
    * Ends the attempt, whose processor will never return. `known`: the number of entries that the execution has seen. If
    * the attempt was stopped, it must be reported as stopped, and otherwise as OUTCOME_SUSPENDED. `isReady`: the run has
-   * more to do, and must not wait until a wait ends.
+   * more to do, and must not wait until a wait ends. `awaited`: a step that waited to pay, and was withdrawn. Without
+   * `isReady`, the run then also goes on when those budgets have room, and its next lease has paid for that step.
    */
-  suspend(known: number, isReady?: boolean): void;
+  suspend(known: number, isReady?: boolean, awaited?: PayingStep): void;
+  /** Returns the same object each time. */
+  payments(): PaymentLink;
   /**
    * The functions of steps await these open calls, given by their ids, so the run keeps its slot. Resolves if that is a
    * deadlock. Each call replaces the one before.

@@ -7,9 +7,12 @@ import type { OutputValue } from '../../model/run-output.js';
 import { afterMicrotasks } from '../../runtime/node/microtasks.js';
 import { currentScope, type HandlerScope, type PartScope, type Scope } from '../../runtime/node/scope.js';
 import { awaitingPart } from '../../runtime/node/who-awaits.js';
+import type { PaidCall } from '../payments/corrections.js';
 
 export interface StepTry extends PartScope {
   readonly step: string;
+  /** Only if the step has `uses`. */
+  paid?: PaidCall;
 }
 
 interface EmittingAttempt {

@@ -21,8 +21,19 @@ import type { Attempt } from '../attempts/attempt.js';
 import type { PayloadStore } from '../attempts/attempt-artifacts.js';
 import { isRunning, type LeaseCore } from '../lease-core.js';
 import type { OwnerSession } from '../owner-session.js';
+import { AttemptPayments } from '../payments/attempt-payments.js';
+import type { PaymentChannel } from '../payments/payment-channel.js';
 import { schedulerTooOld } from './execution.js';
-import type { JournalEntry, JournalLink, JournalPage, Refusal, Step, StepHost, StoreAnswer } from './journal-link.js';
+import type {
+  JournalEntry,
+  JournalLink,
+  JournalPage,
+  PayingStep,
+  Refusal,
+  Step,
+  StepHost,
+  StoreAnswer,
+} from './journal-link.js';
 
 /** Size at which a request is full. Its message may have 1 MiB, and the last lease may double this size. */
 const requestBytesMax = 384 * 1_024;
@@ -54,7 +65,8 @@ const passingCodes: ErrorCode[] = [
 export interface StepEvents {
   /** True if a lingering attempt must give up its slot. */
   needsSlot(attempt: Attempt): boolean;
-  suspended(attempt: Attempt, known?: number, isReady?: boolean): void;
+  suspended(attempt: Attempt, known?: number, isReady?: boolean, awaited?: PayingStep): void;
+  payments(): PaymentChannel;
   throttle(attempt: Attempt, budget: string, delayMs: number): Promise<Refusal | undefined>;
   leaseLost(attempt: Attempt): void;
   awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
@@ -74,6 +86,7 @@ interface Lease {
   isLeaving: boolean;
   /** True once other runs wait for this run's place in the app's concurrency limit. */
   isPlaceNeeded: boolean;
+  payments?: AttemptPayments;
 }
 
 type Suspended = Pick<Attempt, 'shard' | 'run' | 'token' | 'stopCause' | 'folder' | 'runId' | 'processorName'>;
@@ -99,6 +112,8 @@ export class SessionSteps implements StepHost<Attempt> {
   #reads = 0;
   #warnedMs = Number.NEGATIVE_INFINITY;
   readonly #lingering = new Map<Attempt, { readonly lease: Lease; readonly timer: Timer; readonly end: () => void }>();
+  /** Those of the attempts that have not ended. */
+  readonly #payments = new Map<Attempt, AttemptPayments>();
 
   constructor(
     runtime: Runtime,
@@ -139,9 +154,26 @@ export class SessionSteps implements StepHost<Attempt> {
         return this.#linger(lease, mayBeAtWork || !(lease.isLeaving || this.#session().skipsTime) ? limitMs : 0);
       },
       // A worker that has stopped can't wake the run.
-      suspend: (known, isReady = false) =>
-        this.#suspend(attempt, { known, isReady: isReady || (wasAtWork && this.#core.isDraining) }),
+      suspend: (known, isReady = false, awaited = undefined) =>
+        this.#suspend(attempt, { known, isReady: isReady || (wasAtWork && this.#core.isDraining) }, awaited),
+      payments: () => (lease.payments ??= this.#paymentsOf(attempt)),
     };
+  }
+
+  #paymentsOf(attempt: Attempt): AttemptPayments {
+    const payments = new AttemptPayments(attempt, this.#events.payments(), {
+      waits: () => void (this.#core.isDraining && attempt.flow.hold()),
+      begins: () => this.#stopLingering(attempt),
+      leaseLost: () => this.#events.leaseLost(attempt),
+      stalled: () => this.#handBack(attempt),
+    });
+    if (isRunning(attempt)) this.#payments.set(attempt, payments);
+    return payments;
+  }
+
+  /** Call this when the worker begins to drain. The steps that wait to pay then don't begin here. */
+  holdUnpaid(): void {
+    for (const [attempt, { isWaiting }] of this.#payments) if (isWaiting) void attempt.flow.hold();
   }
 
   wakerOf({ shard, run, token, stopCause, folder, runId, processorName }: Attempt): (busyMs: number) => void {
@@ -175,6 +207,13 @@ export class SessionSteps implements StepHost<Attempt> {
 
   /** Call this when an attempt has ended. */
   ended(attempt: Attempt): void {
+    this.#stopLingering(attempt);
+    if (this.#payments.size === 0) return;
+    this.#payments.get(attempt)?.close();
+    this.#payments.delete(attempt);
+  }
+
+  #stopLingering(attempt: Attempt): void {
     if (this.#lingering.size === 0) return;
     this.#lingering.get(attempt)?.timer.cancel();
     this.#lingering.delete(attempt);
@@ -186,10 +225,10 @@ export class SessionSteps implements StepHost<Attempt> {
     for (const [attempt, { end }] of this.#lingering) if (this.#events.needsSlot(attempt)) end();
   }
 
-  #suspend(attempt: Attempt, { known, isReady }: { known: number; isReady: boolean }): void {
+  #suspend(attempt: Attempt, { known, isReady }: { known: number; isReady: boolean }, awaited?: PayingStep): void {
     // Under older rules, a run is ready at once only if its report knows fewer entries than there are.
     const isOlder = (this.#session().location?.rules ?? 0) < replayRulesResumptions;
-    this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady);
+    this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady, awaited);
   }
 
   /** Suspends the lingering attempts without asking their executions, because the worker stops. */
@@ -204,7 +243,7 @@ export class SessionSteps implements StepHost<Attempt> {
   #linger(lease: Lease, limitMs: number): Promise<void> {
     const { attempt } = lease;
     const { startedMs, timeoutMs } = attempt;
-    this.ended(attempt);
+    this.#stopLingering(attempt);
     const leftMs = timeoutMs === 0 ? limitMs : startedMs + timeoutMs * lingerShare - this.clock.monotonicMs();
     const lingerMs = Math.min(limitMs, leftMs);
     if (lingerMs <= 0 || lease.isPlaceNeeded || !isRunning(lease.attempt) || this.#events.needsSlot(attempt))
@@ -233,7 +272,7 @@ export class SessionSteps implements StepHost<Attempt> {
   // ---- storing
 
   async #store(lease: Lease, given: readonly Step[]): Promise<StoreAnswer> {
-    this.ended(lease.attempt);
+    this.#stopLingering(lease.attempt);
     // A stored step is not executed again, so its output must be stored first.
     const refusal = lease.attempt.output && (await lease.attempt.output.link.flush()).refusal;
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
@@ -378,7 +417,7 @@ export class SessionSteps implements StepHost<Attempt> {
         if (!digest) continue;
         step.value = await this.#persist(lease, () => this.#payloads.load(digest, step.app || undefined));
       }
-      if (entries.length > 0) this.ended(lease.attempt);
+      if (entries.length > 0) this.#stopLingering(lease.attempt);
       lease.known = Math.max(lease.known, from + entries.length);
       if (from < lease.length && entries.length === 0) this.#stalled(lease);
       return { entries, length };
@@ -433,9 +472,12 @@ export class SessionSteps implements StepHost<Attempt> {
   #stalled(lease: Lease): void {
     if (!this.#core.isDraining || !isRunning(lease.attempt)) return;
     const nowMs = this.clock.monotonicMs();
-    if (nowMs - (lease.stalledMs ??= nowMs) < drainGraceMs) return;
-    lease.attempt.stop('worker-stops');
-    this.#events.suspended(lease.attempt);
+    if (nowMs - (lease.stalledMs ??= nowMs) >= drainGraceMs) this.#handBack(lease.attempt);
+  }
+
+  #handBack(attempt: Attempt): void {
+    attempt.stop('worker-stops');
+    this.#events.suspended(attempt);
   }
 
   /** Never settles if the attempt has ended. */

@@ -1,9 +1,10 @@
 /** The functions for durable steps in a processor's context. */
 import type { DateLike } from '../../base/option-values.js';
 import type { Retry, Submission, WorkFor } from '../../model/job-definition.js';
+import type { Costs } from '../../model/setting-catalogue.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap, ValueOf } from '../../model/tasks.js';
 
-/** The argument of a step's function. */
+/** The argument of a step's function. `PayingStepInfo` adds `used`. */
 export interface StepInfo {
   /**
    * A UUID that is the same each time this step of this run is tried, also after a replay of the dead letter. Pass it
@@ -17,6 +18,15 @@ export interface StepInfo {
    * connection or a queue that several steps share. It rejects once the try has ended.
    */
   readonly emit: (value: unknown) => Promise<void>;
+}
+
+/** What a step's function gets from a worker: a `StepInfo` with `used`. */
+export interface PayingStepInfo extends StepInfo {
+  /**
+   * Sets the totals that this try has really used of the rates in the step's `uses`, higher or lower. For any other
+   * budget, it is the context's `used`. It rejects once the try has ended.
+   */
+  readonly used: (costs: Costs) => Promise<void>;
 }
 
 /** The third argument of `context.step`. */
@@ -42,6 +52,15 @@ export interface StepOptions {
    * one. So the step's function must not await another step or wait. A second cancel ends the run all the same.
    */
   readonly cancellable?: boolean;
+  /**
+   * What each try costs, by the name of the budget, such as `{ openai: 1 }`. The try pays before its function is called,
+   * and holds its share of a concurrency until the function has settled. A stored result costs nothing. If the budgets
+   * have no room for more than about a second, the run gives up its slot, and uses no attempt.
+   *
+   * The step rejects with INVALID, without a try or a retry, if a budget doesn't exist, the run lacks the label of its
+   * `per`, the cost is above its limit, or the run itself holds its concurrency. Mend that, and replay the dead letter.
+   */
+  readonly uses?: Costs | undefined;
 }
 
 /** The second argument of `context.waitFor`. */

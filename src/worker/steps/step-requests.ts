@@ -2,6 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { checkBoolean, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { checkedUses } from '../../model/budgets.js';
 import {
   aheadMsMax,
   checkName,
@@ -15,20 +16,22 @@ import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js'
 import { stepNameLengthMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
-import type { Step } from './journal-link.js';
-import type { ChildRun, StepInfo, StepOptions, WaitOptions } from './step-context.js';
+import type { Step, Uses } from './journal-link.js';
+import type { ChildRun, PayingStepInfo, StepOptions, WaitOptions } from './step-context.js';
 import { waitName } from './step-keys.js';
 
 const { StepKind } = taskd;
 
 /** A step's function, and how often it is tried. */
 export interface StepWork {
-  readonly fn: (info: StepInfo) => unknown;
+  readonly fn: (info: PayingStepInfo) => unknown;
   readonly retry: { readonly attemptsMax: number; readonly delaysMs: readonly number[] } | undefined;
   readonly isCancellable: boolean;
+  /** Undefined if the step pays nothing. */
+  readonly uses: Uses | undefined;
 }
 
-const stepOptions: OptionNames<StepOptions> = { retry: true, cancellable: true };
+const stepOptions: OptionNames<StepOptions> = { retry: true, cancellable: true, uses: true };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
 const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true };
@@ -64,7 +67,9 @@ export function stepWork(
   const given = checkRetry(options?.retry === undefined ? stepRetry : options.retry);
   const delaysMs = given?.delaysMs?.length ? given.delaysMs : ladderDefaultMs;
   const retry = given === null ? undefined : { attemptsMax: given.attemptsMax || attemptsDefault, delaysMs };
-  return { fn: fn as StepWork['fn'], retry, isCancellable: options?.cancellable !== false };
+  const uses = options?.uses === undefined ? undefined : checkedUses(options.uses);
+  const isCancellable = options?.cancellable !== false;
+  return { fn: fn as StepWork['fn'], retry, isCancellable, uses: uses?.length ? uses : undefined };
 }
 
 /** A negative duration means 0, because it usually comes from subtracting the current time. */

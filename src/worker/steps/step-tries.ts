@@ -13,7 +13,7 @@ import type { Ask, Shared } from './ask.js';
 import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
 import { OutputOrigin, type StepTry } from './output-origin.js';
-import type { StepInfo } from './step-context.js';
+import type { PayingStepInfo } from './step-context.js';
 import { failureStep } from './step-errors.js';
 import { stepKey } from './step-keys.js';
 import type { StepWork } from './step-requests.js';
@@ -50,12 +50,17 @@ export class StepTries {
   }
 
   #try(ask: Ask, work: StepWork): void {
-    const { attempt, clock, spans, plan } = this.#shared;
+    const { attempt, clock, link, spans, plan } = this.#shared;
     const begun = this.origin.began(ask.name);
+    if (work.uses !== undefined) {
+      begun.paid = { uses: work.uses, correct: (used) => link.payments().correct(ask.name, used) };
+      link.payments().begin(ask.name);
+    }
     const call = (): Promise<unknown> => inScope(begun, () => callAsStep(work.fn, this.#infoOf(ask, begun)));
     const beganMs = clock.monotonicMs();
     const ended = (value: unknown, failure?: { readonly error: unknown }): void => {
       const ranMs = Math.round(clock.monotonicMs() - beganMs);
+      if (work.uses !== undefined) link.payments().end(ask.name);
       // The function may have caught the rejection of its call, so its value may not be the real one.
       failure ??= this.#shared.broken ? { error: this.#shared.broken } : attempt.output?.takeUnseen();
       try {
@@ -81,14 +86,20 @@ export class StepTries {
     return key || stepKey(this.#shared.attempt.flow.start, name);
   }
 
-  #infoOf(ask: Ask, begun: StepTry): StepInfo {
+  #infoOf(ask: Ask, begun: StepTry): PayingStepInfo {
     const key = (): string => this.#keyOf(ask.slot!);
     const signal = (): AbortSignal => {
       ask.controller ??= new AbortController();
       if (this.abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.abortReason);
       return ask.controller.signal;
     };
-    return new LazyStepInfo(key, signal, (value) => this.#shared.attempt.emit(value, begun));
+    const { attempt } = this.#shared;
+    return new LazyStepInfo(
+      key,
+      signal,
+      (value) => attempt.emit(value, begun),
+      (costs) => attempt.used(costs, begun),
+    );
   }
 
   #resultStep(name: string, given: unknown, ranMs: number): Step {
@@ -173,10 +184,11 @@ export function resultsOf(name: string): string {
  * Makes the key and the signal when they are read. They are own properties, so that a spread copies them. All objects
  * share the two getters: new getters would be allocated in the old generation, and keep each execution alive there.
  */
-class LazyStepInfo implements StepInfo {
+class LazyStepInfo implements PayingStepInfo {
   declare readonly idempotencyKey: string;
   declare readonly signal: AbortSignal;
-  readonly emit: StepInfo['emit'];
+  readonly emit: PayingStepInfo['emit'];
+  readonly used: PayingStepInfo['used'];
   readonly #key: () => string;
   readonly #signal: () => AbortSignal;
 
@@ -194,8 +206,14 @@ class LazyStepInfo implements StepInfo {
     },
   };
 
-  constructor(key: () => string, signal: () => AbortSignal, emit: StepInfo['emit']) {
+  constructor(
+    key: () => string,
+    signal: () => AbortSignal,
+    emit: PayingStepInfo['emit'],
+    used: PayingStepInfo['used'],
+  ) {
     this.emit = emit;
+    this.used = used;
     this.#key = key;
     this.#signal = signal;
     Object.defineProperty(this, 'idempotencyKey', LazyStepInfo.#keyProperty);

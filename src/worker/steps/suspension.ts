@@ -9,6 +9,7 @@ import { thrownLine } from '../../base/user-code.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { EarlyThrottle } from '../attempts/report.js';
 import type { Shared } from './ask.js';
+import type { PayingStep } from './journal-link.js';
 
 /** Code that is known to work outside steps stays for at most this part of the time that its attempt has left. */
 const busyShare = 0.9;
@@ -55,14 +56,14 @@ export class Suspension {
     this.#activeMs = this.#shared.clock.monotonicMs();
   }
 
-  suspend(isReady: boolean, throttle: EarlyThrottle | undefined): void {
+  suspend(isReady: boolean, throttle: EarlyThrottle | undefined, awaited: PayingStep | undefined): void {
     const { attempt, core, link } = this.#shared;
     core.observer = undefined;
     this.#busyTimer?.cancel();
     const { known } = core;
     const report = (): void => {
       attempt.flow.throttle = throttle?.report;
-      link.suspend(known, isReady);
+      link.suspend(known, isReady, awaited);
     };
     this.#reported = attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
   }

@@ -7,6 +7,7 @@ import { stepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { JournalEntry, JournalLink, JournalPage, Step, StoreAnswer } from '../steps/journal-link.js';
+import { MemoryPayments } from './memory-payments.js';
 
 const { StepKind } = taskd;
 
@@ -41,6 +42,7 @@ interface Event {
 
 export class MemoryJournal {
   readonly entries: (JournalEntry & { readonly appendMs: number })[] = [];
+  readonly payments: MemoryPayments = new MemoryPayments();
   /** The virtual time. */
   nowMs: number;
   readonly #family: Family;
@@ -82,6 +84,7 @@ export class MemoryJournal {
         // Without progress, the execution suspends, and its driver finds out why.
         if (await this.advance(this.entries.length).catch(() => false)) await new Promise(() => {});
       },
+      payments: () => this.payments,
       suspend: (known) => {
         this.#suspensions++;
         suspended(known);

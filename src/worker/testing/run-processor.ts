@@ -8,6 +8,7 @@ import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { stepList } from '../../client/jobs/step-list.js';
 import type { BatchSettings } from '../../model/batches.js';
+import { checkedUses } from '../../model/budgets.js';
 import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
@@ -29,21 +30,22 @@ import {
   isBatch,
   isManaged,
   type NotBatch,
+  type PayingContext,
   type Processor,
-  type ProcessorContext,
   type SchemaProcessor,
   type StrictProcessor,
   type WithoutRun,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
 import type { MemoryJournal } from './memory-journal.js';
+import { memoryBatchPayment, type TestPayment } from './memory-payments.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
 
 /**
  * How the attempt ended. `error` is what the processor threw. `steps` is absent if it has stored none. Their times are
- * virtual.
+ * virtual. `payments` is absent if no step or batch has paid, and `used` was not called.
  */
-export type AttemptOutcome<R> = { readonly steps?: readonly RunStep[] } & (
+export type AttemptOutcome<R> = { readonly steps?: readonly RunStep[]; readonly payments?: readonly TestPayment[] } & (
   | { readonly outcome: 'succeeded'; readonly value: R }
   | {
       readonly outcome: 'failed';
@@ -90,11 +92,11 @@ const attemptOptions: OptionNames<AttemptOptions> = {
 const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
 
 type AnyProcessor<A, R, O> =
-  | WithoutRun<A, R, ProcessorContext>
-  | NotBatch<BytesProcessor<R, ProcessorContext>>
-  | FlowProcessor<O, R>
-  | StrictProcessor<O, R>
-  | SchemaProcessor<A, O, R, ProcessorContext>
+  | WithoutRun<A, R, PayingContext>
+  | NotBatch<BytesProcessor<R, PayingContext>>
+  | FlowProcessor<O, R, PayingContext>
+  | StrictProcessor<O, R, PayingContext>
+  | SchemaProcessor<A, O, R, PayingContext>
   // For a value of the type `ProcessorOf`, which may be any kind of processor.
   | { readonly batch: BatchSettings; readonly bytes?: undefined };
 
@@ -108,11 +110,13 @@ type AnyProcessor<A, R, O> =
  * wait (the first 100 times), and after a cancel if it has stored steps. Rejects with INVALID if a wait can never end,
  * or if `children` lacks a processor that is called.
  *
+ * Steps and batches with `uses` never wait: each budget exists and has room.
+ *
  * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs
  * have consecutive ids, and share the other options.
  */
 export function runProcessor<A, R>(
-  processor: BatchProcessor<A, R>,
+  processor: BatchProcessor<A, R, PayingContext>,
   items: readonly NoInfer<A>[],
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
@@ -172,12 +176,15 @@ async function runBatch(
     }),
   );
   const batch = new LeaseBatch<HeldLease>();
+  const uses = checkedUses(settings.uses ?? {});
+  const payments = runs.map(({ journal }) => journal.payments);
+  if (uses.length > 0) batch.payment = memoryBatchPayment(uses, payments);
   // This lease holds up the call until all runs have started.
   const last = new HeldLease(0, 0);
   batch.leases.add(last);
   const endings = runs.map((each) => Object.assign(each, { batch }).finish());
   batch.leave(last);
-  return (await Promise.all(endings)).map((ending) => outcomeOf(ending!, codec));
+  return (await Promise.all(endings)).map((ending, i) => ({ ...outcomeOf(ending!, codec), ...paymentsOf(runs[i]!) }));
 }
 
 async function runAttempt(
@@ -196,7 +203,11 @@ async function runAttempt(
     throw invalid(`the processor would wait forever for ${run.journal.endlessWaits}: ${remedy}`);
   }
   const steps = stepsOf(run.journal, ending.report, codec);
-  return { ...outcomeOf(ending, codec), ...(steps.length === 0 ? {} : { steps }) };
+  return { ...outcomeOf(ending, codec), ...(steps.length === 0 ? {} : { steps }), ...paymentsOf(run) };
+}
+
+function paymentsOf({ journal: { payments } }: TestRun): { readonly payments?: readonly TestPayment[] } {
+  return payments.made.length === 0 ? {} : { payments: payments.made };
 }
 
 function checkStepOptions({ signals = [], children = {} }: AttemptOptions): void {

@@ -18,8 +18,8 @@ import {
   decodingWith,
   hasJsonRun,
   isBatch,
+  type PayingContext,
   type Processor,
-  type ProcessorContext,
   type Related,
   type StepDefaults,
 } from '../processors/processor.js';
@@ -75,7 +75,7 @@ export interface AttemptOptions extends Related, StepDefaults {
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-type TestChild = (args: any, context: ProcessorContext) => unknown;
+type TestChild = (args: any, context: PayingContext) => unknown;
 
 /** A signal that `runProcessor` sends to the run, as `runs.signal` would. */
 export interface TestSignal {

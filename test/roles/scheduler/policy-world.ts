@@ -16,7 +16,10 @@ export interface Stage {
   /** Creates another client. */
   newClient(options?: Partial<ClientOptions>): TaskdClient;
   /** Runs `use` with a client in a process of its own. Returns a function that kills this process. */
-  program(use: (client: TaskdClient) => Promise<unknown>, options?: Partial<ClientOptions>): () => void;
+  program(
+    use: (client: TaskdClient, runtime: Runtime) => Promise<unknown>,
+    options?: Partial<ClientOptions>,
+  ): () => void;
   /** The wall clock. */
   now(): number;
   elapse(ms: number): Promise<void>;
@@ -53,7 +56,7 @@ export async function onStage(
       newClient: (options) => new TaskdClient({ servers: [address], runtime, ...options }),
       program(use, options) {
         const program = world.process('program');
-        program.start((runtime) => void use(new TaskdClient({ servers: [address], runtime, ...options })));
+        program.start((runtime) => void use(new TaskdClient({ servers: [address], runtime, ...options }), runtime));
         return () => program.kill();
       },
       now: () => runtime.clock.wallMs(),

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   AttemptStopped,
   NonRetryable,
-  type ProcessorContext,
+  type PayingContext,
   RetryAfter,
   StepFailed,
   Throttled,
@@ -18,18 +18,18 @@ export const processorOptions = {
   stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
 } as const;
 
-export default function flow(script: Script, context: ProcessorContext): Promise<unknown> {
+export default function flow(script: Script, context: PayingContext): Promise<unknown> {
   return new Flow(script, context).execute();
 }
 
 class Flow {
   readonly #script: Script;
-  readonly #context: ProcessorContext;
+  readonly #context: PayingContext;
   readonly #notes: Notes;
   readonly #kept = new Map<string, unknown>();
   readonly #waits = new Map<string, number>();
 
-  constructor(script: Script, context: ProcessorContext) {
+  constructor(script: Script, context: PayingContext) {
     this.#script = script;
     this.#context = context;
     this.#notes = new Notes(script.notes);
@@ -80,7 +80,11 @@ class Flow {
     const spared = 'cancellable' in op ? { cancellable: false } : {};
     if ('step' in op) {
       const retry = op.tries === undefined ? {} : { retry: { attemptsMax: op.tries, delaysMs: [hourMs / 3] } };
-      return context.step(op.step, ({ idempotencyKey }) => this.#inStep(op, idempotencyKey), { ...retry, ...spared });
+      return context.step(op.step, ({ idempotencyKey }) => this.#inStep(op, idempotencyKey), {
+        ...retry,
+        ...spared,
+        uses: op.uses,
+      });
     }
     if ('sleep' in op) {
       const { sleep: name, hours } = op;
@@ -112,6 +116,7 @@ class Flow {
     this.#notes.add('did', op.step, key);
     const calls = this.#notes.count('did', op.step);
     await this.#run(op.does);
+    if (op.used !== undefined) await this.#context.used(op.used);
     for (const [index, event] of this.#script.events.entries()) {
       if (calls > 1 || !('during' in event) || event.during !== op.step) continue;
       await poll(() => this.#notes.count('happened', index) > 0);

@@ -41,6 +41,9 @@ export function served(protocol: 'native' | 'http', command: readonly string[]):
       kill = await startWorker([...command, String(port), String(proxy.port), ...processors]);
     };
     try {
+      await client.budgets.put('stories', 'ample', { rate: { count: 1e6, perMs: 1_000 } });
+      for (const [name, { hours }] of plays.flatMap(({ story }) => Object.entries(story.budgets ?? {})))
+        await client.budgets.put('stories', name, { rate: { count: 1, perMs: hours * hourMs } });
       const runs = plays.map((play) => new ServedRun(play, client, replaceWorker));
       // These faults would also hit the other stories.
       const disturbing = runs.filter(

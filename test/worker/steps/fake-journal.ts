@@ -2,14 +2,22 @@ import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../src/runtime/clock.js';
 import { Attempt } from '../../../src/worker/attempts/attempt.js';
 import { failureReport, type Report } from '../../../src/worker/attempts/report.js';
-import type { ProcessorContext } from '../../../src/worker/processors/processor.js';
-import type { JournalEntry, JournalLink, Refusal, Step } from '../../../src/worker/steps/journal-link.js';
+import type { PayingContext } from '../../../src/worker/processors/processor.js';
+import type {
+  JournalEntry,
+  JournalLink,
+  PayingStep,
+  PaymentLink,
+  Refusal,
+  Step,
+} from '../../../src/worker/steps/journal-link.js';
+import { MemoryPayments } from '../../../src/worker/testing/memory-payments.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const { StepKind } = taskd;
 const opening = [StepKind.STEP_KIND_RETRY, StepKind.STEP_KIND_SLEEP, StepKind.STEP_KIND_WAIT, StepKind.STEP_KIND_CALL];
 
-export type Flow = (context: ProcessorContext) => unknown;
+export type Flow = (context: PayingContext) => unknown;
 
 /** One execution. It has ended once `value`, `report` or `known` is set. */
 export interface Executed {
@@ -20,6 +28,7 @@ export interface Executed {
   /** What the execution knew when it was suspended. */
   known?: number;
   isReady?: boolean | undefined;
+  awaited?: PayingStep | undefined;
   /** Set this to cut the execution off from its journal and its clock, as a crash does. */
   isDead: boolean;
 }
@@ -34,6 +43,7 @@ export class FakeJournal {
   readonly lines: string[] = [];
   /** The calls that steps await, and what declares that a deadlock. */
   inSteps: { readonly ids: readonly number[]; readonly deadlock: () => void } | undefined;
+  payments: PaymentLink = new MemoryPayments();
   seenEntries = 0;
   busyMs = 0;
   isCancelled = false;
@@ -74,7 +84,7 @@ export class FakeJournal {
     const attempt = new Attempt(
       taskd.Dispatch.create({ run: 5, token: 6, journal }),
       3,
-      (_, context) => flow(context),
+      (_, context) => flow(context as PayingContext),
       {
         write: (_, { text, progress }) => void this.lines.push(String(progress ?? text)),
       },
@@ -131,7 +141,9 @@ export class FakeJournal {
       },
       linger: (limitMs) => new Promise((end) => (this.lingers && limitMs > 0 ? this.clock.timer(limitMs, end) : end())),
       awaitsInStep: (ids) => new Promise((deadlock) => (this.inSteps = { ids, deadlock })),
-      suspend: (known, isReady) => {
+      payments: () => this.payments,
+      suspend: (known, isReady, awaited) => {
+        executed.awaited = awaited;
         executed.known = this.seenEntries = known;
         executed.isReady = isReady;
       },

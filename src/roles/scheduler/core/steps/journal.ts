@@ -128,7 +128,7 @@ export class Journal {
     if (seenEntries !== null) head.seenEntries = seenEntries;
     if (answeredEntries > (seenEntries ?? 0)) head.answeredEntries = answeredEntries;
     if (busyMs > 0) head.busyMs = busyMs;
-    if (length > 0 && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
+    if ((length > 0 || seenEntries !== null) && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
     return head;
   }
 
