@@ -45,7 +45,7 @@ async function fill(t: Test, client: TaskdClient, servers: string): Promise<stri
   t.teardown(() => worker.stop());
   await client.calendars.put(app, markup('calendar'), ['12-25']);
   await client.budgets.put(app, markup('budget'), { rate: { count: 10, perMs: 1_000 }, concurrency: 5 });
-  await client.budgets.put(app, markup('plan'), { per: markup('per'), concurrency: 5 });
+  await client.budgets.put(app, markup('plan'), { per: markup('per').replace('=', ' '), concurrency: 5 });
   await client.budgets.put(app, markup('plan'), { for: markup('for'), rate: { count: 10, perMs: 1_000 } });
   const common = { processor, arguments: markup('arguments'), retry: { attemptsMax: 1 } };
   const about = { description: markup('description'), owner: markup('owner') };

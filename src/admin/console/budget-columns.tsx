@@ -28,12 +28,12 @@ interface UseProps {
 }
 
 function Use({ of, title, used, limit, perMs, isOwn }: UseProps): VNode {
-  const period = perMs !== undefined && <span class="quiet id">{text('perPeriod', durationText(perMs))}</span>;
+  const period = perMs === undefined ? '' : text('perPeriod', durationText(perMs));
   // What all values use together is no share of the limit of one.
   if (of.per !== undefined && of.for === undefined) {
     return (
       <span>
-        {text('limitOfEach', count(limit))} {period}
+        {text('limitOfEach', `${count(limit)} ${period}`.trim())}
         <br />
         <span class="quiet">{text('inTotal', count(used))}</span>
       </span>
@@ -41,7 +41,7 @@ function Use({ of, title, used, limit, perMs, isOwn }: UseProps): VNode {
   }
   return (
     <span>
-      <Load title={title} used={used} of={limit} /> {period}{' '}
+      <Load title={title} used={used} of={limit} /> <span class="quiet id">{period}</span>{' '}
       {of.for !== undefined && !isOwn && <span class="quiet id">{text('ofBudget')}</span>}
     </span>
   );

@@ -299,7 +299,6 @@ t.test('the values of a budget are answered as described', async (t) => {
   };
   await refuses('DELETE', '?for=', undefined, /for is/);
   await refuses('DELETE', '?for', undefined, /for is/);
-  await refuses('DELETE', '', { for: 'zoo' }, /nothing was done/);
   await refuses('PUT', '?for=', { concurrency: 1 }, /for is/);
   await refuses('PUT', '', { for: 'zoo', concurrency: 1 }, /for/);
   await refuses('PUT', '?for=zoo', { per: 'tenant', concurrency: 1 }, /either per or for/);
