@@ -60,6 +60,8 @@ interface Ask {
   isWriting: boolean;
   /** True once the worker was told that it waits. */
   isTold: boolean;
+  /** See `Payment.isWithdrawn`. */
+  isWithdrawn?: boolean;
 }
 
 interface AskLane extends Lane {
@@ -124,6 +126,12 @@ export class PaymentDesk {
         shard === own ? { run, token } : { shard, run, token },
       );
       this.#inbox.add({ session, number: message.number, message, payers });
+      if (message.action !== PaymentAction.PAYMENT_ACTION_WITHDRAW || payers.length === 0) continue;
+      // Reports don't wait for `decide`, so they overtake this request.
+      const key = paymentKey(payers[0]!, message.name);
+      const [payment, ask] = [this.#state.payments.find(key), this.#asks.get(key)];
+      if (payment?.appId === session.info.appId) payment.isWithdrawn = true;
+      if (ask?.app.id === session.info.appId) ask.isWithdrawn = true;
     }
   }
 
@@ -160,6 +168,7 @@ export class PaymentDesk {
     const { ask, charges, decidedAt } = written;
     countPending(charges, -1);
     ask.isWriting = false;
+    if (tookEffect && ask.isWithdrawn) this.#state.payments.find(ask.key)!.isWithdrawn = true;
     if (this.#asks.get(ask.key) !== ask) return;
     if (tookEffect && this.#isOvertaken(ask.app, charges, decidedAt)) this.#unplaced.add(ask);
     else {

@@ -23,6 +23,8 @@ export interface Payment {
   readonly holding: Holding;
   /** What counts for the rates that were corrected, by the budget's name. */
   used: Map<string, number> | undefined;
+  /** True once this owner has received its WITHDRAW. The end of its lease may reach the log before that record does. */
+  isWithdrawn?: boolean;
 }
 
 export const paymentKey = ({ shard, token }: Payer, name: string): string => `${shard ?? ''} ${token} ${name}`;
@@ -202,7 +204,10 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
       const payments = this.#byToken.get(token);
       if (payments?.delete(payment) && payments.size === 0) this.#byToken.delete(token);
     }
-    payment.holding.release(this.#state.logClock.nowMs, isRefunded && payment.used === undefined);
+    payment.holding.release(
+      this.#state.logClock.nowMs,
+      (isRefunded || payment.isWithdrawn === true) && payment.used === undefined,
+    );
   }
 
   // Checkpoints.

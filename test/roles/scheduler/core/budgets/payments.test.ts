@@ -84,6 +84,20 @@ t.test('a rate counts from the start of the call, each try pays, and a withdrawn
   t.equal(retry(), 'done');
 });
 
+t.test('a withdrawn payment is given back even if the report that follows it reaches the log first', async (t) => {
+  for (const isStored of [true, false]) {
+    const shard = new Desk({ api: perMinute(1) });
+    const run = shard.leased();
+    shard.send('PAY', run, { api: 1 });
+    const made = shard.core.decide(shard.wallMs, shard.nowMs);
+    if (isStored) shard.append(made, BatchClass.OWNER);
+    shard.send('WITHDRAW', run);
+    if (!isStored) shard.append(made, BatchClass.OWNER);
+    shard.end(run);
+    t.match(shard.budget('api'), { inUse: 0, spent: 0 });
+  }
+});
+
 t.test('a run that waits long for a step needs no slot and no attempt, and its next lease pays', async (t) => {
   for (const hasCheckpoint of [false, true]) {
     const shard = new Desk({ api: { per: 'tenant', ...perMinute(1) } });
