@@ -5,7 +5,7 @@ import { type BatchProcessor, type ProcessorContext, type StepInfo, Worker } fro
 import t from '../support/tap.js';
 
 interface Tasks {
-  ask: { args: string; result: void };
+  ask: { args: string; result: unknown };
   save: { args: number; result: number };
 }
 

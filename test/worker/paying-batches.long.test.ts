@@ -17,7 +17,10 @@ async function blocked({ client, worker, elapse }: Stage) {
     return id;
   };
   const start = (workerId: string): Promise<Worker> => {
-    const run = (items: unknown[]): unknown[] => (calls.push(items), items);
+    const run = (items: unknown[]): unknown[] => {
+      calls.push(items);
+      return items;
+    };
     return worker({ save: { batch: { size: 3, waitMs: 50, uses }, run }, other: () => {} }, { workerId, slots: 1 });
   };
   await client.budgets.put('a', 'db', { concurrency: 1 });
@@ -119,7 +122,7 @@ t.test('runs that miss the call pay for their own', (t) =>
     let calls = 0;
     await budgets.put('a', 'db', { rate: { count: 9, perMs: minuteMs } });
     await worker(
-      { save: { batch: { size: 2, waitMs: 1_000, uses }, run: (items) => (calls++, items) } },
+      { save: { batch: { size: 2, waitMs: 1_000, uses }, run: (items) => items.fill(++calls) } },
       { middleware: [(ms, _, next) => elapse(ms as number).then(next)] },
     );
     for (const { id } of await Promise.all(

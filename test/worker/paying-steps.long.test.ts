@@ -183,7 +183,7 @@ t.test('the steps and batches of a split app pay in its home shard', (t) =>
       flow: (_, { step }) => step('ask', work, { uses: both }),
       many: {
         batch: { size: 3, waitMs: 50, uses: both },
-        run: (items: unknown[], [first]: Pick<PayingContext, 'used'>[]) => (calls++, work(first!).then(() => items)),
+        run: (items: unknown[], [first]: Pick<PayingContext, 'used'>[]) => work(first!).then(() => items.fill(++calls)),
       },
     });
     await stage.split(3);

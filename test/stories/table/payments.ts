@@ -30,7 +30,7 @@ export const payments: readonly Story[] = [
   },
   {
     name: 'a step that undoes work waits for its budget after the cancel',
-    budgets: { bank: { hours: 4 } },
+    budgets: { bank: { hours: 1.5 } },
     code: [
       { step: 'charge', uses: { bank: 1 } },
       { try: [{ waitFor: 'shipped' }], catch: [{ step: 'refund', uses: { bank: 1 }, cancellable: false }] },
@@ -40,7 +40,7 @@ export const payments: readonly Story[] = [
   },
   {
     name: 'a cancel waits for a step that is not cancellable and has no budget yet',
-    budgets: { ledger: { hours: 4 } },
+    budgets: { ledger: { hours: 1.5 } },
     code: [
       { step: 'open', uses: { ledger: 1 } },
       { step: 'close', uses: { ledger: 1 }, cancellable: false },
