@@ -6,8 +6,10 @@ import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
 import { schedulerTooOld } from '../../worker/steps/execution.js';
+import type { Uses } from '../../worker/steps/journal-link.js';
 import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
+import { StepPayments } from './step-payments.js';
 import { StepPermits } from './step-permits.js';
 
 /** How long a request for changes is held. */
@@ -20,6 +22,15 @@ const dismissalDelayMs = 5_000;
 /** A dismissed execution is suspended at the latest this long before its attempt would time out. */
 const beforeTimeoutMs = 500;
 
+/** What a try must pay before it begins. */
+export interface StepCost {
+  readonly uses: Uses;
+  /** Only for a step inside the functions of others: their budgets. Such a step needs no permit. */
+  readonly enclosing: readonly string[] | undefined;
+  /** Aborted when the worker no longer waits for the answer. */
+  readonly gone: AbortSignal;
+}
+
 /**
  * One execution by an HTTP worker with steps. For each request, it first tells the log how far the code has come, then
  * stores the step, and then decides whether the worker may go on.
@@ -30,6 +41,7 @@ const beforeTimeoutMs = 500;
 export class HttpExecution {
   readonly steps: HttpSteps;
   readonly permits: StepPermits;
+  readonly payments: StepPayments;
   readonly log: ResumedLog;
   readonly #attempt: Attempt;
   readonly #clock: Clock;
@@ -42,6 +54,11 @@ export class HttpExecution {
     this.#clock = this.#attempt.stepHost!.clock;
     this.#announces = announces;
     this.permits = new StepPermits(this.#clock, announces);
+    this.payments = new StepPayments(
+      this.#clock,
+      () => journalLink.payments(),
+      () => this.permits.isExecuting,
+    );
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journalLink, journalStart, () => (this.permits.isHeld ||= !isDraining()));
     this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.adoption?.earlier);
@@ -56,14 +73,30 @@ export class HttpExecution {
     return this.#attempt.stopCause === undefined || this.#attempt.flow.delaysUndoing;
   }
 
-  /** Resolves with true if the step may begin. */
-  async announce(name: string): Promise<boolean> {
+  /** Resolves with true if the step may begin, and has paid its cost. 'waiting': its budgets have no room yet. */
+  async announce(name: string, cost?: StepCost): Promise<boolean | 'waiting'> {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
     if (this.#attempt.flow.start.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     this.log.release();
     this.steps.asked(name);
-    if (this.#attempt.stopCause === undefined) await this.#attempt.flow.link.permit?.();
-    return this.permits.announce(name, this.#attempt.stopCause !== undefined);
+    if (cost === undefined) return this.#permit(name);
+    const { uses, enclosing, gone } = cost;
+    const isNested = enclosing !== undefined;
+    const isDenied = this.permits.isHeld || this.permits.hasDenied || this.#attempt.stopCause !== undefined;
+    if ((isNested || !isDenied) && !(await this.payments.pay({ name, uses }, enclosing ?? [], gone))) return 'waiting';
+    if (!isNested && !(await this.#permit(name))) {
+      this.payments.end(name);
+      return false;
+    }
+    if (this.payments.begin(name)) return true;
+    this.permits.ended(name);
+    return 'waiting';
+  }
+
+  /** Ends a try whose outcome is not stored now, or a step's wait for its budgets. */
+  endTry(name: string): void {
+    this.payments.end(name);
+    this.permits.ended(name);
   }
 
   /** Like `HttpSteps.add`. Resolves with the state of the step. */
@@ -74,6 +107,7 @@ export class HttpExecution {
     if (this.steps.wasReached(name) && stored!.step.state !== 'waiting') this.log.drop();
     if (!stored?.isSeen) this.log.release();
     if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
+    if (kind === 'step') this.payments.end(name);
     await this.steps.add(kind, this.#traced(step), number);
     this.permits.stored(name);
     if (this.steps.defersWaits && this.steps.find(name) === undefined) {
@@ -99,7 +133,7 @@ export class HttpExecution {
 
   /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */
   async checkSuspension(throttle: Report | undefined): Promise<void> {
-    if ((await this.steps.isAwaiting()) || this.#isReady || throttle !== undefined) return;
+    if ((await this.steps.isAwaiting()) || this.#isReady || (throttle ?? this.payments.awaited) !== undefined) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 
@@ -108,12 +142,13 @@ export class HttpExecution {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
     if (throttle !== undefined) this.#attempt.flow.throttle = { ...throttle, knownEntries: this.steps.known };
-    this.#attempt.flow.link.suspend(this.steps.known, this.#isReady);
+    this.#attempt.flow.link.suspend(this.steps.known, this.#isReady, this.payments.awaited);
   }
 
   /** Call this before the attempt is reported. */
   end(): void {
     this.#timer?.cancel();
+    this.payments.close();
     this.log.release();
   }
 
@@ -127,6 +162,11 @@ export class HttpExecution {
     const { traceparent } = this.#attempt;
     if (step.child != null) step.child.traceparent ||= traceparent;
     return span && traceparent === '' ? { ...step, traceparent: span } : step;
+  }
+
+  async #permit(name: string): Promise<boolean> {
+    if (this.#attempt.stopCause === undefined) await this.#attempt.flow.link.permit?.();
+    return this.permits.announce(name, this.#attempt.stopCause !== undefined);
   }
 
   #mayGoOn(): boolean {

@@ -334,6 +334,7 @@ export class HttpSteps {
   }
 }
 
-function refused({ code, message }: Refusal): TaskdError {
+/** For an HTTP worker, a lease that has ended is NOT_FOUND. */
+export function refused({ code, message }: Refusal): TaskdError {
   return new TaskdError(code === ErrorCode.CONFLICT ? ErrorCode.NOT_FOUND : code, message);
 }

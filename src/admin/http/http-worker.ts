@@ -1,5 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { shown } from '../../base/options.js';
 import { type BatchSettings, stepsInBatch } from '../../model/batches.js';
+import { checkedUses } from '../../model/budgets.js';
 import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -8,12 +10,14 @@ import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
+import type { PaidCall } from '../../worker/payments/corrections.js';
 import { batched } from '../../worker/processors/batch-call.js';
 import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
 import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
+import type { Uses } from '../../worker/steps/journal-link.js';
 import { HttpExecution } from './http-execution.js';
-import type { FailureFacts, ToldStep } from './http-steps.js';
+import { type FailureFacts, refused, type ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 
 const storeMsMax = 20_000;
@@ -56,6 +60,8 @@ interface HeldRun extends HttpRun {
   /** True once a poll has returned the run to the worker. */
   isGiven: boolean;
   execution?: HttpExecution;
+  /** What its batch has paid. The call goes on even if the run's attempt ends. */
+  readonly paid: PaidCall | undefined;
   resolve(result: Uint8Array): void;
   reject(error: unknown): void;
 }
@@ -308,8 +314,26 @@ export class HttpWorker {
     const text = `the throttle is not on disk after ${storeMsMax} ms: send it again`;
     const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
     const refusal = await failAfter(clock, storeMsMax, journalLink.throttle!(throttle!, retryAfterMs!), late);
-    if (refusal === undefined) return;
-    throw new TaskdError(refusal.code === ErrorCode.CONFLICT ? ErrorCode.NOT_FOUND : refusal.code, refusal.message);
+    if (refusal !== undefined) throw refused(refusal);
+  }
+
+  /** Sets what the current try of `step` has really used, or else the batch or the attempt. Resolves when that is on disk. */
+  async correct(token: number, step: string | undefined, used: Uses): Promise<void> {
+    const { context, execution, paid } = this.#requireRun(token);
+    if (step !== undefined && !execution?.payments.mayHaveBegun(step)) {
+      throw invalid(`the step ${shown(step)} is not executing with "uses": send "used" before its try ends`);
+    }
+    const payments = AttemptContext.attemptOf(context).flow.link.payments();
+    const ofBatch = used.filter(({ name }) => paid?.uses.some((use) => use.name === name));
+    const others = used.filter((use) => !ofBatch.includes(use));
+    const stored = Promise.all([
+      ofBatch.length > 0 ? paid!.correct(ofBatch) : undefined,
+      others.length > 0 ? payments.correct(step ?? '', others) : undefined,
+    ]);
+    const text = `the correction is not on disk after ${storeMsMax} ms: send it again`;
+    const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
+    const refusal = (await failAfter(clock, storeMsMax, stored, late)).find((each) => each !== undefined);
+    if (refusal !== undefined) throw refused(refusal);
   }
 
   /** Calls `work` with the execution of a run. Rejects with OUTCOME_UNKNOWN if it takes longer than `storeMsMax`. */
@@ -473,7 +497,18 @@ export class HttpWorker {
       const { shard } = attempt;
       const token = context.leaseToken + (this.#driver.isExtra(shard) ? (shard + 1) * tokensPerShard : 0);
       const isGiven = attempt.adoption?.earlier !== undefined;
-      const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, batch, isGiven, resolve, reject };
+      const paid = isGiven ? this.#inheritedCall(processor, attempt) : attempt.batch?.payment;
+      const run: HeldRun = {
+        leaseToken: token,
+        processor,
+        arguments: bytes,
+        context,
+        batch,
+        isGiven,
+        paid,
+        resolve,
+        reject,
+      };
       this.#runs.set(token, run);
       if (this.#lostWhy !== undefined && !isGiven) this.#lose(token, run, this.#lostWhy);
       context.signal.addEventListener('abort', () => {
@@ -496,12 +531,21 @@ export class HttpWorker {
     });
   }
 
+  /** The payment that an earlier server has made for a batch. Only the batch's first run can correct it. */
+  #inheritedCall(processor: string, attempt: Attempt): PaidCall | undefined {
+    const uses = this.batches.get(processor)?.uses;
+    return (
+      uses && { uses: checkedUses(uses), correct: (used) => attempt.flow.link.payments().correct(processor, used) }
+    );
+  }
+
   async #load(run: HeldRun): Promise<void> {
     run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining);
     run.execution.steps.heldBytesMax = this.#heldStepBytesMax;
     try {
       if (run.isGiven) {
         run.execution.permits.inherited();
+        run.execution.payments.isInherited = true;
         return await run.execution.steps.resume(
           AttemptContext.attemptOf(run.context).adoption!.earlier!.storedSteps > 0,
         );

@@ -57,8 +57,13 @@ export class StepPermits {
     return true;
   }
 
-  stored(name: string): void {
+  /** Call this when a try has ended whose outcome is not stored now. */
+  ended(name: string): void {
     this.#executing?.delete(name);
+  }
+
+  stored(name: string): void {
+    this.ended(name);
     this.#executing?.delete(unknownStep);
   }
 

@@ -5,6 +5,8 @@ import { withoutUrlLogins } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
+import { budgetsMax } from '../../../model/budget-rules.js';
+import { checkedUsed, checkedUses } from '../../../model/budgets.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
 import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -17,6 +19,7 @@ import type { HttpExecution } from '../http-execution.js';
 import type { ToldStep } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
+import { costs } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { childSubmission, payload, stepKind, stepState } from '../shapes.js';
@@ -153,18 +156,66 @@ export const workerStepRoutes: readonly Route[] = [
     method: 'POST',
     path: '/workers/{worker}/starts',
     id: 'announceStep',
-    summary: 'Ask whether a step or a call may begin. For workers with "announcesSteps".',
-    body: namedObject('StartRequest', named),
+    summary: 'Ask whether a step or a call may begin, and pay what the step uses. For workers with "announcesSteps".',
+    body: namedObject('StartRequest', {
+      ...named,
+      uses: costs.optional().describe('What this try pays to budgets. Until the try ends, a repeat pays nothing more'),
+      enclosing: z
+        .array(z.string())
+        .max(budgetsMax)
+        .optional()
+        .describe(
+          'Only with "uses", for a step inside the functions of others: the budgets that those have paid, if any. A pause or a cancel does not hold such a step back',
+        ),
+    }),
     status: 200,
     answer: namedObject('StartAnswer', {
       mayBegin: z
         .boolean()
-        .describe('False if the run was paused or stopped: store its executing steps, and then suspend it'),
+        .describe(
+          'If false without "isWaiting", the run was paused or stopped: store its executing steps, and then suspend it',
+        ),
+      isWaiting: z
+        .boolean()
+        .optional()
+        .describe('The budgets have no room yet. Repeat the request, or suspend the run if no step is executing'),
     }),
-    handle: (call) =>
-      withExecution(call, async (execution) => ({
-        mayBegin: await execution.announce(call.body.name),
-      })),
+    handle: async (call) => {
+      const { name, enclosing } = call.body;
+      const uses = checkedUses(call.body.uses ?? {});
+      if (uses.length === 0 && enclosing !== undefined) throw invalidBody('enclosing needs uses');
+      const cost = uses.length === 0 ? undefined : { uses, enclosing, gone: call.gone };
+      const answer = await withExecution(call, (execution) => execution.announce(name, cost));
+      return answer === 'waiting' ? { mayBegin: false, isWaiting: true } : { mayBegin: answer };
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/payments',
+    id: 'changePayment',
+    summary: 'Correct what a step, a batch or an attempt has paid to budgets, or end a try without storing it.',
+    body: namedObject('PaymentChange', {
+      leaseToken,
+      name: name
+        .optional()
+        .describe(
+          'The step that is executing. Default: the attempt, or for the budgets of a batch, its call. For that, send the lease token of its first run',
+        ),
+      used: costs.optional().describe('The totals that it has really used of rates. They are on disk with the answer'),
+      ends: z
+        .boolean()
+        .optional()
+        .describe('Only with "name". The try has ended, or no longer waits for its budgets. Storing it does this too'),
+    }),
+    status: 204,
+    handle: async ({ workers, token, path, body: { leaseToken, name, used = {}, ends } }) => {
+      if (ends && name === undefined) throw invalidBody('ends needs the name of a step');
+      const totals = checkedUsed(used);
+      await workers.use(path['worker']!, token, async (worker) => {
+        if (totals.length > 0) await worker.correct(leaseToken, name, totals);
+        if (ends) await worker.withSteps(leaseToken, async (execution) => execution.endTry(name!));
+      });
+    },
   }),
   route({
     method: 'POST',
@@ -316,7 +367,7 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/suspensions',
     id: 'suspendRun',
     summary:
-      'Give up a run that only waits, whose next step may not begin, or whose step was throttled. A worker gets it again when it can go on.',
+      'Give up a run that only waits, whose next step may not begin or waits for budgets, or whose step was throttled. A worker gets it again when it can go on.',
     body: namedObject('SuspendRequest', {
       leaseToken,
       knownEntries: knownEntries.optional(),

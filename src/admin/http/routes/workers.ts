@@ -13,7 +13,7 @@ import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpRun } from '../http-worker.js';
 import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
-import { partCounts, partOf, labels as runLabels } from '../policy-shapes.js';
+import { costs, partCounts, partOf, labels as runLabels } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { isResumed } from '../resumed-log.js';
 import { type Route, route } from '../route.js';
@@ -53,6 +53,10 @@ const takenRun = namedObject('TakenRun', {
     .describe('For a batch processor. The runs of a batch have the same number, and are adjacent in one answer'),
   key: z.string().optional(),
   budgets: z.array(z.string()).optional().describe('The names of the budgets that the run uses'),
+  budgetValues: z
+    .record(z.string(), z.string())
+    .optional()
+    .describe('For those of "budgets" that have "per": a hash of the value of their label. A throttle holds one value'),
   labels: runLabels.optional(),
   fire: instant.optional().describe("The time in the job's schedule that the run is for"),
   part: partOf.optional(),
@@ -107,6 +111,17 @@ function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after
   );
 }
 
+/** Splits the entries of `Dispatch.budgets` into their names and hashes. */
+function budgetsJson(context: HttpRun['context']): Pick<z.infer<typeof takenRun>, 'budgets' | 'budgetValues'> {
+  const parts = AttemptContext.attemptOf(context).budgets?.map((each) => each.split('\0'));
+  if (parts === undefined) return {};
+  const values = parts.filter((each) => each.length > 1);
+  return {
+    budgets: parts.map(([name]) => name!),
+    ...(values.length > 0 && { budgetValues: Object.fromEntries(values) }),
+  };
+}
+
 function takenJson({
   leaseToken,
   processor,
@@ -124,7 +139,8 @@ function takenJson({
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...(Object.keys(labels).length > 0 && { labels }),
     ...(isAhead && { beginWithinMs }),
-    ...definedFields({ batch, budgets: AttemptContext.attemptOf(context).budgets?.slice(), after: afterJson(context) }),
+    ...definedFields({ batch, after: afterJson(context) }),
+    ...budgetsJson(context),
     ...(stored && AttemptContext.attemptOf(context).flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && {
       steps: stored.map(storedStepJson),
@@ -213,6 +229,7 @@ export const workerRoutes: readonly Route[] = [
           namedObject('BatchSettings', {
             size: z.int().describe('Maximum number of runs in a batch'),
             waitMs: z.int().describe('How long the first run of a batch waits for others'),
+            uses: costs.optional().describe('What each batch pays to budgets before the worker gets it'),
           }),
         )
         .optional()

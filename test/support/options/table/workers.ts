@@ -32,6 +32,7 @@ const step = {
   given: { ...lease, name: '{fresh}' },
 };
 const stepRows = { leaseToken, name: { value: 'charge' }, traceparent, inOrder: { value: true } };
+const inPayments = { testedIn: 'admin/http/worker-payments' };
 const inStories = { testedIn: 'stories/python' };
 
 const failed = { with: { error: 'failed' } };
@@ -163,7 +164,17 @@ export const workerOperations: readonly Operation[] = [
       error: { value: 'too many calls' },
     },
   },
-  { id: 'announceStep', ...step, rows: { leaseToken, name: { testedIn: 'admin/http/http-execution' } } },
+  {
+    id: 'announceStep',
+    ...step,
+    rows: { leaseToken, name: { testedIn: 'admin/http/http-execution' }, uses: inPayments, enclosing: inPayments },
+  },
+  {
+    id: 'changePayment',
+    ...step,
+    given: { ...lease, used: { tokens: 1 } },
+    rows: { leaseToken, name: inPayments, used: inPayments, ends: inPayments },
+  },
   {
     id: 'storeStep',
     ...step,
