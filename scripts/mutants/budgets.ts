@@ -155,11 +155,11 @@ export const batchMutants: MutantList = {
   mutants: [
     {
       name: 'each run gets its own entry',
-      edits: [[batchCall, 'settle(member, list[index])', 'settle(member, list[0])']],
+      edits: [[batchCall, ': list[index])', ': list[0])']],
     },
     {
       name: 'an error in the list fails only its run',
-      edits: [[batchCall, 'settle(member, list[index])', 'settle(member, list.find(isError) ?? list[index])']],
+      edits: [[batchCall, ': list[index])', ': list.find(isError) ?? list[index])']],
     },
     {
       name: 'a batch has at most its size',

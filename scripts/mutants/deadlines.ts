@@ -13,7 +13,8 @@ export const deadlineMutants: MutantList = {
       name: 'a prefetched run does not start late',
       edits: [
         [decider, ' || this.#state.deadlines.applies(row)', ''],
-        ['worker/lease-driver.js', 'this.isLate(attempt)', 'false'],
+        ['worker/lease-driver.js', 'attempt.isHeld || this.isLate(attempt)', 'attempt.isHeld'],
+        ['worker/lease-driver.js', ' || this.isLate(attempt) || ', ' || '],
       ],
     },
     {

@@ -45,6 +45,7 @@ import { lingeringMutants } from './lingering.js';
 import { logMutants } from './log.js';
 import type { Mutant, MutantList } from './mutant.js';
 import { pauseMutants } from './pauses.js';
+import { paymentMutants } from './payments.js';
 import { policiesMutants } from './policies.js';
 import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
@@ -101,6 +102,7 @@ const lists: readonly MutantList[] = [
   outputMutants,
   stepsMutants,
   ...togetherMutants,
+  ...paymentMutants,
   policiesMutants,
   badWorkersMutants,
   adoptionMutants,

@@ -4,7 +4,7 @@ import type { Edit, MutantList } from './mutant.js';
 const core = 'roles/scheduler/core';
 
 /** To save time, the world `together` tries only those of its seeds that draw `features`. */
-function among(features: readonly Feature[], name: string, ...edits: Edit[]): MutantList {
+export function among(features: readonly Feature[], name: string, ...edits: Edit[]): MutantList {
   return { subject: 'together', simulation: `together:${features}`, seeds: 40, mutants: [{ name, edits }] };
 }
 

@@ -8,6 +8,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { speeds } from './scenario.js';
+import { checkNeighbours, checkTurns, checkWaiting } from './together/budget-rules.js';
 import { Cluster, roundMs } from './together/cluster.js';
 import { type Feature, featuresOf, smallestSet } from './together/features.js';
 import { checkCallOrder, checkDuplicates, checkJobs, checkNewest, checkPlaces } from './together/key-rules.js';
@@ -18,11 +19,12 @@ import { Operator } from './together/operator.js';
 import { metPairs } from './together/pairs.js';
 import { checkChildren, checkEnds, checkStarts, checkUndoing } from './together/run-rules.js';
 import { Submitter } from './together/submitter.js';
+import { Tenants } from './together/tenants.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 const checkers = [
   ...[checkPlaces, checkCallOrder, checkNewest, checkDuplicates, checkJobs, checkLimits, checkThrottles],
-  ...[checkEnds, checkUndoing, checkChildren, checkStarts],
+  ...[checkEnds, checkUndoing, checkChildren, checkStarts, checkTurns, checkNeighbours, checkWaiting],
 ];
 const worldMsMax = 900_000;
 
@@ -48,7 +50,12 @@ export async function runTogetherSeed(seed: number, options: ScenarioOptions = {
   return {
     seed,
     problem,
-    counts: { runs: ledger.runs.length, calls: ledger.calls.length, ...ledger.counts },
+    counts: {
+      runs: ledger.runs.length,
+      calls: ledger.calls.length,
+      payments: ledger.payments.length,
+      ...ledger.counts,
+    },
     events: world.events,
     virtualMs: world.nowMs,
     digest: world.digest,
@@ -66,11 +73,11 @@ function ruleOf(problem: Error | undefined): string | undefined {
 async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<void> {
   const means = [new TaskdClient({ servers: cluster.brokers, runtime }), ledger, runtime.clock] as const;
   const [submitter, operator, observer] = [new Submitter(...means), new Operator(...means), new Observer(...means)];
-  const round = async (submissions: number, ms: number, trouble?: Promise<unknown>): Promise<void> => {
+  const round = async (submissions: number, ms: number, beside?: Promise<unknown>): Promise<void> => {
     await Promise.all([
       submitter.submit(submissions, ms, (run) => observer.watch(run)),
       operator.act(ms + 1_000, (run) => observer.checkErased(run)),
-      trouble,
+      beside,
     ]);
     if (ledger.has('remove job')) await operator.removeJob();
     await observer.awaitEnds();
@@ -78,7 +85,9 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   };
   if (ledger.has('returning owner')) await cluster.lead(runtime);
   await submitter.prepare();
-  await round(12, roundMs, Promise.all([cluster.strike(runtime), cluster.depose(runtime)]));
+  const tenants = new Tenants(...means);
+  await tenants.prepare();
+  await round(12, roundMs, tenants.act(Promise.all([cluster.strike(runtime), cluster.depose(runtime)])));
   if (ledger.has('returning owner')) await cluster.bringBack(runtime);
   await observer.checkOutputs();
   if (ledger.has('retention')) await operator.expire();

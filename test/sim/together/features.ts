@@ -33,6 +33,8 @@ export type Feature =
   | SettingName | 'delayMs' | 'cancel-previous' | 'skip' | 'debounce' | 'jobs'
   | 'steps' | 'signals' | 'children' | 'children in another app' | "children on their callers' keys"
   | 'batch' | 'map' | 'output' | 'failures' | 'throttles' | 'step retries' | 'children that undo' | 'large values'
+  | 'per' | 'step uses' | 'parallel steps' | 'batch uses' | 'used' | 'named throttles'
+  | 'own limits' | 'trial tenant' | 'flooding tenant' | 'throttled tenant'
   | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
@@ -49,7 +51,7 @@ interface Row {
   readonly needs?: readonly Feature[];
   /** A run can't have these too. Its key can. */
   readonly excludes?: readonly Feature[];
-  /** For a setting. Each recipe draws its own value, so the runs of one key have unequal ones. */
+  /** For a setting, or for costs. Each recipe draws its own value, so the runs of one key have unequal ones. */
   readonly values?: readonly unknown[];
   /** The name of the setting, if it isn't that of the feature. */
   readonly sets?: string;
@@ -123,12 +125,23 @@ export const table: Readonly<Record<Feature, Row>> = {
   failures: { of: 'run', chance: 0.4 },
   throttles: { of: 'run' },
 
+  per: { of: 'run', values: [{ seats: 1 }, { seats: 2 }, { calls: 2 }, { seats: 2, calls: 1 }] },
+  'step uses': { of: 'run', needs: ['steps'], values: [{ pool: 3 }, { quota: 6 }, { pool: 2, seats: 2 }, { calls: 3 }, { seats: 2, quota: 3 }] },
+  'parallel steps': { of: 'run', chance: 0.12, needs: ['step uses'] },
+  'batch uses': { of: 'run', needs: ['batch'] },
+  used: { of: 'run', chance: 0.25 },
+  'named throttles': { of: 'run', chance: 0.1, needs: ['throttles', 'per'] },
+
   cancel: { of: 'operator', chance: 0.3 },
   'bulk cancel': { of: 'operator' },
   retryNow: { of: 'operator' },
   pause: { of: 'operator' },
   'app limits': { of: 'operator' },
   'budget limits': { of: 'operator', needs: ['uses'] },
+  'own limits': { of: 'operator', chance: 0.1, needs: ['per'] },
+  'trial tenant': { of: 'operator', chance: 0.1, needs: ['per'] },
+  'flooding tenant': { of: 'operator', chance: 0.06, needs: ['per'] },
+  'throttled tenant': { of: 'operator', chance: 0.06, needs: ['per'] },
   replay: { of: 'operator', chance: 0.3, needs: ['failures'] },
   fromStep: { of: 'operator', needs: ['steps', 'failures'] },
   purge: { of: 'operator', chance: 0.2, needs: ['failures'] },

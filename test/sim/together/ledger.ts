@@ -5,7 +5,15 @@ import { offsetOf, shardOf } from '../budgets/notes.js';
 import { FiresOnce } from '../fires-once.js';
 import { NoDoubleStart } from '../no-double-start.js';
 import { Dice, type Feature } from './features.js';
-import { type Limits, type Recipe, recipesOf, type Task } from './recipes.js';
+import {
+  type BudgetName,
+  type Limits,
+  type Recipe,
+  recipesOf,
+  type Task,
+  tenantRecipesOf,
+  type Uses,
+} from './recipes.js';
 
 export interface Period {
   readonly fromMs: number;
@@ -23,12 +31,29 @@ export interface Call {
   /** False if the call may resume an attempt, or undo it. */
   readonly isStart: boolean;
   readonly isSummary: boolean;
+  /** The label `customer`. */
+  readonly tenant: string | undefined;
+  readonly uses: Uses;
+  /** From the call of `used` on. */
+  used?: { readonly totals: Uses; isStored: boolean };
+}
+
+/** One try of a step with `uses`, or one call of a batch with `uses`, under its first run. `uses` and `atMs` are its own. */
+export interface Payment extends Call {
+  /** A time before it was granted. */
+  readonly askedMs: number;
+}
+
+export interface Throttle extends Period {
+  readonly call: Call;
+  readonly budget: BudgetName | undefined;
 }
 
 /** A time in which a call has worked, and its lease was certainly valid. */
 export interface Work extends Period {
   readonly call: Call;
   readonly what: string;
+  readonly payment: Payment | undefined;
 }
 
 /** From the answer that confirms a pause or a limit, until the call that lifts it. */
@@ -36,6 +61,8 @@ export interface Control extends Period {
   readonly name: string;
   /** A pause has the concurrency 0. */
   readonly limits: Limits;
+  /** True if payments count too. */
+  readonly isOfBudget?: boolean;
   /** 0 if the control doesn't concern the call. */
   costOf(call: Call): number;
 }
@@ -133,17 +160,20 @@ export class Ledger {
   readonly roots: readonly Recipe[];
   readonly recipes: ReadonlyMap<string, Recipe>;
   readonly calls: Call[] = [];
+  readonly payments: Payment[] = [];
   readonly works: Work[] = [];
   readonly submits: Submit[] = [];
   readonly controls: Control[] = [];
   /** From the throw of each `Throttled` until its end. */
-  readonly throttles: (Period & { readonly call: Call })[] = [];
+  readonly throttles: Throttle[] = [];
   /** The times in which faults, or moves of the shards, may have an effect. */
   readonly troubles: Period[] = [];
   readonly starts: NoDoubleStart = new NoDoubleStart(({ message }) => this.broken(`one lease: ${message}`));
   readonly fires: FiresOnce = new FiresOnce(({ message }) => this.broken(`fires: ${message}`));
   /** The idempotency keys of the steps that are known to be stored. */
   readonly storedSteps: Set<string> = new Set();
+  /** By run and step: a time before the next try asks to pay. A later execution may get what an earlier one has asked for. */
+  readonly asks: Map<string, number> = new Map();
   readonly counts: Record<string, number> = {};
   /** Called when a client or a processor has got something that the cluster must not lose. */
   onPromise: (isSubmit: boolean) => void = () => {};
@@ -159,9 +189,10 @@ export class Ledger {
       recipe,
       ...recipe.children.concat(recipe.undoer ?? []).flatMap(withChildren),
     ];
-    this.recipes = new Map(this.roots.flatMap(withChildren).map((recipe) => [recipe.name, recipe]));
-    for (const { name, app, features, settings } of this.recipes.values())
-      this.note(`recipe ${name} in ${app}: ${[...features].join(', ')}: ${JSON.stringify(settings)}`);
+    const all = [...this.roots.flatMap(withChildren), ...(this.has('per') ? tenantRecipesOf(this.dice) : [])];
+    this.recipes = new Map(all.map((recipe) => [recipe.name, recipe]));
+    for (const { name, app, features, settings, stepUses } of all)
+      this.note(`recipe ${name} in ${app}: ${[...features].join(', ')}: ${JSON.stringify({ ...settings, stepUses })}`);
   }
 
   get nowMs(): number {

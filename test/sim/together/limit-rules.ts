@@ -1,14 +1,23 @@
 /** Checkers of pauses, throttles, and the limits of keys, budgets, apps and jobs. Each yields the broken rules. */
 import { isDeepStrictEqual } from 'node:util';
 import { concurrent, offsetOf, roundingMs, shardOf } from '../budgets/notes.js';
-import { type Call, type Control, described, type Ledger } from './ledger.js';
-import { apps, budgets } from './recipes.js';
+import { type Call, type Control, described, type Known, type Ledger, type Payment, type Throttle } from './ledger.js';
+import { type App, apps, type BudgetName, budgets, budgetsOf, hasPer, tenants } from './recipes.js';
 
 /** Without faults, a throttle reaches all workers within this time. */
 const recallMs = 600;
 
+/** What calls and payments cost in a budget, or in one tenant's account. */
+export function ofBudget(app: App, name: BudgetName, tenant?: string): Pick<Control, 'costOf' | 'isOfBudget'> {
+  return {
+    isOfBudget: true,
+    costOf: (call) =>
+      (call.run.recipe!.app === app && (!hasPer(name) || call.tenant === tenant) && call.uses[name]) || 0,
+  };
+}
+
 /** The limits that hold all the time. One of a key counts at least the runs that have this limit, or a lower concurrency. */
-function* lastingLimits({ recipes }: Ledger): Generator<Omit<Control, 'fromMs' | 'toMs'>> {
+function* lastingLimits({ recipes, features }: Ledger): Generator<Omit<Control, 'fromMs' | 'toMs'>> {
   for (const { app, settings } of recipes.values()) {
     const { key, concurrency, rate } = settings;
     const name = `the key ${key} of ${app}`;
@@ -27,41 +36,63 @@ function* lastingLimits({ recipes }: Ledger): Generator<Omit<Control, 'fromMs' |
       };
   }
   for (const app of apps) {
-    for (const [budget, limits] of Object.entries(budgets)) {
-      const costOf = ({ run, isSummary }: Call) =>
-        (run.recipe!.app === app && !isSummary && run.settings.uses?.[budget]) || 0;
-      yield { name: `the budget ${budget} of ${app}`, limits, costOf };
+    for (const budget of budgetsOf(features).filter((each) => each !== 'meter')) {
+      for (const tenant of hasPer(budget) ? tenants : [undefined]) {
+        const name = `the budget ${budget} of ${app}${tenant ? ` for ${tenant}` : ''}`;
+        yield { name, limits: budgets[budget], ...ofBudget(app, budget, tenant) };
+      }
     }
   }
 }
 
 export function* checkLimits(ledger: Ledger): Generator<string> {
   const lasting = Array.from(lastingLimits(ledger), (each) => ({ ...each, fromMs: 0, toMs: ledger.nowMs }));
-  for (const { name, limits, costOf, fromMs, toMs } of [...lasting, ...ledger.controls]) {
-    const { concurrency = Number.POSITIVE_INFINITY, rate } = limits;
-    const sumOf = (calls: readonly Call[]): number => calls.reduce((sum, call) => sum + costOf(call), 0);
-    // A pause stops steps too. Other new limits concern only the calls that begin under them.
-    const works = ledger.works.filter(
-      (work) =>
-        costOf(work.call) > 0 && (concurrency === 0 ? work.fromMs : work.call.atMs) > fromMs && work.fromMs < toMs,
+  for (const control of [...lasting, ...ledger.controls]) {
+    yield* checkConcurrency(ledger, control);
+    if (!ledger.has('wrong clocks')) yield* checkRate(ledger, control);
+  }
+}
+
+function* checkConcurrency(ledger: Ledger, control: Control): Generator<string> {
+  const { name, limits, costOf, isOfBudget, fromMs, toMs } = control;
+  const { concurrency } = limits;
+  if (concurrency === undefined) return;
+  // A pause stops steps too. Other new limits concern only the calls and payments that begin under them.
+  const works = ledger.works.flatMap((work) =>
+    [work.call, ...(isOfBudget && work.payment ? [work.payment] : [])]
+      .filter(
+        (call) => costOf(call) > 0 && (concurrency === 0 ? work.fromMs : call.atMs) > fromMs && work.fromMs < toMs,
+      )
+      .map((call) => ({ ...work, call })),
+  );
+  for (const open of concurrent(works)) {
+    // Parallel steps share a call, and the runs of a batch a payment.
+    const calls = [...new Set(open.map(({ call }) => call))];
+    if (calls.reduce((sum, call) => sum + costOf(call), 0) > concurrency)
+      yield `concurrency: ${name} allows ${concurrency}: ${calls.map(described).join(', ')}`;
+  }
+}
+
+/** A start can come any time after its lease or payment. So this adds up those that were certainly granted within one period. */
+function* checkRate(ledger: Ledger, { name, limits, costOf, isOfBudget, fromMs, toMs }: Control): Generator<string> {
+  const { rate } = limits;
+  if (rate === undefined) return;
+  const starts = [...ledger.calls, ...(isOfBudget ? ledger.payments : [])]
+    .filter((call) => call.isStart && costOf(call) > 0 && call.atMs < toMs)
+    .map((call: Call | Payment) => {
+      if (!('askedMs' in call)) return { call, afterMs: leasedAfterMs(ledger, call) };
+      // While the shard has one owner, a payment counts until a period after its call has begun.
+      const isExact = call.askedMs > fromMs && ledger.isCalm(call.askedMs, call.atMs + rate.perMs);
+      return { call, afterMs: isExact ? call.atMs : call.askedMs };
+    });
+  const leastCostOf = (call: Call): number =>
+    Math.min(costOf(call), costOf({ ...call, uses: { ...call.uses, ...call.used?.totals } }));
+  for (const { afterMs: beginMs } of starts.filter(({ afterMs }) => afterMs > fromMs)) {
+    const calls = starts.flatMap(({ call, afterMs }) =>
+      afterMs >= beginMs && call.atMs < beginMs + rate.perMs - roundingMs ? [call] : [],
     );
-    for (const open of concurrent(works)) {
-      const calls = open.map(({ call }) => call);
-      if (sumOf(calls) > concurrency)
-        yield `concurrency: ${name} allows ${concurrency}: ${calls.map(described).join(', ')}`;
-    }
-    if (rate === undefined || ledger.has('wrong clocks')) continue;
-    // A rate counts leases, and a start can come any time after its lease. These leases were certainly within one period.
-    const starts = ledger.calls
-      .filter((call) => call.isStart && costOf(call) > 0 && call.atMs < toMs)
-      .map((call) => ({ call, afterMs: leasedAfterMs(ledger, call) }));
-    for (const { afterMs: beginMs } of starts.filter(({ afterMs }) => afterMs > fromMs)) {
-      const calls = starts.flatMap(({ call, afterMs }) =>
-        afterMs >= beginMs && call.atMs < beginMs + rate.perMs - roundingMs ? [call] : [],
-      );
-      if (sumOf(calls) > rate.count)
-        yield `rate: ${name} allows ${rate.count} in ${rate.perMs} ms: ${calls.map(described).join(', ')}`;
-    }
+    if (calls.reduce((sum, call) => sum + leastCostOf(call), 0) > rate.count)
+      yield `rate: ${name} allows ${rate.count} in ${rate.perMs} ms: ${calls.map(described).join(', ')}`;
   }
 }
 
@@ -71,20 +102,33 @@ function leasedAfterMs({ runs }: Ledger, { run, lease }: Call): number {
   return Math.max(...earlier.map((each) => (each.has('debounce') || each.replayOf ? 0 : (each.created?.fromMs ?? 0))));
 }
 
-/** A throttle holds back the runs with the thrower's key, or else with its processor. */
+/** Nothing starts while a throttle holds it back. */
 export function* checkThrottles(ledger: Ledger): Generator<string> {
-  for (const { call: thrower, fromMs, toMs } of ledger.throttles) {
+  for (const throttle of ledger.throttles) {
+    const { call: thrower, budget, fromMs, toMs } = throttle;
     if (!ledger.isCalm(thrower.atMs, toMs)) continue;
-    const { key, processor } = thrower.run.settings;
-    const isHeld = ({ run, isSummary }: Call): boolean =>
-      run.recipe!.app === thrower.run.recipe!.app &&
-      (key === undefined ? run.settings.processor === processor && !isSummary : run.settings.key === key);
+    const held = [...ledger.calls, ...(budget ? ledger.payments : [])].filter((call) => holds(throttle, call));
     // `retryNow` ends the throttles that hold its run.
-    if (ledger.calls.some((call) => isHeld(call) && call.run.actions.includes('retryNow'))) continue;
-    const late = ledger.calls.find(
-      (call) => isHeld(call) && call.atMs > fromMs + recallMs && call.atMs < toMs - roundingMs,
-    );
+    const mayBeHeld = (run: Known): boolean =>
+      budget === undefined ? held.some((call) => call.run === run) : run === thrower.run || needs(run, budget);
+    if (ledger.runs.some((run) => run.actions.includes('retryNow') && mayBeHeld(run))) continue;
+    const late = held.find(({ atMs }) => atMs > fromMs + recallMs && atMs < toMs - roundingMs);
     if (late !== undefined)
       yield `throttles: ${described(late)} is in that of ${thrower.run} from ${fromMs.toFixed(0)} ms`;
   }
+}
+
+/** A throttle holds the users of its budget or account, or else the runs with the thrower's key, or else with its processor. */
+function holds({ call: thrower, budget }: Throttle, call: Call): boolean {
+  const { app, settings } = thrower.run.recipe!;
+  if (budget !== undefined) return ofBudget(app, budget, thrower.tenant).costOf(call) > 0;
+  const { run, isSummary } = call;
+  if (run.recipe!.app !== app) return false;
+  return settings.key === undefined
+    ? run.settings.processor === settings.processor && !isSummary
+    : run.settings.key === settings.key;
+}
+
+function needs({ recipe, settings }: Known, budget: BudgetName): boolean {
+  return budget in { ...settings.uses, ...recipe?.stepUses };
 }

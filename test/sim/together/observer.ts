@@ -1,8 +1,9 @@
-/** Reads runs, and checks the promises that need an answer of the cluster: progress, search, output and erasure. */
+/** Reads runs, and checks the promises that need an answer of the cluster: progress, counts, search, output and erasure. */
 import { ErrorCode } from '../../../src/base/errors.js';
 import { finalStates, type Run, runStates } from '../../../src/model/run.js';
 import { shownOf } from '../budgets/output-rules.js';
 import { all, ifNotFound, textOf } from '../erasure/reader.js';
+import { paidRange } from './budget-rules.js';
 import type { Known } from './ledger.js';
 import { words } from './processors.js';
 import { apps, personal } from './recipes.js';
@@ -52,7 +53,7 @@ export class Observer extends User {
     return (await this.persist(() => this.client.alarms.list())).alarms.some(({ kind }) => kind === 'deadlock');
   }
 
-  /** When all runs have ended, none is counted as unfinished, and none holds a part of a budget. */
+  /** When all runs have ended, none is counted as unfinished, and none holds a part of a budget. All have paid. */
   async checkCounts(): Promise<void> {
     for (const app of apps) {
       const { scheduled, ready, running, retryWait } = await this.persist(() => this.client.apps.stats(app));
@@ -65,6 +66,10 @@ export class Observer extends User {
         ...budgets.flatMap(({ inUse, waiting }) => [inUse, waiting]),
       ];
       if (counts.some((count) => count !== 0)) this.ledger.broken(`counts: ${app} still has ${counts}`);
+      const spent = budgets.find(({ name }) => name === 'meter')?.spent ?? 0;
+      const [least, most] = paidRange(this.ledger, app);
+      if (spent < least || spent > most)
+        this.ledger.broken(`payments: ${app} has spent ${spent}, not ${least} to ${most}`);
     }
   }
 

@@ -5,6 +5,7 @@ import { worldEpochMs } from '../../../src/runtime/sim/sim-clock.js';
 import { ifNotFound } from '../erasure/reader.js';
 import type { Dice, Feature } from './features.js';
 import type { Control, Known } from './ledger.js';
+import { ofBudget } from './limit-rules.js';
 import { apps, budgets } from './recipes.js';
 import { User } from './user.js';
 
@@ -71,6 +72,7 @@ export class Operator extends User {
       ...repeat('pause', once, (dice) => this.#pause(dice)),
       ...repeat('app limits', once, (dice) => this.#limitApp(dice)),
       ...repeat('budget limits', once, () => this.#limitBudget()),
+      ...repeat('own limits', once, () => this.#limitTenant()),
       ...repeat('job limits', once, (dice) => this.#limitJob(dice.pick('j1', 'j2'))),
       ...repeat('backfill', once, () => this.#backfill()),
       ...repeat('split', 1, () => this.#splitOrMerge(isFirst)),
@@ -164,12 +166,19 @@ export class Operator extends User {
 
   #limitBudget(): Promise<void> {
     const limits = { concurrency: 3 };
-    const costOf: Control['costOf'] = ({ run, isSummary }) =>
-      run.recipe!.app === 'shop' && !isSummary ? (run.settings.uses?.pool ?? 0) : 0;
     return this.#control(
-      { name: 'budget limits', limits, costOf },
+      { name: 'budget limits', limits, ...ofBudget('shop', 'pool') },
       () => this.client.budgets.put('shop', 'pool', limits),
       () => this.client.budgets.put('shop', 'pool', budgets.pool),
+    );
+  }
+
+  #limitTenant(): Promise<void> {
+    const limits = { concurrency: 2 };
+    return this.#control(
+      { name: 'own limits', limits, ...ofBudget('shop', 'seats', 'big') },
+      () => this.client.budgets.put('shop', 'seats', { for: 'big', ...limits }),
+      () => this.client.budgets.remove('shop', 'seats', { for: 'big' }).catch(ifNotFound),
     );
   }
 

@@ -6,7 +6,7 @@ import {
   type AttemptStopped,
   type ChildRun,
   NonRetryable,
-  type ProcessorContext,
+  type PayingContext,
   type RunContext,
   StepFailed,
   Throttled,
@@ -14,8 +14,20 @@ import {
 } from '../../../src/worker/worker.js';
 import { leaseSureMs } from '../no-double-start.js';
 import type { Dice } from './features.js';
-import { type Call, described, type Ledger } from './ledger.js';
-import { apps, personal, type Recipe, type Task, taskOf } from './recipes.js';
+import { type Call, described, type Ledger, type Payment } from './ledger.js';
+import {
+  apps,
+  type BudgetName,
+  batchUsesOf,
+  budgets,
+  correctionMax,
+  namesIn,
+  personal,
+  type Recipe,
+  type Task,
+  taskOf,
+  type Uses,
+} from './recipes.js';
 
 export const words: readonly string[] = Array.from({ length: 8 }, (_, i) => `${personal} ${i}`);
 export const resultOf = ({ recipe, number, data }: Task): string => `${recipe} ${number} ${data}`;
@@ -23,18 +35,32 @@ export const resultOf = ({ recipe, number, data }: Task): string => `${recipe} $
 /** A cancelled piece of work needs this long to stop. */
 const cleanUpMs = 120;
 const throttleMs = 1_200;
+/** Longer than any wait for a worker. */
+const longThrottleMs = 30_000;
 const batch = { size: 3, waitMs: 100 };
 
-type Context = RunContext & Pick<ProcessorContext, 'emit'>;
+type Context = RunContext & Pick<PayingContext, 'emit' | 'used'>;
+type StepName = 'write' | 'ask' | 'ask too' | 'confirm' | 'undo';
 
 export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger): Worker[] {
   const workerId = runtime.process.hostName;
   const run = (task: Task, context: Context) => new Execution(runtime, ledger, task, context).run();
-  const runAll = (tasks: Task[], contexts: Context[]) => {
-    if (tasks.length > batch.size) ledger.broken(`batches: one has ${tasks.length} runs`);
-    return Promise.all(tasks.map((task, i) => run(task, contexts[i]!).catch((error: Error) => error)));
+  const batchOf = (uses?: Uses) => ({
+    batch: { ...batch, ...(uses && { uses }) },
+    run(tasks: Task[], contexts: Context[]) {
+      if (tasks.length > batch.size) ledger.broken(`batches: one has ${tasks.length} runs`);
+      const executions = tasks.map((task, i) => new Execution(runtime, ledger, task, contexts[i]!));
+      const payment = uses && executions[0]!.notePayment(uses, ledger.run(contexts[0]!.runId).created?.fromMs ?? 0);
+      return Promise.all(executions.map((each) => each.run(payment).catch((error: Error) => error)));
+    },
+  });
+  const processors = {
+    work: run,
+    other: run,
+    summary: run,
+    batch: batchOf(),
+    paying: batchOf(batchUsesOf(ledger.dice)),
   };
-  const processors = { work: run, other: run, summary: run, batch: { batch, run: runAll } };
   const place = workerId === 'worker-1' ? { tags: ['large'], zone: 'zone-1' } : { zone: 'zone-2' };
   const slots = ledger.dice.for(workerId).pick(1, 2, 4, 8);
   const options = { servers, runtime, workerId, processors, slots, strictCancel: ledger.has('strictCancel'), ...place };
@@ -53,7 +79,8 @@ class Execution {
   readonly #name: string;
   readonly #dice: Dice;
   readonly #isAlive: () => boolean;
-  #isWorking = false;
+  /** The number of works that are under way. */
+  #works = 0;
 
   constructor(runtime: Runtime, ledger: Ledger, task: Task, context: Context) {
     this.#runtime = runtime;
@@ -68,22 +95,48 @@ class Execution {
     run.recipe = ledger.recipes.get(task.recipe)!;
     if (run.isPart) run.above!.recipe = run.recipe;
     const isStart = !run.has('steps') || run.calls.every((each) => each.attempt < attempt);
-    this.#call = { run, task, lease, attempt, worker, atMs: ledger.nowMs, isStart, isSummary: processor === 'summary' };
+    const isSummary = processor === 'summary';
+    const costs = { tenant: context.labels?.customer, uses: (!isSummary && run.settings.uses) || {} };
+    this.#call = { run, task, lease, attempt, worker, atMs: ledger.nowMs, isStart, isSummary, ...costs };
     this.#name = `${task.recipe} ${task.number || runId} ${part?.index}`;
     this.#dice = ledger.dice.for(this.#name);
   }
 
-  async run(): Promise<string> {
+  /** `payment` is that of its batch. */
+  async run(payment?: Payment): Promise<string> {
     const { run, task, isSummary } = this.#call;
     if (this.#isAlive()) this.#noteCall();
     if (isSummary) await this.#work('summary', this.#context.signal);
-    else if (run.has('steps')) await this.#flow(this.#context as ProcessorContext);
+    else if (run.has('steps')) await this.#flow(this.#context as PayingContext);
     else {
-      await this.#work('all', this.#context.signal, this.#context.emit);
-      this.#meetFate();
+      await this.#work('all', this.#context.signal, this.#context.emit, payment);
+      // The first run of a batch corrects its payment.
+      if ((payment?.run ?? run) === run) await this.#correct(payment ?? this.#call, this.#context.used);
+      this.#meetFate(payment);
     }
     run.did.set('return', this.#ledger.nowMs);
     return resultOf(task);
+  }
+
+  notePayment(uses: Uses, askedMs: number): Payment {
+    const { used, ...call } = this.#call;
+    const payment = { ...call, uses, askedMs, atMs: this.#ledger.nowMs, isStart: true };
+    if (this.#isAlive()) this.#ledger.payments.push(payment);
+    this.#ledger.note(`run ${call.run.id} has paid ${JSON.stringify(uses)}`);
+    return payment;
+  }
+
+  /** Corrects each rate that was paid, up or down. The totals are the same each time. */
+  async #correct(paid: Call | undefined, used: Context['used']): Promise<void> {
+    if (paid === undefined || !this.#call.run.has('used')) return;
+    const rates = namesIn(paid.uses).filter((name) => 'rate' in budgets[name]);
+    const totalOf = (name: BudgetName) =>
+      Math.floor(paid.uses[name]! * this.#dice.for('used', name).pick(0, 0.5, correctionMax));
+    const totals = Object.fromEntries(rates.map((name) => [name, totalOf(name)]));
+    const correction = (paid.used ??= { totals, isStored: false });
+    this.#ledger.note(`run ${paid.run.id} has used ${JSON.stringify(totals)}`);
+    await used(totals);
+    correction.isStored = true;
   }
 
   #noteCall(): void {
@@ -92,7 +145,7 @@ class Execution {
     ledger.note(`${worker} calls ${described(this.#call)}`);
     ledger.calls.push(this.#call);
     run.calls.push(this.#call);
-    const isRunning = () => this.#isWorking && this.#isAlive() && !this.#context.signal.aborted;
+    const isRunning = () => this.#works > 0 && this.#isAlive() && !this.#context.signal.aborted;
     ledger.starts.started({ run: run.id, leaseToken: lease, worker, atMs, isRunning });
     for (const [name, value] of Object.entries(run.settings.labels ?? {})) {
       if (this.#context.labels?.[name] !== value) ledger.broken(`labels: ${run} lacks ${name}`);
@@ -101,12 +154,18 @@ class Execution {
   }
 
   /** Writes, waits and confirms. If it is cancelled after the write, it undoes that. */
-  async #flow(context: ProcessorContext): Promise<void> {
+  async #flow(context: PayingContext): Promise<void> {
     const { run } = this.#call;
     await this.#step(context, 'write');
     try {
+      await this.#correct(
+        run.calls.findLast(({ isStart }) => isStart),
+        this.#context.used,
+      );
       const waits = run.recipe!.children.map((child) => this.#callChild(context, child));
       if (run.has('signals')) waits.push(this.#awaitSignal(context));
+      if (run.has('step uses')) waits.push(this.#step(context, 'ask'));
+      if (run.has('parallel steps')) waits.push(this.#step(context, 'ask too'));
       const style = this.#dice.for('style').pick('strict', 'tolerant', 'tolerant', 'impatient');
       const nap = context.sleep('nap', this.#dice.for('nap').pick(30, 400, 1_300));
       const all = Promise.all([nap, ...waits]);
@@ -122,7 +181,7 @@ class Execution {
     }
   }
 
-  async #undo(context: ProcessorContext): Promise<void> {
+  async #undo(context: PayingContext): Promise<void> {
     const { recipe, did } = this.#call.run;
     if (this.#ledger.has('strictCancel')) {
       const problem = `steps: ${this.#call.run} begins a cancellable step after its cancel`;
@@ -136,7 +195,7 @@ class Execution {
     });
   }
 
-  async #callChild(context: ProcessorContext, child: Recipe): Promise<void> {
+  async #callChild(context: PayingContext, child: Recipe): Promise<void> {
     const task = taskOf(child, this.#call.task.number);
     const cancellable = !this.#ledger.has('strictCancel') || child !== this.#call.run.recipe!.undoer;
     const settings = { ...(child.settings as ChildRun), app: child.app, arguments: task, cancellable };
@@ -146,30 +205,44 @@ class Execution {
       this.#ledger.broken(`results: ${this.#call.run} has got another value from its child ${child.name}`);
   }
 
-  async #awaitSignal(context: ProcessorContext): Promise<void> {
+  async #awaitSignal(context: PayingContext): Promise<void> {
     const { run } = this.#call;
     const signal = await context.waitFor('go', { timeoutMs: 1_000 });
     if (signal === undefined && run.did.get('signal')! < run.did.get('write')!)
       this.#ledger.broken(`signals: the wait of ${run} has missed an earlier signal`);
   }
 
-  async #step(context: ProcessorContext, name: 'write' | 'confirm' | 'undo'): Promise<void> {
-    const { run } = this.#call;
+  async #step(context: PayingContext, name: StepName): Promise<void> {
+    const [ledger, { run }] = [this.#ledger, this.#call];
+    const uses = name === 'write' ? undefined : run.recipe!.stepUses;
+    const isAsk = name.startsWith('ask');
+    const ask = `${run.id} ${name}`;
+    if (!ledger.asks.has(ask)) ledger.asks.set(ask, ledger.nowMs);
+    const delaysMs = [isAsk ? this.#dice.for('delay').pick(0, 300) : 300];
     const [key] = await context.step(
       name,
-      async ({ idempotencyKey, signal, emit }) => {
+      async ({ idempotencyKey, signal, emit, used }) => {
+        const payment = uses && this.notePayment(uses, ledger.asks.get(ask)!);
+        if (this.#isSure()) ledger.asks.set(ask, ledger.nowMs);
         // A child that is created anew for a replay executes its steps again, with the same keys.
         const key = `${run.above === undefined ? '' : run.id} ${idempotencyKey}`;
         if (this.#ledger.storedSteps.has(key) && this.#isSure())
           this.#ledger.broken(`steps: ${run} repeats the stored ${name}`);
-        await this.#work(name, signal, name === 'write' ? emit : undefined);
-        if (name === 'confirm' && run.has('step retries')) this.#meetFate();
+        await this.#work(name, signal, name === 'write' ? emit : undefined, payment);
+        await this.#correct(payment, used);
+        if (name === 'confirm' && run.has('step retries')) this.#meetFate(payment);
+        if (isAsk) this.#meetThrottle(payment);
+        if (isAsk && this.#dice.unit(`${name} fails`) < 0.4 && ledger.isFirst(`failure ${ask}`)) throw new Error('503');
         return [key, this.#call.task.data];
       },
-      { cancellable: name !== 'undo', ...(run.has('step retries') && { retry: { attemptsMax: 3, delaysMs: [300] } }) },
+      {
+        cancellable: name !== 'undo',
+        ...(uses && { uses }),
+        ...((isAsk || run.has('step retries')) && { retry: { attemptsMax: 3, delaysMs } }),
+      },
     );
     this.#ledger.storedSteps.add(key!);
-    if (name !== 'confirm' && !run.did.has(name)) run.did.set(name, this.#ledger.nowMs);
+    if ((name === 'write' || name === 'undo') && !run.did.has(name)) run.did.set(name, this.#ledger.nowMs);
   }
 
   /** True if the call's lease is certainly valid. */
@@ -178,14 +251,14 @@ class Execution {
     return this.#isAlive() && (this.#ledger.nowMs < atMs + leaseSureMs || this.#ledger.isCalm(atMs));
   }
 
-  async #work(what: string, signal: AbortSignal, emit?: Context['emit']): Promise<void> {
+  async #work(what: string, signal: AbortSignal, emit?: Context['emit'], payment?: Payment): Promise<void> {
     const [ledger, call, { clock }] = [this.#ledger, this.#call, this.#runtime];
     const ms = this.#dice.for(what).pick(5, 40, 120, 400);
     signal.throwIfAborted();
-    const work = { call, what, fromMs: ledger.nowMs, toMs: ledger.nowMs };
+    const work = { call, what, payment, fromMs: ledger.nowMs, toMs: ledger.nowMs };
     if (this.#isSure()) ledger.works.push(work);
     ledger.note(`run ${call.run.id} begins ${what}, for ${ms} ms`);
-    this.#isWorking = true;
+    this.#works++;
     try {
       if (emit === undefined || !call.run.has('output')) return await elapse(clock, ms, signal);
       for (const word of words) {
@@ -196,23 +269,33 @@ class Execution {
       if ((reason as AttemptStopped).stopCause === 'cancelled') await elapse(clock, cleanUpMs);
       throw reason;
     } finally {
-      this.#isWorking = false;
+      this.#works--;
       if (this.#isSure()) work.toMs = ledger.nowMs;
     }
   }
 
   /** A run fails or is throttled at most once, so its retry or replay succeeds. */
-  #meetFate(): void {
+  #meetFate(payment?: Payment): void {
     const [ledger, call] = [this.#ledger, this.#call];
-    if (call.run.has('throttles') && this.#dice.unit('throttle') < 0.25 && ledger.isFirst(`throttle ${this.#name}`)) {
-      ledger.throttles.push({ call, fromMs: ledger.nowMs, toMs: ledger.nowMs + throttleMs });
-      throw new Throttled(throttleMs);
-    }
+    this.#meetThrottle(payment);
     const Failure = this.#dice
       .for('fate')
       .pick<(new (text: string) => Error) | undefined>(NonRetryable, NonRetryable, Error, undefined, undefined);
     if (Failure === undefined || !call.run.has('failures') || !ledger.isFirst(`failure ${this.#name}`)) return;
     call.run.did.set('fail', ledger.nowMs);
     throw new Failure(`no success with ${personal}`);
+  }
+
+  #meetThrottle(payment: Payment | undefined): void {
+    const [ledger, call] = [this.#ledger, this.#call];
+    const throttle = (ms: number, budget: BudgetName | undefined): never => {
+      ledger.note(`run ${call.run.id} throttles ${budget ?? 'its like'}`);
+      ledger.throttles.push({ call, budget, fromMs: ledger.nowMs, toMs: ledger.nowMs + ms });
+      throw new Throttled(ms, budget);
+    };
+    if (call.tenant === 'throttled' && ledger.isFirst('throttled tenant')) throttle(longThrottleMs, 'seats');
+    if (!call.run.has('throttles') || this.#dice.unit('throttle') >= 0.25) return;
+    const names = call.run.has('named throttles') ? namesIn({ ...call.uses, ...payment?.uses }) : [];
+    if (ledger.isFirst(`throttle ${this.#name}`)) throttle(throttleMs, this.#dice.for('budget').pick(...names));
   }
 }

@@ -10,8 +10,38 @@ export interface Limits {
   readonly rate?: { readonly count: number; readonly perMs: number } | undefined;
 }
 
-/** Each app has these budgets. */
-export const budgets = { pool: { concurrency: 4 }, quota: { rate: { count: 8, perMs: 700 } } } as const;
+/** Each app has these budgets. `meter` holds nothing back and forgets nothing, so it shows all that was paid. */
+export const budgets = {
+  pool: { concurrency: 4 },
+  quota: { rate: { count: 8, perMs: 700 } },
+  seats: { per: 'customer', concurrency: 3 },
+  calls: { per: 'customer', rate: { count: 5, perMs: 900 } },
+  meter: { rate: { count: 1_000_000, perMs: 3_600_000 } },
+} as const;
+export type BudgetName = keyof typeof budgets;
+export type Uses = { readonly [Name in BudgetName]?: number };
+
+/** A correction multiplies a cost by at most this. */
+export const correctionMax = 2;
+
+export const namesIn = (uses: Uses): BudgetName[] => Object.keys(uses) as BudgetName[];
+export const hasPer = (name: BudgetName): boolean => 'per' in budgets[name];
+
+/** The budgets that a seed creates. */
+export function budgetsOf(features: readonly Feature[]): BudgetName[] {
+  const users: Feature[] = ['uses', 'per', 'step uses', 'batch uses', 'used'];
+  if (!users.some((each) => features.includes(each))) return [];
+  return (Object.keys(budgets) as BudgetName[]).filter((name) => !hasPer(name) || features.includes('per'));
+}
+
+/** The values of the label `customer`. Those of `tenants.ts` each have a story, and no other runs. */
+export const tenants = ['big', 'small', 'trial', 'flooding', 'modest', 'throttled', 'neighbour'] as const;
+export type Tenant = (typeof tenants)[number];
+
+/** What each call of the processor `paying` pays. */
+export function batchUsesOf(dice: Dice): Uses {
+  return { ...dice.for('batch uses').pick<Uses>({ pool: 3 }, { quota: 6 }, { pool: 2, quota: 3 }), meter: 1_000 };
+}
 
 export interface Recipe {
   /** Also the name of its job, and its debounce key. */
@@ -19,6 +49,8 @@ export interface Recipe {
   readonly app: App;
   readonly features: ReadonlySet<Feature>;
   readonly settings: Omit<Submission, 'overlap'> & JobDefinition;
+  /** What each try of its steps pays, except those of `write`. */
+  readonly stepUses: Uses | undefined;
   readonly children: readonly Recipe[];
   /** The child that it calls after a cancel. */
   readonly undoer: Recipe | undefined;
@@ -64,12 +96,36 @@ export function recipesOf(dice: Dice, features: readonly Feature[]): Recipe[] {
     const names = has.has('children') ? own.for('children').pick(['a'], ['a'], ['a', 'b']) : [];
     const children = names.map((each) => draw(name + each, 'child', childApp, depth + 1, childKeys));
     const undoer = has.has('children that undo') ? draw(`${name}u`, 'child', childApp, depthMax, childKeys) : undefined;
-    return { name, app, undoer, features: has, settings: settingsOf(name, has, keys, own), children };
+    const { settings, stepUses } = settingsOf(name, has, keys, own);
+    const held = namesIn(settings.uses ?? {}).filter((each) => 'concurrency' in budgets[each]);
+    // A step that needs a concurrency which its own run holds is refused.
+    const payable = budgetsOf(features).filter((each) => !held.includes(each));
+    return { name, app, undoer, features: has, settings, stepUses: stepUses && only(payable, stepUses), children };
   };
   return [
     ...['s1', 's2', 's3', 's4'].map((name) => draw(name, 'submission', 'shop', 0, 'key')),
     ...(features.includes('jobs') ? ['j1', 'j2'] : []).map((name) => draw(name, 'job', 'shop', 0, 'key')),
   ];
+}
+
+/** The recipes of `tenants.ts`. */
+export function tenantRecipesOf(dice: Dice): Recipe[] {
+  const recipe = (name: string, uses: Uses, ...features: Feature[]): Recipe => ({
+    ...{ name, app: 'shop', features: new Set<Feature>(['per', ...features]), children: [] },
+    settings: { processor: 'work', uses, retry: { attemptsMax: 6, delaysMs: [200] } },
+    stepUses: undefined,
+    undoer: undefined,
+  });
+  return [
+    recipe('trial', { calls: 1 }, 'trial tenant'),
+    // The flood waits either for its own account, or for a budget that all tenants share.
+    recipe('flood', dice.for('flood').pick<Uses>({ seats: 1 }, { seats: 1, pool: 2 }), 'flooding tenant'),
+    recipe('throttled', { seats: 1 }, 'throttled tenant'),
+  ];
+}
+
+function only(names: readonly BudgetName[], uses: Uses): Uses {
+  return Object.fromEntries(Object.entries(uses).filter(([name]) => names.includes(name as BudgetName)));
 }
 
 function chooseFrom(features: readonly Feature[], dice: Dice): Set<Feature> {
@@ -81,7 +137,12 @@ function chooseFrom(features: readonly Feature[], dice: Dice): Set<Feature> {
   return new Set(chosen);
 }
 
-function settingsOf(name: string, has: ReadonlySet<Feature>, keys: string, dice: Dice): Recipe['settings'] {
+function settingsOf(
+  name: string,
+  has: ReadonlySet<Feature>,
+  keys: string,
+  dice: Dice,
+): Pick<Recipe, 'settings' | 'stepUses'> {
   const all: Record<string, unknown> = { processor: has.has('batch') ? 'batch' : dice.pick('work', 'work', 'other') };
   for (const feature of has) {
     const { values, sets = feature } = table[feature];
@@ -94,6 +155,15 @@ function settingsOf(name: string, has: ReadonlySet<Feature>, keys: string, dice:
   if (has.has('ordered') && has.has('concurrency')) all.concurrency = 1;
   // Otherwise a clock that is years ahead gives a run to each fire of those years.
   if (all.missed === 'all') all.missedWithinMs ??= 5_000;
-  const { attemptsMax = 6, delaysMs = [200], ...others } = all;
-  return { ...others, retry: { attemptsMax, delaysMs } } as Recipe['settings'];
+  const { attemptsMax = 6, delaysMs = [200], uses: shared, per, 'step uses': stepUses, ...others } = all;
+  let uses: Uses = { ...(shared as Uses), ...(per as Uses), ...(has.has('used') && { meter: 10 }) };
+  if (has.has('batch uses')) {
+    others.processor = 'paying';
+    // A batch that needs a concurrency which its own runs hold is refused.
+    uses = only(['quota', 'seats', 'calls', 'meter'], uses);
+  }
+  return {
+    settings: { ...others, ...(namesIn(uses).length > 0 && { uses }), retry: { attemptsMax, delaysMs } },
+    stepUses: stepUses && { ...(stepUses as Uses), meter: 100 },
+  } as Pick<Recipe, 'settings' | 'stepUses'>;
 }

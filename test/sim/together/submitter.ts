@@ -3,7 +3,7 @@ import { ErrorCode } from '../../../src/base/errors.js';
 import type { Submission } from '../../../src/model/job-definition.js';
 import { ifNotFound } from '../erasure/reader.js';
 import type { Known, Submit } from './ledger.js';
-import { apps, budgets, personal, type Recipe, taskOf } from './recipes.js';
+import { apps, budgets, budgetsOf, personal, type Recipe, taskOf } from './recipes.js';
 import { User } from './user.js';
 
 export class Submitter extends User {
@@ -13,12 +13,14 @@ export class Submitter extends User {
     const { client, ledger } = this;
     for (const app of apps) {
       await this.persist(() => client.apps.setLimits(app, {}));
-      for (const [name, limits] of ledger.has('uses') ? Object.entries(budgets) : [])
-        await this.persist(() => client.budgets.put(app, name, limits));
+      for (const name of budgetsOf(ledger.features))
+        await this.persist(() => client.budgets.put(app, name, budgets[name]));
     }
     if (ledger.has('calendars')) await this.persist(() => client.calendars.put('shop', 'holidays', ['2026-12-25']));
     for (const job of this.#jobs)
-      await this.persist(() => client.jobs.put(job.app, job.name, { ...job.settings, arguments: taskOf(job, 0) }));
+      await this.persist(() =>
+        client.jobs.put(job.app, job.name, { ...this.#settingsOf(job, 0), arguments: taskOf(job, 0) }),
+      );
   }
 
   /** Makes `count` submissions at random times within `ms`. Then pauses the jobs, so that all runs can end. */
@@ -44,6 +46,13 @@ export class Submitter extends User {
     return this.ledger.roots.filter(({ features }) => features.has('jobs'));
   }
 
+  /** Parts and children inherit the tenant. */
+  #settingsOf({ name, settings }: Recipe, number: number): Recipe['settings'] {
+    if (!this.ledger.has('per')) return settings;
+    const customer = this.ledger.dice.for('tenant', name, number).pick('big', 'big', 'big', 'small');
+    return { ...settings, labels: { ...settings.labels, customer } };
+  }
+
   async #runJob(recipe: Recipe): Promise<Known | undefined> {
     const fromMs = this.ledger.nowMs;
     const answer = await this.try(
@@ -62,7 +71,7 @@ export class Submitter extends User {
     const earlier = ledger.submits.filter((each) => each.recipe === recipe).map(({ number }) => number);
     const number = features.has('idempotencyKey') ? ledger.dice.for('repeat', next).pick(next, next, ...earlier) : next;
     const idempotencyKey = features.has('idempotencyKey') ? `${personal}-${number}` : undefined;
-    const settings = { ...(recipe.settings as Submission), ...(idempotencyKey && { idempotencyKey }) };
+    const settings = { ...(this.#settingsOf(recipe, number) as Submission), ...(idempotencyKey && { idempotencyKey }) };
     const task = taskOf(recipe, number);
     const submit: Submit = { recipe, number, idempotencyKey, fromMs: ledger.nowMs, toMs: Number.POSITIVE_INFINITY };
     ledger.submits.push(submit);
