@@ -1,7 +1,11 @@
 import { ErrorCode } from '../../src/base/errors.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
+import { Attempt } from '../../src/worker/attempts/attempt.js';
+import { OwnThrottles } from '../../src/worker/attempts/throttles.js';
+import { LeaseCore, LeasePhase } from '../../src/worker/lease-core.js';
 import type { OwnerSession } from '../../src/worker/owner-session.js';
 import { PaymentChannel } from '../../src/worker/payments/payment-channel.js';
+import { Slots } from '../../src/worker/slots.js';
 import type { PayAnswer } from '../../src/worker/steps/journal-link.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { Worker } from '../../src/worker/worker.js';
@@ -100,4 +104,14 @@ t.test('wrong costs and late calls are refused', async (t) => {
   t.match(late, { error: { message: /after its try of a step had ended/ } });
   const save = { batch: { size: 1, waitMs: 0, uses: { db: -1 } }, run: () => [] };
   t.throws(() => new Worker({ servers: ['127.0.0.1:1'], app: 'a', processors: { save } }), /"db" is -1/);
+});
+
+t.test("until it is stored, a throttle of a budget with per holds the runs of the thrower's value", async (t) => {
+  const runOf = (entry: string): Attempt => new Attempt(taskd.Dispatch.create({ budgets: [entry] }), 0);
+  const throttles = new OwnThrottles(new ManualClock(), new LeaseCore<Attempt>(new Slots(1), 0), () => {});
+  void throttles.thrown(Object.assign(runOf('plan\0acme'), { phase: LeasePhase.RUNNING }), 'plan', 1_000);
+  t.same(
+    ['plan\0acme', 'plan\0other', 'plans\0acme'].map((entry) => throttles.covers(runOf(entry))),
+    [true, false, false],
+  );
 });
