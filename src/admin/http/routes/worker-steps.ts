@@ -163,7 +163,7 @@ export const workerStepRoutes: readonly Route[] = [
       enclosing: z
         .array(z.string())
         .max(budgetsMax)
-        .optional()
+        .nullish()
         .describe(
           'Only with "uses", for a step inside the functions of others: the budgets that those have paid, if any. A pause or a cancel does not hold such a step back',
         ),
@@ -181,11 +181,11 @@ export const workerStepRoutes: readonly Route[] = [
         .describe('The budgets have no room yet. Repeat the request, or suspend the run if no step is executing'),
     }),
     handle: async (call) => {
-      const { name, enclosing } = call.body;
+      const enclosing = call.body.enclosing ?? undefined;
       const uses = checkedUses(call.body.uses ?? {});
       if (uses.length === 0 && enclosing !== undefined) throw invalidBody('enclosing needs uses');
       const cost = uses.length === 0 ? undefined : { uses, enclosing, gone: call.gone };
-      const answer = await withExecution(call, (execution) => execution.announce(name, cost));
+      const answer = await withExecution(call, (execution) => execution.announce(call.body.name, cost));
       return answer === 'waiting' ? { mayBegin: false, isWaiting: true } : { mayBegin: answer };
     },
   }),
