@@ -109,6 +109,15 @@ def throttled(ctx: taskd.Context) -> int:
     return ctx.attempt
 
 
+@worker.processor
+def paying(ctx: taskd.Context) -> str:
+    def ask(key: str) -> str:
+        ctx.used({"tokens": 3})
+        return gated(ctx)
+
+    return str(ctx.step("ask", ask, uses={"line": 1, "tokens": 10}))
+
+
 @worker.processor(batch=taskd.Batch(size=4, wait=600))
 def batch(contexts: list[taskd.Context], items: list[str]) -> list[Any]:
     for context, item in zip(contexts, items, strict=True):

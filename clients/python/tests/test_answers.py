@@ -73,7 +73,8 @@ BUDGET = texts("name concurrency spent waiting")
         (
             lambda client: client.budgets.get("a", "b"),
             {**BUDGET, "rate": {"count": 3, "perMs": 1_500}, "inUse": 4, "throttledUntil": iso(1)},
-            {**BUDGET, "rate": (3, timedelta(seconds=1.5)), "in_use": 4, "throttled_until": day(1)},
+            {**BUDGET, "rate": (3, timedelta(seconds=1.5)), "in_use": 4, "throttled_until": day(1)}
+            | dict.fromkeys(("per", "for_", "own", "own_values")),
         ),
         (
             lambda client: client.retention("a"),

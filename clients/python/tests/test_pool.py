@@ -83,6 +83,22 @@ def test_a_crash_harms_only_its_run(
     assert client.result(other, timeout=60) == "done"
 
 
+def test_a_step_pays_and_its_crash_frees_the_budget(
+    client: taskd.Client, app: str, start: Start, tmp_path: Path
+) -> None:
+    client.budgets.put(app, "line", concurrency=1)
+    client.budgets.put(app, "tokens", rate=(100, 3_600))
+    process, first = start(start_method="fork"), client.submit(app, "paying", attempts_max=1)
+    [child] = pids(process)
+    assert (client.budgets.get(app, "line").in_use, client.budgets.get(app, "tokens").spent) == (1, 3)
+    second = client.submit(app, "paying", attempts_max=1)
+    os.kill(child, signal.SIGKILL)
+    until(lambda: client.get(first).has_ended)
+    (tmp_path / "go").touch()
+    assert client.result(second, timeout=60) == "done"
+    assert (client.budgets.get(app, "line").in_use, client.budgets.get(app, "tokens").spent) == (0, 6)
+
+
 def test_a_stop_ends_the_child_and_its_programs(client: taskd.Client, app: str, start: Start) -> None:
     run_id = client.submit(app, "hold_gil", attempts_max=1)
     holding = pids(start(start_method="fork"))

@@ -149,6 +149,8 @@ def test_zeros_nulls_and_fractions_arrive(net: Network) -> None:
         (calling("delete_job", "a", "j"), "DELETE /apps/a/jobs/j", ""),
         (calling("budgets.put", "a", "b", concurrency=1), "PUT /apps/a/budgets/b", "repeats recent"),
         (calling("budgets.get", "a", "b"), "GET /apps/a/budgets/b", "repeats recent"),
+        (calling("budgets.get", "a", "b", for_="c &"), "GET /apps/a/budgets/b?for=c%20%26", "repeats recent"),
+        (calling("budgets.values", "a", "b"), "GET /apps/a/budgets/b/values?after=&limit=1000", "repeats recent"),
         (calling("budgets.list", "a"), "GET /apps/a/budgets", "repeats recent"),
         (calling("budgets.remove", "a", "b"), "DELETE /apps/a/budgets/b", "recent"),
     ],

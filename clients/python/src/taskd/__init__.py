@@ -1,7 +1,7 @@
 """Client and worker for the task scheduler taskd, over its HTTP API."""
 
 from ._batch import Batch
-from ._budgets import Budget
+from ._budgets import Budget, BudgetLimits
 from ._client import AsyncClient, Client
 from ._context import AsyncContext, Context
 from ._errors import (
@@ -39,6 +39,7 @@ __all__ = [
     "AsyncContext",
     "Batch",
     "Budget",
+    "BudgetLimits",
     "Cancelled",
     "CertificateError",
     "Client",

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
+from ._costs import checked_uses
 from ._errors import InvalidRequest
 from ._lease import BatchLease, Lease
 from ._model import Duration, seconds
@@ -17,12 +18,15 @@ class Batch:
 
     size: int
     wait: Duration
+    uses: Mapping[str, int] | None = field(default=None, hash=False)
+    """Each call pays these costs to their budgets, however many runs it has."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.size, int) or self.size < 1:
             raise InvalidRequest(f"the size of a batch is {self.size!r}: give a whole number from 1")
         if seconds(self.wait) < 0:
             raise InvalidRequest(f"the wait of a batch is {self.wait!r}: give a duration from 0")
+        object.__setattr__(self, "uses", checked_uses(self.uses) or None)
 
 
 def checked_batch(batch: object) -> Batch | None:

@@ -2,30 +2,50 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from types import EllipsisType
 from typing import Any
+from urllib.parse import quote, urlencode
 
+from ._errors import InvalidRequest
 from ._http import Request, path_of
 from ._model import Duration, Json, fields_of, time_of
 
 
 @dataclass(frozen=True)
+class BudgetLimits:
+    rate: tuple[int, timedelta] | None
+    concurrency: int | None
+
+
+@dataclass(frozen=True)
 class Budget:
-    """A budget, as it was when the server answered. `raw` has all fields of the answer."""
+    """A budget or one of its values, as it was when the server answered. `raw` has all fields of the answer.
+
+    In a whole budget with `per`, the limits are those of each value, and the figures are the sums over all values.
+    """
 
     name: str
     rate: tuple[int, timedelta] | None
     concurrency: int | None
     spent: int
-    """The cost of the attempts that have started within the window of `rate`."""
+    """The cost of the attempts, steps and batches that have started within the window of `rate`."""
     in_use: int
-    """The cost of the runs that are executing."""
+    """The cost of the runs, steps and batches that are executing."""
     waiting: int
     """The number of runs that wait for it."""
     throttled_until: datetime | None
     raw: Json = field(repr=False)
+    per: str | None = None
+    """The label whose values each have the limits to themselves."""
+    for_: str | None = None
+    """Set if this describes one value. `rate` and `concurrency` are then the limits that hold for it."""
+    own: BudgetLimits | None = None
+    """The limits that `put` with `for_` has given this value."""
+    own_values: int | None = None
+    """For a whole budget with `per`: the number of values that have limits of their own."""
 
 
 class Budgets:
@@ -35,20 +55,42 @@ class Budgets:
         self._send = send
 
     def put(
-        self, app: str, name: str, *, rate: tuple[int, Duration] | None = None, concurrency: int | None = None
+        self,
+        app: str,
+        name: str,
+        *,
+        rate: tuple[int, Duration] | None = None,
+        concurrency: int | None = None,
+        per: str | None = None,
+        for_: str | EllipsisType = ...,
     ) -> None:
-        """Creates a budget, or replaces both its limits. Give at least one. They hold at all workers on return."""
-        self._send(_put(app, name, rate, concurrency))
+        """Creates a budget, or replaces both its limits. Give at least one. They hold at all workers on return.
 
-    def get(self, app: str, name: str) -> Budget:
-        return _budget_of(self._send(_get(app, name)))
+        With `per`, each value of that label has the limits to itself. With `for_`, replaces the own limits of one value
+        instead, also for its waiting runs. A limit that this omits is the budget's.
+        """
+        self._send(_put(app, name, for_, rate=rate, concurrency=concurrency, per=per))
+
+    def get(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> Budget:
+        return _budget_of(self._send(_get(_path(app, name, for_))))
 
     def list(self, app: str) -> list[Budget]:
-        return [_budget_of(each) for each in self._send(_get(app))["budgets"]]
+        return [_budget_of(each) for each in self._send(_get(path_of("apps", app, "budgets")))["budgets"]]
 
-    def remove(self, app: str, name: str) -> None:
-        """Raises `Conflict` while a job or an unfinished run uses the budget."""
-        self._send(_remove(app, name))
+    def values(self, app: str, name: str) -> Iterator[Budget]:
+        """Yields the values that have limits of their own, in order. Fetches them in pages."""
+        after = ""
+        while after is not None:
+            page = self._send(_values(app, name, after))
+            yield from map(_budget_of, page["values"])
+            after = page["next"]
+
+    def remove(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> None:
+        """Raises `Conflict` while a job or an unfinished run uses the budget.
+
+        With `for_`, removes only the own limits of that value, which its runs don't prevent.
+        """
+        self._send(_remove(app, name, for_))
 
 
 class AsyncBudgets:
@@ -58,42 +100,83 @@ class AsyncBudgets:
         self._send = send
 
     async def put(
-        self, app: str, name: str, *, rate: tuple[int, Duration] | None = None, concurrency: int | None = None
+        self,
+        app: str,
+        name: str,
+        *,
+        rate: tuple[int, Duration] | None = None,
+        concurrency: int | None = None,
+        per: str | None = None,
+        for_: str | EllipsisType = ...,
     ) -> None:
-        await self._send(_put(app, name, rate, concurrency))
+        await self._send(_put(app, name, for_, rate=rate, concurrency=concurrency, per=per))
 
-    async def get(self, app: str, name: str) -> Budget:
-        return _budget_of(await self._send(_get(app, name)))
+    async def get(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> Budget:
+        return _budget_of(await self._send(_get(_path(app, name, for_))))
 
     async def list(self, app: str) -> list[Budget]:
-        return [_budget_of(each) for each in (await self._send(_get(app)))["budgets"]]
+        return [_budget_of(each) for each in (await self._send(_get(path_of("apps", app, "budgets"))))["budgets"]]
 
-    async def remove(self, app: str, name: str) -> None:
-        await self._send(_remove(app, name))
+    async def values(self, app: str, name: str) -> AsyncIterator[Budget]:
+        after = ""
+        while after is not None:
+            page = await self._send(_values(app, name, after))
+            for each in page["values"]:
+                yield _budget_of(each)
+            after = page["next"]
+
+    async def remove(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> None:
+        await self._send(_remove(app, name, for_))
 
 
-def _put(app: str, name: str, rate: tuple[int, Duration] | None, concurrency: int | None) -> Request:
-    limits = {key: each for key, each in {"rate": rate, "concurrency": concurrency}.items() if each is not None}
-    return Request("PUT", path_of("apps", app, "budgets", name), fields_of(limits), repeatable=True, is_recent=True)
+def _path(app: str, name: str, value: str | EllipsisType) -> str:
+    path = path_of("apps", app, "budgets", name)
+    if value is ...:
+        return path
+    if not isinstance(value, str) or not value:  # A missing tenant must not stand for all tenants.
+        raise InvalidRequest(f"for_ is {value!r}: give a value of the label, or leave it out to mean the whole budget")
+    return f"{path}?{_query({'for': value})}"
 
 
-def _get(app: str, *name: str) -> Request:
-    return Request("GET", path_of("apps", app, "budgets", *name), repeatable=True, is_recent=True)
+def _query(fields: Json) -> str:
+    return urlencode(fields, quote_via=quote)
 
 
-def _remove(app: str, name: str) -> Request:
-    return Request("DELETE", path_of("apps", app, "budgets", name), is_recent=True)
+def _put(app: str, name: str, value: str | EllipsisType, **options: object) -> Request:
+    fields = fields_of({key: each for key, each in options.items() if each is not None})
+    return Request("PUT", _path(app, name, value), fields, repeatable=True, is_recent=True)
+
+
+def _get(path: str) -> Request:
+    return Request("GET", path, repeatable=True, is_recent=True)
+
+
+def _values(app: str, name: str, after: str) -> Request:
+    return _get(f"{path_of('apps', app, 'budgets', name, 'values')}?{_query({'after': after, 'limit': 1_000})}")
+
+
+def _remove(app: str, name: str, value: str | EllipsisType) -> Request:
+    return Request("DELETE", _path(app, name, value), is_recent=True)
+
+
+def _rate_of(raw: Json) -> tuple[int, timedelta] | None:
+    rate = raw.get("rate")
+    return (rate["count"], timedelta(milliseconds=rate["perMs"])) if rate else None
 
 
 def _budget_of(raw: Json) -> Budget:
-    rate = raw.get("rate")
+    own = raw.get("own")
     return Budget(
         name=raw["name"],
-        rate=(rate["count"], timedelta(milliseconds=rate["perMs"])) if rate else None,
+        rate=_rate_of(raw),
         concurrency=raw.get("concurrency"),
         spent=raw["spent"],
         in_use=raw["inUse"],
         waiting=raw["waiting"],
         throttled_until=time_of(raw.get("throttledUntil")),
         raw=raw,
+        per=raw.get("per"),
+        for_=raw.get("for"),
+        own=BudgetLimits(_rate_of(own), own.get("concurrency")) if own else None,
+        own_values=raw.get("ownValues"),
     )

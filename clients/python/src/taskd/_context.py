@@ -14,10 +14,12 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
 
 from ._annotations import result_type
+from ._costs import checked_used, checked_uses
 from ._errors import Interrupted
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
 from ._model import Duration, Json, RunOptions, fields_of, run_fields_of, time_of, with_defaults
+from ._payments import correct_batch
 from ._processor import Processor
 from ._retry import Retry, checked_retry
 from ._suspension import calling_thread, is_unwinding
@@ -61,6 +63,13 @@ class _BaseContext:
         """
         self._lease.check()
 
+    def _correction(self, totals: Mapping[str, int], step: str | None) -> Coroutine[Any, Any, None]:
+        """Runs on the caller's thread, and returns the part for the event loop."""
+        used, tried = checked_used(totals), self._journal.try_for("used", step)
+        if batch := self._processor.batch:
+            return correct_batch(self._lease, used, batch.uses or ())
+        return self._journal.correct(used, tried)
+
     def _typed(self, name: str, value: Any, returns: Any, source: object = None) -> Any:
         """Converts a value to `returns`, or else to the return type of the function that has made it."""
         if returns is None and callable(source) and not self._processor.plain_json:
@@ -98,12 +107,23 @@ class Context(_BaseContext):
         if not self._journal.output.offer(one):
             self._on_loop(self._journal.output.add(one))
 
+    def used(self, totals: Mapping[str, int], *, step: str | None = None) -> None:
+        """Replaces what was paid of rates with the totals that were really used. Returns when that is stored.
+
+        Inside a step, it corrects the try's payment for the budgets in the step's `uses`, and the attempt's for the
+        others. In a batch, the call takes the place of the try. A budget that was not paid raises `InvalidRequest`.
+
+        Give `step` as for `emit`.
+        """
+        self._on_loop(self._correction(totals, step))
+
     def step(
         self,
         name: str,
         work: Callable[[str], object],
         *,
         retry: Retry | None = None,
+        uses: Mapping[str, int] | None = None,
         cancellable: bool = True,
         returns: Any = None,
     ) -> Any:
@@ -112,9 +132,11 @@ class Context(_BaseContext):
         Raises `StepFailed` after `NonRetryable`, or after the last try of `retry`, whose default is `step_retry`.
         Without retries, other errors pass. They are stored if the processor goes on to another step or wait.
         Give a step that undoes work `cancellable=False`, so that `Cancelled` is not raised in its place.
+
+        With `uses`, each try first pays these costs to their budgets. A long wait for that takes no slot.
         """
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
-        ask = journal.ask("step", name, cancellable)
+        ask = journal.ask("step", name, cancellable, checked_uses(uses))
         step = self._on_loop(journal.begin(ask))
         while isinstance(step, Try):
             if self._before_step is not None:
@@ -129,7 +151,7 @@ class Context(_BaseContext):
                         raise
                 else:
                     fields = {"result": result}
-                self._on_loop(journal.store(ask, fields))
+                self._on_loop(journal.store(ask, step, fields))
             step = self._on_loop(journal.after(ask, step))
         return self._typed(name, step["value"], returns, work)
 
@@ -186,17 +208,21 @@ class AsyncContext(_BaseContext):
             with contextlib.nullcontext() if one.step else self._journal.turns.paused():
                 await self._journal.output.add(one)
 
+    async def used(self, totals: Mapping[str, int], *, step: str | None = None) -> None:
+        await self._correction(totals, step)
+
     async def step(
         self,
         name: str,
         work: Callable[[str], object],
         *,
         retry: Retry | None = None,
+        uses: Mapping[str, int] | None = None,
         cancellable: bool = True,
         returns: Any = None,
     ) -> Any:
         journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
-        ask = journal.ask("step", name, cancellable)
+        ask = journal.ask("step", name, cancellable, checked_uses(uses))
         try:
             step = await journal.begin(ask)
             while isinstance(step, Try):
@@ -211,7 +237,7 @@ class AsyncContext(_BaseContext):
     async def _try(self, ask: Ask, step: Try, work: Callable[[str], object], retry: Retry | None) -> Exception | None:
         """Stores the outcome of one try, or returns the error that the processor gets itself."""
         journal = self._journal
-        with journal.working(), journal.in_step(step):
+        with journal.turns.working(), journal.in_step(step):
             try:
                 with journal.spans.step(step.name, step.number):
                     result = work(step.key)
@@ -221,7 +247,7 @@ class AsyncContext(_BaseContext):
                     return error
             else:
                 fields = {"result": result}
-            await journal.store(ask, fields)
+            await journal.store(ask, step, fields)
         return None
 
     async def patched(self, name: str) -> bool:

@@ -58,7 +58,7 @@ class Request:
     held: float = 0
     """Seconds for which the request asks the server to wait. They don't count towards `retry_for`."""
     is_recent: bool = False
-    """Release 0.2 lacks the path. Its 404 must not raise `NotFound`, which would say that there is nothing to erase."""
+    """Old releases lack the path. Their 404 must not raise `NotFound`, which would deny that the object exists."""
     is_optional: bool = False
     """It is tried once, and the answer is None if that fails."""
     is_quota_final: bool = False

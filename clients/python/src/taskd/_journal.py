@@ -18,6 +18,7 @@ from functools import cached_property
 from typing import Any
 
 from ._branches import Branches, branches_here
+from ._costs import Costs
 from ._error_fields import error_fields, error_from
 from ._errors import (
     Cancelled,
@@ -36,6 +37,7 @@ from ._errors import (
 from ._lease import Lease, logger
 from ._model import Json
 from ._output import Emitted, Output
+from ._payments import Payment, Payments
 from ._retry import Retry, next_delay_ms
 from ._suspension import Suspension, is_unwinding
 from ._throttle import Throttle
@@ -64,6 +66,13 @@ class Try:
     name: str
     key: str
     number: int
+    payment: Payment | None = None
+    enclosing: tuple[Payment, ...] = ()
+    """Those of the steps in whose functions this one was called, innermost first."""
+
+    @property
+    def payments(self) -> tuple[Payment, ...]:
+        return (self.payment, *self.enclosing) if self.payment else self.enclosing
 
 
 class Journal:
@@ -107,9 +116,13 @@ class Journal:
         """Made at its first use, so that a run without steps doesn't pay for it."""
         return Turns(self._lease, self.branches, self.suspension, self._commit)
 
-    def ask(self, kind: str, name: str, cancellable: bool) -> Ask:
+    @cached_property
+    def _payments(self) -> Payments:
+        return Payments(self._lease, self.turns, self.suspension)
+
+    def ask(self, kind: str, name: str, cancellable: bool, uses: Costs) -> Ask:
         is_nested = _in_step_of.get() is self and _current_try.get() in self._tries
-        return Ask(kind, name, cancellable and not is_nested, is_nested)
+        return Ask(kind, name, cancellable and not is_nested, is_nested, uses)
 
     async def begin(self, ask: Ask) -> Try | Json:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
@@ -156,7 +169,7 @@ class Journal:
             self._caught.append((ask.entry, error, entries))
             self._failures[id(error)] = error, ask.entry
 
-    async def store(self, ask: Ask, fields: Json | Throttle) -> None:
+    async def store(self, ask: Ask, tried: Try, fields: Json | Throttle) -> None:
         if self._has_ended and self.suspension.has_begun:
             self.suspension.used_context()
         if isinstance(fields, Throttle):
@@ -164,21 +177,24 @@ class Journal:
             await asyncio.shield(fields.send(self._lease))
         else:
             await self._store("steps", ask.entry, {"name": ask.entry, **fields})
+            if tried.payment:
+                tried.payment.has_ended = True
 
     async def after(self, ask: Ask, last: Try) -> Try | Json:
         """Like `begin`, after a try. One that was throttled is not stored, and `_announce` holds back the next."""
         stored = await self._outcome(ask) if ask.entry in self.turns.stored else {}
         if stored and stored["state"] != "waiting":
             return self._handed(ask, stored)
-        await self._announce(ask)
+        enclosing = _current_try.get().payments if ask.is_nested else ()
+        payment = await self._announce(ask, enclosing)
         if last.number:
             self._forget_nested(last.name)
         self._nested.pop(last.name, None)
-        return Try(last.name, last.key, stored.get("tries", 0) + 1)
+        return Try(last.name, last.key, stored.get("tries", 0) + 1, payment, enclosing)
 
     async def wait(self, kind: str, name: str, fields: Json, *, cancellable: bool = True) -> Any:
         """Opens a sleep, a wait or a call, and returns its value."""
-        ask = self.ask(kind, name, cancellable)
+        ask = self.ask(kind, name, cancellable, {})
         try:
             stored = await self._claim(ask)
             is_open = not stored or stored["state"] == "waiting"
@@ -235,13 +251,26 @@ class Journal:
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
-        step = self._try_of_caller() if name is None else self._latest_tries.get(name)
-        if step is None and name is not None:
-            self._lease.check()
-            raise InvalidRequest(f"emit names the step {name!r}, which has not begun: name the step that is executing")
+        step = self.try_for("emit", name)
         if self._lease.is_abandoned or (step is None and not self._may_emit_after_suspension()):
             self._lease.check()
         return self.output.prepared(value, step.name if step else None, is_beside_step=bool(self._tries))
+
+    async def correct(self, used: Costs, step: Try | None) -> None:
+        """`step` is the try that the caller works for."""
+        if step is None and self.suspension.delays_unwinding:
+            return  # The branch must still get to its step. The next execution makes the correction.
+        with self.turns.working(), contextlib.nullcontext() if step else self.turns.paused():
+            await self._payments.correct(used, step.payments if step else ())
+
+    def try_for(self, method: str, name: str | None) -> Try | None:
+        """Returns the latest try of the named step, or else that of the caller. Runs on the caller's thread."""
+        step = self._try_of_caller() if name is None else self._latest_tries.get(name)
+        if step is None and name is not None:
+            self._lease.check()
+            cause = f"{method} names the step {name!r}, which has not begun"
+            raise InvalidRequest(f"{cause}: name the step that is executing")
+        return step
 
     def _try_of_caller(self) -> Try | None:
         """Returns None if the caller is outside steps, or may be. `Output.is_new` then prevents a loss."""
@@ -286,15 +315,9 @@ class Journal:
             branches_here.reset(branches_token)
             _current_try.reset(try_token)
             _in_step_of.reset(token)
-
-    @contextlib.contextmanager
-    def working(self) -> Iterator[None]:
-        """Keeps the run from being suspended or reported."""
-        self.turns.add_busy(1)
-        try:
-            yield
-        finally:
-            self.turns.add_busy(-1)
+            if tried.payment and not tried.payment.has_ended:
+                with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
+                    self._lease.loop.call_soon_threadsafe(self._payments.end, tried.payment)
 
     @property
     def is_busy(self) -> bool:
@@ -364,7 +387,7 @@ class Journal:
         is_thread = _in_processor_of.get() is not self
         if is_thread and self._is_replaying and (not stored.get("isSeen") or stored.get("isDue")):
             self._replay = self._replay or asyncio.create_task(self._await_replay())
-            with self.working():
+            with self.turns.working():
                 await asyncio.shield(self._replay)
 
     async def _await_replay(self) -> None:
@@ -425,20 +448,26 @@ class Journal:
         """Leaves out fields that a server of release 0.3.0 would refuse."""
         return fields if self._lease.has_places else {}
 
-    async def _announce(self, ask: Ask) -> None:
-        """Returns when the ask may begin."""
+    async def _announce(self, ask: Ask, enclosing: tuple[Payment, ...] = ()) -> Payment | None:
+        """Returns when the ask may begin, and has paid what it uses."""
         await self.turns.beginning(ask)
         if self._has_ended:
             self._check(ask.name)
         self._lease.is_repeating = False
-        with self.working():
+        # A nested step is a part of the outer one, which could not end without it.
+        is_part = ask.is_nested and not ask.is_throttled
+        with self.turns.working():
             await self._commit()
-            # A nested step is a part of the outer one, which could not end without it.
-            if ask.kind in ("sleep", "waitFor") or (ask.is_nested and not ask.is_throttled):
-                return
-            if self.throttle is None and (await self._post("starts", {"name": ask.entry}))["mayBegin"]:
-                return
+            if ask.kind in ("sleep", "waitFor") or (is_part and not ask.uses):
+                return None
+            if not (ask.uses or self.throttle) and (await self._post("starts", {"name": ask.entry}))["mayBegin"]:
+                return None
+        if ask.uses and (is_part or not self.throttle) and (payment := await self._payments.pay(ask, enclosing)):
+            if is_part or not self.throttle:  # Another step may have been throttled during the wait.
+                return payment
+            self._payments.give_back(payment)
         await self.turns.park(ask, is_held=True)
+        return None
 
     async def _commit(self) -> bool:
         """Stores the caught errors. Returns False if there were none."""

@@ -8,7 +8,7 @@ import re
 
 from ._errors import InvalidRequest
 
-_RECENT_FIELD = re.compile(r"there is no field (?:\w+ or )*(ordered|overlap|uses|batches|resumable)\b")
+_RECENT_FIELD = re.compile(r"there is no field (?:\w+ or )*(ordered|overlap|uses|batches|resumable|per|for)\b")
 
 
 class LackingField(InvalidRequest):

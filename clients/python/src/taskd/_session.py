@@ -183,7 +183,8 @@ class Session:
                 await self._change()
                 continue
             try:
-                answer = await self._send(login, Request("POST", f"{login.path}/{operation}", data))
+                request = Request("POST", f"{login.path}/{operation}", data, is_recent=operation == "payments")
+                answer = await self._send(login, request)
             except TaskdError as error:
                 if _ends_login(error) and (logins := logins + 1) <= _LOGINS_PER_REQUEST_MAX:
                     login.end(error)

@@ -14,8 +14,8 @@ from ._model import Json
 _SECONDS_DEFAULT = 5
 _SECONDS_MAX = 7 * 86_400
 
-Scope = tuple[str, str]
-"""What a throttle holds back: a budget, a key or a processor, and its name."""
+Scope = tuple[str, ...]
+"""What a throttle holds back: a budget, a key or a processor, and its name. A budget also has the run's value."""
 
 
 class Throttle:
@@ -39,10 +39,10 @@ class Throttle:
 
 def scope_of(run: Json, budget: str | None) -> Scope:
     if budget:
-        return "budget", budget
+        return "budget", budget, run.get("budgetValues", {}).get(budget, "")
     return ("key", run["key"]) if run.get("key") else ("processor", run["processor"])
 
 
 def scopes_of(run: Json) -> set[Scope]:
-    budgets = (("budget", name) for name in run.get("budgets", ()))
+    budgets = (scope_of(run, name) for name in run.get("budgets", ()))
     return {("processor", run["processor"]), ("key", run.get("key", "")), *budgets}

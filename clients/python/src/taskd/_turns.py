@@ -20,9 +20,10 @@ import itertools
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeVar
 
 from ._branches import Branches, Task
+from ._costs import Costs
 from ._errors import Interrupted, NotFound, OutcomeUnknown, Unavailable
 from ._lease import Lease
 from ._model import Json
@@ -31,6 +32,8 @@ from ._suspension import Suspension, calling_thread
 NAME_LENGTH_MAX = 256
 _WATCH_DELAY_SECONDS = 0.05
 """Saves a request beside short steps. The order of outcomes doesn't depend on it."""
+
+T = TypeVar("T")
 
 
 @dataclass(eq=False)
@@ -41,6 +44,7 @@ class Ask:
     name: str
     is_cancellable: bool
     is_nested: bool
+    uses: Costs
     is_throttled: bool = False
     entry: str = ""
     """Its name in the journal, once it has claimed one."""
@@ -150,12 +154,32 @@ class Turns:
         if thread:
             self._suspension.waiting_threads.discard(thread)
 
+    async def park_until(self, ask: Ask, request: Task) -> None:
+        """Like `park`, for an ask that waits for budgets. Returns when the request has its answer."""
+
+        def release(_: object) -> None:
+            if ask in self._parked and not (self._suspension.has_begun or self._has_ended):
+                self._parked.remove(ask)
+                _release([ask])
+
+        request.add_done_callback(release)
+        await self.park(ask)
+
     def add_busy(self, change: int) -> None:
         """A busy run is not suspended or reported."""
         self.busy += change
         if self._idle and not self.busy:
             self._idle.set()
         self._plan()
+
+    @contextlib.contextmanager
+    def working(self) -> Iterator[None]:
+        """Keeps the run from being suspended or reported."""
+        self.add_busy(1)
+        try:
+            yield
+        finally:
+            self.add_busy(-1)
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -175,6 +199,10 @@ class Turns:
             await self._idle.wait()
         self._stop_watching()
         self._end_asks(None)
+
+    def start(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Creates a task that is no branch. The loop's factory may be eager, and end it before the caller has it."""
+        return contextvars.Context().run(asyncio.Task, coroutine, loop=self._lease.loop)
 
     def _takes_turns(self, ask: Ask) -> bool:
         """Threads have no order, a nested step is a part of the outer one, and a single branch has no rival."""
@@ -200,11 +228,7 @@ class Turns:
 
     def _plan(self) -> None:
         if self._turning is None and (self._outcomes or self._cancels or self._beginners or self._parked):
-            self._turning = self._start(self._take_turns())
-
-    def _start(self, coroutine: Coroutine[Any, Any, None]) -> Task:
-        """Creates a task that is no branch. The loop's factory may be eager, and end it before the caller has it."""
-        return contextvars.Context().run(asyncio.Task, coroutine, loop=self._lease.loop)
+            self._turning = self.start(self._take_turns())
 
     async def _take_turns(self) -> None:
         try:
@@ -267,7 +291,7 @@ class Turns:
 
     def _watch(self, delay: float) -> None:
         if self._fetching is None and self._lease.has_places:
-            self._fetching = self._start(self._fetch(delay))
+            self._fetching = self.start(self._fetch(delay))
 
     def _stop_watching(self) -> None:
         for each in (self._fetching, self._timer):

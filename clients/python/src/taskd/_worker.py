@@ -221,7 +221,12 @@ class Worker:
         profile = {**self._profile, "processors": list(self._processors)}
         if batches := {name: each.batch for name, each in self._processors.items() if each.batch}:
             profile["batches"] = {
-                name: {"size": each.size, "waitMs": milliseconds(each.wait)} for name, each in batches.items()
+                name: {
+                    "size": each.size,
+                    "waitMs": milliseconds(each.wait),
+                    **({"uses": each.uses} if each.uses else {}),
+                }
+                for name, each in batches.items()
             }
         session = Session(self._http, self._app, profile, self._pool.execute)
         tasks = [asyncio.create_task(self._keep(session)), asyncio.create_task(self._drain(session))]

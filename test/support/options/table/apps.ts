@@ -159,6 +159,15 @@ export const appOperations: readonly Operation[] = [
     rows: { after: { value: 'acme', effect: omits('acme') }, limit: { value: 1, effect: omits('bolt') } },
   },
   {
+    id: 'listBudgetValues',
+    before: plan,
+    given: { budget: '{budget}' },
+    library: ({ budgets }, { budget }, { app }) => budgets.values(app, budget),
+    taskctl: 'budgets values {app} {budget}',
+    python: 'budgets.values {app} {budget}',
+    rows: { budget: { value: '{budget}', effect: mentions('bolt') } },
+  },
+  {
     id: 'deleteBudget',
     beforeEach: plan,
     library: ({ budgets }, options, { app, budget }) => budgets.remove(app, budget, options),

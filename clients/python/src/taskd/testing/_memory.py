@@ -19,6 +19,7 @@ from .._model import Duration, Json, milliseconds
 from .._turns import entry_name
 from .._values import to_json
 from ._output import MemoryOutput
+from ._payments import MemoryPayments
 
 _KINDS = {"steps": "step", "sleeps": "sleep", "waits": "waitFor", "calls": "call"}
 _TICK_MS = 50
@@ -38,11 +39,18 @@ class Signal:
 
 
 class MemoryRun:
-    def __init__(self, fields: Json, signals: Sequence[Signal], children: Children, cancel: threading.Event) -> None:
+    def __init__(
+        self,
+        fields: Json,
+        signals: Sequence[Signal],
+        children: Children,
+        cancel: threading.Event,
+        payments: MemoryPayments,
+    ) -> None:
         self._fields = {"app": "test", "job": None, "deadline": None, "leaseToken": 1, **fields}
         self._fields["idempotencyBase"] = str(uuid.uuid4())
         self._signals = sorted(signals, key=lambda each: milliseconds(each.after))
-        self._children, self._cancel = children, cancel
+        self._children, self._cancel, self._payments = children, cancel, payments
         self._steps: dict[str, Json] = {}
         self._entries = self._taken_entries = self._seen_entries = 0
         self._failed_at = -1
@@ -65,7 +73,13 @@ class MemoryRun:
 
     def answer(self, operation: str, body: Json) -> Json:
         if operation == "starts":
-            return {"mayBegin": self.is_cancelled or not self._cancel.is_set()}
+            may_begin = "enclosing" in body or self.is_cancelled or not self._cancel.is_set()
+            if may_begin and "uses" in body:
+                self._payments.pay(body["name"], body["uses"])
+            return {"mayBegin": may_begin}
+        if operation == "payments":
+            self._payments.change(self._fields["id"], body)
+            return {}
         if operation == "output":
             for each in body["values"]:
                 self.output.add(each)

@@ -20,6 +20,7 @@ from .._processor import Destination, Processor
 from .._threads import Job, Threads, start_daemon
 from .._values import to_json
 from ._memory import Children, MemoryLease, MemoryRun, Signal
+from ._payments import MemoryPayments
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -44,6 +45,11 @@ class Options(TypedDict, total=False):
     middleware: Sequence[Middleware]
     output: list[Any]
     """Gets the emitted values, as JSON. Of a step that was tried again, it gets those of the last try."""
+    payments: list[Any]
+    """Gets what each try has paid, after `used`: `{"by": "step", "step": name, "costs": {…}}`. No step waits for it.
+
+    What `used` says about the run's own budgets has `"by": "run"`.
+    """
 
 
 class BatchOptions(TypedDict, total=False):
@@ -52,6 +58,8 @@ class BatchOptions(TypedDict, total=False):
     middleware: Sequence[Middleware]
     output: list[Any]
     """Gets one list for each run, with the values that it has emitted."""
+    payments: list[Any]
+    """As for `run_processor`. The payment of the call has `"by": "batch"`."""
 
 
 def run_processor(processor: Callable[..., Any], arguments: Any = None, **options: Unpack[Options]) -> Any:
@@ -97,7 +105,7 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
     if "strict_cancel" in options:
         processor = processor.options()
         processor.strict_cancel = options["strict_cancel"]
-    memory = _memory_run(processor, 1, arguments, options)
+    memory = _memory_runs(processor, [arguments], options)[0]
     try:
         for _ in range(_EXECUTIONS_MAX):
             lease = MemoryLease(memory)
@@ -126,7 +134,7 @@ async def _run_batch(
         raise TypeError("this is no batch processor: register it with batch=taskd.Batch(…), or use run_processor")
     if not 1 <= len(items) <= batch.size:
         raise ValueError(f"there are {len(items)} items: pass 1 to {batch.size}, as the processor's batch allows")
-    runs = [_memory_run(processor, number, item, options) for number, item in enumerate(items, 1)]
+    runs = _memory_runs(processor, items, options)
     leases = [MemoryLease(each) for each in runs]
     endings = await perform(BatchLease(leases), processor, options.get("middleware", ()), start, math.inf)
     options.get("output", []).extend([each["value"] for each in run.output.kept] for run in runs)
@@ -136,9 +144,13 @@ async def _run_batch(
     ]
 
 
-def _memory_run(processor: Processor[..., Any], number: int, arguments: Any, options: Mapping[str, Any]) -> MemoryRun:
-    fields = {"id": f"0:{number}", "processor": processor.name, "arguments": arguments}
-    fields["attempt"] = options.get("attempt", 1)
+def _memory_runs(processor: Processor[..., Any], items: Sequence[Any], options: Mapping[str, Any]) -> list[MemoryRun]:
+    fields = {"processor": processor.name, "attempt": options.get("attempt", 1)}
     fields["labels"] = with_defaults(processor._options, options).get("labels") or {}
+    signals, children = options.get("signals", ()), options.get("children", {})
     cancel = options.get("cancel", threading.Event())
-    return MemoryRun(fields, options.get("signals", ()), options.get("children", {}), cancel)
+    payments = MemoryPayments(options.get("payments", []), processor.batch.uses if processor.batch else None)
+    return [
+        MemoryRun({"id": f"0:{number}", "arguments": item, **fields}, signals, children, cancel, payments)
+        for number, item in enumerate(items, 1)
+    ]
