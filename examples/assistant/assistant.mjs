@@ -8,6 +8,7 @@ import { listener } from './routes.mjs';
 export async function startAssistant({ servers, port, providerUrl, sendWebhook }) {
   const client = new TaskdClient({ servers });
   await client.budgets.put(app, 'tokens', { rate: { count: 10_000, perMs: 60_000 } });
+  await client.budgets.put(app, 'answers', { per: 'tenant', concurrency: 2 });
   const worker = new Worker({
     servers,
     app,

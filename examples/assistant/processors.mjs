@@ -2,17 +2,9 @@ import { NonRetryable, Throttled } from 'taskd/worker';
 
 export const app = 'assistant';
 
-/** The settings of a run that sends `text` to the provider. A token is about four characters. */
-export const spending = (text) => ({ uses: { tokens: Math.ceil(text.length / 4) + 1 } });
-
-/** A tenant gets two answers at a time. The limit is on this run, because the key of `ingest` is its document. */
-export const completion = (tenant, prompt) => ({
-  processor: 'complete',
-  arguments: prompt,
-  key: `model/${tenant}`,
-  concurrency: 2,
-  ...spending(prompt),
-});
+/** What it costs to send `text` to the provider. A token is about four characters. */
+const tokensOf = (text) => Math.ceil(text.length / 4) + 1;
+export const costOf = (prompt) => ({ uses: { answers: 1, tokens: tokensOf(prompt) } });
 
 export function processors({ client, providerUrl, sendWebhook }) {
   async function post(path, body, signal) {
@@ -23,13 +15,14 @@ export function processors({ client, providerUrl, sendWebhook }) {
     throw new Throttled(1_000 * (Number(response.headers.get('retry-after')) || 10), 'tokens');
   }
 
-  async function complete(prompt, { emit, signal }) {
+  async function complete(prompt, { emit, signal, used }) {
     const response = await post('/complete', { prompt }, signal);
     let answer = '';
     for await (const piece of response.body.pipeThrough(new TextDecoderStream())) {
       answer += piece;
       await emit(piece);
     }
+    await used({ tokens: tokensOf(prompt + answer) });
     return answer;
   }
 
@@ -42,17 +35,17 @@ export function processors({ client, providerUrl, sendWebhook }) {
   };
 
   // The children inherit the labels `tenant` and `document`.
-  async function ingest(pages, { labels, call, step }) {
+  async function ingest(pages, { labels, call, emit, step }) {
     const notify = (event) =>
       step(`notify ${event}`, async ({ idempotencyKey }) => {
         const run = { processor: 'webhook', arguments: { document: labels.document, event }, labels, idempotencyKey };
         await client.runs.submit(app, { ...run, key: `webhooks/${labels.tenant}`, ordered: true });
       });
     await notify('started');
-    const vectors = await Promise.all(
-      pages.map((page, i) => call(`page ${i}`, { processor: 'embed', arguments: page, ...spending(page) })),
-    );
-    const summary = await call('summary', completion(labels.tenant, `Summary of ${pages[0]}`));
+    const embedding = (page) => ({ processor: 'embed', arguments: page, uses: { tokens: tokensOf(page) } });
+    const vectors = await Promise.all(pages.map((page, i) => call(`page ${i}`, embedding(page))));
+    const prompt = `Summary of ${pages[0]}`;
+    const summary = await step('summary', (info) => complete(prompt, { ...info, emit }), costOf(prompt));
     await notify('ready');
     return { vectors, summary };
   }

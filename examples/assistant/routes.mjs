@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { json } from 'node:stream/consumers';
-import { app, completion } from './processors.mjs';
+import { app, costOf } from './processors.mjs';
 
 /** Returns the listener of an HTTP server. A real one would take the tenant from the user's session. */
 export function listener(client) {
@@ -15,7 +15,8 @@ export function listener(client) {
 
     async 'POST questions'({ tenant, request }) {
       const { prompt } = await json(request);
-      return { id: (await client.runs.submit(app, { ...completion(tenant, prompt), labels: { tenant } })).id };
+      const run = { processor: 'complete', arguments: prompt, labels: { tenant }, ...costOf(prompt) };
+      return { id: (await client.runs.submit(app, run)).id };
     },
 
     // A browser that reconnects sends the last id that it got. One that reloads sends none, and gets all pieces.
