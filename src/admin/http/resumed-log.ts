@@ -11,8 +11,8 @@ interface Line {
 }
 
 /** True if an earlier execution of the same attempt has logged the first lines. */
-export function isResumed({ seenEntries = 0, isNewAttempt }: JournalStart): boolean {
-  return seenEntries > 0 && !isNewAttempt;
+export function isResumed({ seenEntries = 0, length, wasSuspended, isNewAttempt }: JournalStart): boolean {
+  return (seenEntries > 0 || (length === 0 && wasSuspended === true)) && !isNewAttempt;
 }
 
 /**

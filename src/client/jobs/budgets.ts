@@ -100,7 +100,8 @@ export class Budgets {
    */
   async get(appName: string, name: string, options: BudgetValueOptions = {}): Promise<Budget> {
     checkName(name, 'the budget');
-    const budgetValue = selectedValue(options, 'budgets.get');
+    // biome-ignore lint/complexity/noArguments: see `selectedValue`
+    const budgetValue = selectedValue(options, arguments[3], 'budgets.get');
     const [budget] = await this.#ask(appName, name, budgetValue === undefined ? undefined : { budgetValue });
     if (budget === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no budget ${name}`);
     return budget;
@@ -135,7 +136,8 @@ export class Budgets {
    */
   async remove(appName: string, name: string, options: BudgetValueOptions = {}): Promise<void> {
     checkName(name, 'the budget');
-    const value = selectedValue(options, 'budgets.remove');
+    // biome-ignore lint/complexity/noArguments: see `selectedValue`
+    const value = selectedValue(options, arguments[3], 'budgets.remove');
     await this.#change(appName, { name, remove: true, ...(value !== undefined && { value }) });
   }
 
@@ -165,7 +167,12 @@ export class Budgets {
   }
 }
 
-function selectedValue(options: BudgetValueOptions, call: string): string | undefined {
+/**
+ * As a callback of `map` or `forEach`, a method gets an index instead of options, and `next` is the list. Any other number
+ * is refused, because it may be meant as a value.
+ */
+function selectedValue(options: BudgetValueOptions, next: unknown, call: string): string | undefined {
+  if (typeof options === 'number' && Array.isArray(next)) return undefined;
   checkOptions(options, call, { for: true });
   return checkedFor(options);
 }

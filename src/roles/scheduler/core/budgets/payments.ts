@@ -6,9 +6,23 @@
 import type { Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Section } from '../checkpoints/section.js';
-import type { ShardState } from '../shard-state.js';
+import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import type { LogClock } from '../runs/rate-window.js';
+import type { RunTable } from '../runs/run-table.js';
+import type { Journals } from '../steps/journals.js';
+import type { Accounts } from './accounts.js';
 import type { Charge } from './budget.js';
 import { Holding } from './holding.js';
+
+/** What `Payments` uses of `ShardState`. */
+interface PaymentState {
+  readonly runs: RunTable;
+  readonly queues: ReadyQueues;
+  readonly journals: Journals;
+  readonly logClock: LogClock;
+  readonly accounts: Accounts;
+  readonly budgets: { paidByAttempt(row: number): Pick<Holding, 'charges' | 'paidMs'>; loaded(): Sliced };
+}
 
 export type Payer = Pick<taskd.Payer, 'run' | 'token'> & { readonly shard?: number | null | undefined };
 
@@ -38,7 +52,7 @@ const noCharges: readonly Charge[] = [];
 export class Payments implements Section<taskd.SavedPayment.$Properties> {
   /** The payments whose leases are in another shard. Replay doesn't see these end, so the owner must watch them. */
   readonly foreign: Set<Payment> = new Set<Payment>();
-  readonly #state: ShardState;
+  readonly #state: PaymentState;
   readonly #byKey = new Map<string, Payment>();
   /** By the tokens of their valid leases in this shard. */
   readonly #byToken = new Map<number, Set<Payment>>();
@@ -46,7 +60,7 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
   readonly #usedByAttempts = new Map<number, Map<string, number>>();
   #isOwner = false;
 
-  constructor(state: ShardState) {
+  constructor(state: PaymentState) {
     this.#state = state;
   }
 

@@ -9,8 +9,14 @@ import { labelValue } from '../../../../model/labels.js';
 import { OptionalColumn } from '../runs/columns.js';
 import { RunList } from '../runs/run-list.js';
 import type { RunTable } from '../runs/run-table.js';
-import type { ReadyQueue } from './ready-queue.js';
-import { heldBy } from './route.js';
+import { heldBy, type Route } from './route.js';
+
+/** What value lines use of a `ReadyQueue`. */
+interface ReadyQueue {
+  readonly index: number;
+  readonly route: Route | undefined;
+  readonly app: { readonly budgets: ReadonlyMap<string, { readonly per: string }> };
+}
 
 export interface ValueLine {
   readonly id: string;

@@ -1,6 +1,5 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
 import { replayRulesErasure } from '../../../../../src/model/replay-rules.js';
-import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Harness, Outcome, RunState } from '../harness.js';
