@@ -2,7 +2,7 @@ import { WriteBlock } from '../../../../src/roles/scheduler/shard/write-block.js
 import { SimWorld } from '../../../../src/runtime/sim/sim-world.js';
 import t from '../../../support/tap.js';
 
-t.test('a log is blocked only if a read that began late lacks the Acquire, not one that was replayed late', async (t) => {
+t.test('a log is blocked by a late read without the Acquire, not by one that was replayed late', async (t) => {
   const world = new SimWorld(1);
   const process = world.process('scheduler');
   process.start(() => {});

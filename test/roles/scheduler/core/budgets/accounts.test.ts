@@ -94,7 +94,8 @@ t.test('a throttle holds only the value of its run, also after a checkpoint', as
 t.test('a checkpoint keeps own limits and spending, but names only the values with own limits', async (t) => {
   const shard = new Shard({ plan: { per, rate: { count: 1, perMs: 60_000 } } });
   putFor(shard, 'acme', { rate: { count: 2, perMs: 60_000 } });
-  shard.end((shard.submitFor('erased-tenant', plan), shard.started()[0]!));
+  shard.submitFor('erased-tenant', plan);
+  shard.end(shard.started()[0]!);
   const runs = times(3, () => shard.submitFor('acme', plan));
   const tokens = shard.started().map((run) => shard.leaseOf(run).token);
   const saved = shard.core.checkpoints.save().filter((part) => !Buffer.from(part).includes('tenant='));
