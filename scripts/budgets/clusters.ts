@@ -12,6 +12,8 @@ import { until } from '../until.js';
 /** Each function that kills a process also restarts it, and resolves when it is back. */
 export interface Cluster {
   readonly servers: string;
+  /** The URLs of their HTTP APIs, separated by commas. */
+  readonly http: string;
   /** Kills the scheduler that owns the app's home shard. */
   killOwner(app: string): Promise<void>;
   /** Kills the broker or Kafka node that leads the log of that shard. */
@@ -23,8 +25,17 @@ export async function startBrokers(folder: string): Promise<Cluster> {
   const ports = [await freePort(), await freePort(), await freePort()];
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   const servers = addresses.join();
-  const common = ['--role=nameserver,broker,scheduler', '--brokers', servers, '--admin-port', '0'];
-  const start = (i: number) => startTaskd([...common, '--listen', addresses[i]!, '--data', join(folder, `data${i}`)]);
+  const adminPorts = [await freePort(), await freePort(), await freePort()];
+  const common = ['--role=nameserver,broker,scheduler', '--brokers', servers];
+  const start = (i: number) =>
+    startTaskd([
+      ...common,
+      `--admin-port=${adminPorts[i]}`,
+      '--listen',
+      addresses[i]!,
+      '--data',
+      join(folder, `data${i}`),
+    ]);
   const started = await Promise.all(ports.map((_, i) => start(i)));
   const restart = async (i: number): Promise<void> => {
     await started[i]!.program.stop('SIGKILL');
@@ -34,6 +45,7 @@ export async function startBrokers(folder: string): Promise<Cluster> {
   await healthyLeader(ports);
   return {
     servers,
+    http: adminPorts.map((port) => `http://127.0.0.1:${port}`).join(),
     async killOwner(app) {
       let owner = -1;
       const find = async () => (owner = ports.indexOf((await locateApp(addresses[0]!, app)).owner?.port ?? 0));
@@ -53,6 +65,7 @@ export async function startOnKafka(folder: string): Promise<Cluster> {
   const schedulers = await startServers(part, 2);
   return {
     servers: schedulers.map(({ listen }) => listen).join(),
+    http: schedulers.map(({ http }) => http).join(),
     async killOwner(app) {
       const { owner } = await findOwner(schedulers, app);
       await owner.program.stop('SIGKILL');

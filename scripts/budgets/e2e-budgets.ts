@@ -1,7 +1,7 @@
 /**
  * `npm run e2e -- budgets [brokers | kafka] [--rounds N]`: runs the load and the checkers of the simulated world `budgets`
- * with real processes, on three brokers and on three Kafka nodes. Each round kills a worker, the owner of a shard and the
- * leader of its log with SIGKILL, while the apps are split and merged. Default: 3 rounds on each cluster.
+ * with real processes, on three brokers and on three Kafka nodes. Each round kills a Node.js worker, the Python worker, the
+ * owner of a shard and the leader of its log with SIGKILL, while the apps are split and merged. Default: 3 rounds on each.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,11 +15,13 @@ import { failAfter } from '../../src/runtime/waiting.js';
 import { brokenRules, countsOf } from '../../test/sim/budgets/check.js';
 import { Load, LoadState, loadParts } from '../../test/sim/budgets/load.js';
 import { Notes } from '../../test/sim/budgets/notes.js';
+import { python, withPackage } from '../cache/python.js';
 import { kafkaProblem } from '../kafka/local-kafka.js';
 import { say } from '../kafka/part.js';
 import { Program } from '../programs.js';
 import { type Cluster, startBrokers, startOnKafka } from './clusters.js';
 import { fileWitness, readNotes } from './file-witness.js';
+import { PythonWorker } from './python-worker.js';
 
 /** The time before the first kill, and between two kills. */
 const calmMs = 8_000;
@@ -52,7 +54,8 @@ async function runLoad(cluster: Cluster, file: string): Promise<void> {
   const runtime = nodeRuntime(silentLogger);
   const client = new TaskdClient({ servers, runtime });
   const witness = fileWitness(file, 'client');
-  const state = new LoadState(loadParts);
+  const state = new LoadState(loadParts, ['pay', 'python']);
+  const pythonWorker = new PythonWorker(await withPackage(python), cluster.http, file);
   const workers: Program[] = [];
   const startWorker = async (i: number): Promise<void> => {
     await workers[i]?.stop('SIGKILL');
@@ -66,23 +69,24 @@ async function runLoad(cluster: Cluster, file: string): Promise<void> {
       const app = round % 3 === 0 ? 'turns' : 'calls';
       for (const strike of [
         () => startWorker(round % 2),
+        () => pythonWorker.restart(),
         () => cluster.killOwner(app),
         () => cluster.killLeader(app),
       ]) {
         await strike();
         await sleep(restMs);
       }
-      say(`round ${round}: killed a worker, the owner of ${app} and its leader; ${state.tasks} submissions so far`);
+      say(`round ${round}: killed two workers, the owner of ${app} and its leader; ${state.tasks} submissions so far`);
     }
     state.isClosing = true;
   };
   try {
-    await Promise.all([0, 1].map(startWorker));
+    await Promise.all([startWorker(0), startWorker(1), pythonWorker.restart()]);
     const load = new Load(client, runtime, witness, state).run();
     const late = (): Error => new Error(`no end within ${settleMs} ms after the last kill: waits for ${state.awaited}`);
     await Promise.all([load, kill().then(() => failAfter(runtime.clock, settleMs, load, late))]);
   } finally {
-    await Promise.all(workers.map((worker) => worker.stop('SIGKILL')));
+    await Promise.all([...workers.map((worker) => worker.stop('SIGKILL')), pythonWorker.kill()]);
     await client.close();
   }
 }

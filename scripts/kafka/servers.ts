@@ -28,6 +28,10 @@ export class Server {
     return `127.0.0.1:${this.port}`;
   }
 
+  get http(): string {
+    return `http://127.0.0.1:${this.#adminPort}`;
+  }
+
   get program(): Program {
     return this.#program!;
   }
@@ -50,7 +54,7 @@ export class Server {
 
   /** Asks `/readyz`. Rejects if the server doesn't answer. */
   async isReady(): Promise<boolean> {
-    const response = await fetch(`http://127.0.0.1:${this.#adminPort}/readyz`, { signal: AbortSignal.timeout(5_000) });
+    const response = await fetch(`${this.http}/readyz`, { signal: AbortSignal.timeout(5_000) });
     await response.text();
     return response.ok;
   }

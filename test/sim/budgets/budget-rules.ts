@@ -1,5 +1,5 @@
 /** Checkers of budgets. Each yields the broken rules. */
-import { type Call, concurrent, described, groupBy, type Notes, offsetOf, roundingMs } from './notes.js';
+import { type Call, concurrent, described, groupBy, type Notes, offsetOf, roundingMs, type Work } from './notes.js';
 import { budgets } from './tasks.js';
 
 const allBudgets = Object.values(budgets).flatMap((ofApp) => Object.entries(ofApp));
@@ -12,42 +12,74 @@ const passingMax = 18;
 
 const costOf = ({ task }: Call, budget: string): number => task.uses?.[budget] ?? 0;
 
-/** The costs of the runs that work at one moment don't exceed `concurrency`. */
+const stepCostOf = ({ task }: Call, budget: string): number => task.stepUses?.[budget] ?? 0;
+
+/** Divides the items of a budget with `per` by their tenants. */
+function byAccount<T extends { readonly call: Call }>(items: readonly T[], per: string | undefined): Iterable<T[]> {
+  return groupBy(items, ({ call }) => (per === undefined ? '' : call.task.labels!.tenant)).values();
+}
+
+/** The costs of the runs and steps that work at one moment don't exceed `concurrency`. */
 export function* checkConcurrency(notes: Notes): Generator<string> {
-  for (const [name, { concurrency }] of allBudgets) {
+  for (const [name, { concurrency, per }] of allBudgets) {
     if (concurrency === undefined) continue;
-    for (const open of concurrent(notes.works.filter(({ call }) => costOf(call, name) > 0))) {
-      const sum = open.reduce((sum, { call }) => sum + costOf(call, name), 0);
-      if (sum > concurrency)
-        yield `concurrency: ${sum} of ${concurrency} in ${name}: ${open.map(({ call }) => described(call)).join(', ')}`;
+    const heldBy = ({ call }: Work): number => costOf(call, name) + stepCostOf(call, name);
+    for (const works of byAccount(notes.works.filter(heldBy), per)) {
+      for (const open of concurrent(works)) {
+        const sum = open.reduce((sum, work) => sum + heldBy(work), 0);
+        if (sum > concurrency)
+          yield `concurrency: ${sum} of ${concurrency} in ${name}: ${open.map(({ call }) => described(call)).join(', ')}`;
+      }
     }
   }
 }
 
 /**
- * The costs of the attempts in any period don't exceed `rate`. A rate counts leases, and a start can come any time after
- * its lease. So this adds up the attempts whose leases were certainly stored within one period, and needs no grace.
+ * The costs of the attempts and tries in any period don't exceed `rate`. A start can come any time after its lease or its
+ * payment. So this adds up those that were certainly granted within one period, and needs no grace.
  */
 export function* checkRates(notes: Notes): Generator<string> {
-  for (const [name, { rate }] of allBudgets) {
+  for (const [name, { rate, per }] of allBudgets) {
     if (rate === undefined) continue;
-    const paying = payingCalls(notes, name);
-    for (const [i, first] of paying.entries()) {
-      const endMs = notes.leasedAfterMs(first) + rate.perMs - roundingMs;
-      const period = paying.slice(i, paying.findLastIndex(({ atMs }) => atMs < endMs) + 1);
-      const sum = period.reduce((sum, call) => sum + costOf(call, name), 0);
-      if (sum > rate.count)
-        yield `rate: ${sum} of ${rate.count} in ${name}, from ${described(first)} to ${described(period.at(-1)!)}`;
+    for (const spendings of byAccount(spendingsOf(notes, name), per)) {
+      for (const [i, first] of spendings.entries()) {
+        const endMs = first.afterMs + rate.perMs - roundingMs;
+        const period = spendings.slice(i).filter(({ beforeMs }) => beforeMs < endMs);
+        const sum = period.reduce((sum, { cost }) => sum + cost, 0);
+        if (sum > rate.count)
+          yield `rate: ${sum} of ${rate.count} in ${name}, from ${described(first.call)} to ${described(period.at(-1)!.call)}`;
+      }
     }
   }
 }
 
-/** In the order of their leases. A later call in an attempt with steps may be a resumption, which is free. */
-function payingCalls(notes: Notes, budget: string): Call[] {
-  const calls = notes.calls.filter((call) => costOf(call, budget) > 0);
-  return [...groupBy(calls, ({ run, attempt }) => `${run} ${attempt}`).values()]
-    .flatMap((ofAttempt) => (ofAttempt[0]!.task.wait === undefined ? ofAttempt : ofAttempt.slice(0, 1)))
+/** A cost that was granted between two times. */
+interface Spending {
+  readonly call: Call;
+  readonly cost: number;
+  readonly afterMs: number;
+  readonly beforeMs: number;
+}
+
+/** Sorted by `afterMs`. A later call in an attempt with steps may be a resumption, which is free. */
+function spendingsOf(notes: Notes, budget: string): Spending[] {
+  const calls = notes.calls.filter((call) => costOf(call, budget) > 0).sort((a, b) => a.lease - b.lease);
+  const starts = [...groupBy(calls, ({ run, attempt }) => `${run} ${attempt}`).values()]
+    .flatMap((ofAttempt) =>
+      ofAttempt[0]!.task.wait || ofAttempt[0]!.task.stepUses ? ofAttempt.slice(0, 1) : ofAttempt,
+    )
     .sort((a, b) => a.lease - b.lease);
+  // A lease was stored before the start of each later one, because they are all in the home shard.
+  const ofRuns = starts.map((call, i) => ({
+    ...{ call, cost: costOf(call, budget), afterMs: notes.leasedAfterMs(call) },
+    beforeMs: Math.min(...starts.slice(i).map(({ atMs }) => atMs)),
+  }));
+  const tries = notes.works.filter(({ call }) => stepCostOf(call, budget) > 0);
+  const ofSteps = tries.map(({ call, fromMs }, i) => ({
+    ...{ call, cost: stepCostOf(call, budget), beforeMs: fromMs },
+    afterMs: tries.slice(0, i).findLast((each) => each.call === call)?.toMs ?? notes.leasedAfterMs(call),
+  }));
+  return [...ofRuns, ...ofSteps].sort((a, b) => a.afterMs - b.afterMs);
 }
 
 /**

@@ -24,11 +24,15 @@ export function* brokenRules(notes: Notes, { areClocksRight, recallMs }: CheckOp
 /** How often the interesting cases occurred. */
 export function countsOf(notes: Notes): Record<string, number> {
   const ends = [...notes.ends.values()];
+  const tries = notes.works.filter(({ call }) => call.task.stepUses !== undefined);
+  const inPython = tries.filter(({ call }) => call.task.processor === 'python');
   return {
     starts: notes.calls.length,
     'ordered starts': notes.calls.filter(({ task }) => task.ordered).length,
     'replaced runs': ends.filter(({ run, state }) => state === 'CANCELLED' && notes.tasks.get(run)?.overlap).length,
     skips: notes.of('submitted').length - notes.created.length,
+    'paid tries': tries.length,
+    ...(inPython.length > 0 && { 'of them in Python': inPython.length }),
     'stored throttles': notes.of('throttle stored').length,
     'batches of several': notes.of('batch').filter(({ runs }) => runs.length > 1).length,
     'values of output': notes.of('output').length,

@@ -21,6 +21,7 @@ export const loadParts = [
   'batches',
   'output',
   'floods',
+  'payments',
   'splits',
 ] as const;
 export type LoadPart = (typeof loadParts)[number];
@@ -28,6 +29,8 @@ export type LoadPart = (typeof loadParts)[number];
 /** What survives a restart of the client. */
 export class LoadState {
   readonly parts: readonly LoadPart[];
+  /** The processors whose steps pay. */
+  readonly payers: readonly Task['processor'][];
   /** Set this after the last fault. The client then lets all runs end, and ends with a flood in the calm cluster. */
   isClosing = false;
   /** What the client waits for, once it is closing. */
@@ -38,8 +41,9 @@ export class LoadState {
   /** The runs with output, and the last cursor that their watcher has got. */
   readonly cursors: Map<string, string | undefined> = new Map();
 
-  constructor(parts: readonly LoadPart[]) {
+  constructor(parts: readonly LoadPart[], payers: readonly Task['processor'][] = ['pay']) {
     this.parts = parts;
+    this.payers = payers;
   }
 }
 
@@ -78,6 +82,7 @@ export class Load {
       this.#repeat('batches', 900, () => this.#batched()),
       this.#repeat('output', 1_000, () => this.#talking()),
       this.#repeat('floods', 8_000, () => this.#flood()),
+      this.#repeat('payments', 700, () => this.#paying()),
       this.#watchBacklog(),
       this.#state.parts.includes('splits') && this.#splitAndMerge(),
     ]);
@@ -85,7 +90,7 @@ export class Load {
     this.#witness.note({ type: 'faults', areOn: false });
     if (this.#state.parts.includes('floods')) await this.#flood();
     if (this.#state.parts.includes('output')) await this.#talk({ wait: 'sleep' });
-    // This run starts only if no lost lease has kept a part of a budget.
+    // This run starts only if no lost lease or payment has kept a part of a budget.
     void this.#submit({ processor: 'task', uses: { api: 5, pool: 3 } });
     await this.#awaitEnds();
     for (const run of this.#state.cursors.keys()) await this.#readWhole(run);
@@ -196,6 +201,22 @@ export class Load {
     }
   }
 
+  /** In a split app, the runs without `uses` are in all shards, and their steps pay in the home shard. */
+  #paying(): void {
+    const { payers } = this.#state;
+    const labels = { tenant: `tenant-${this.#upTo(this.#upTo(3))}` };
+    for (let i = this.#upTo(3); i > 0; i--) {
+      const costs = this.#pick<Partial<Task>>(
+        4,
+        { uses: { plan: 1 }, stepUses: { requests: 1 } },
+        { uses: { requests: 1 }, stepUses: { plan: 2 } },
+        { stepUses: { plan: 1, requests: 2 } },
+      ) ?? { stepUses: { pool: 2 } };
+      const processor = payers[this.#upTo(payers.length) - 1]!;
+      void this.#submit({ processor, labels, ...costs, fate: this.#pick(12, 'is cancelled') });
+    }
+  }
+
   #talking(): Promise<void> {
     return this.#talk({ fate: this.#pick(3, 'fails'), wait: this.#pick(2, 'sleep'), throttle: this.#throttle(10) });
   }
@@ -232,7 +253,7 @@ export class Load {
   /** Resolves with the run's id, or with undefined if the call has failed. */
   #submit(draft: Draft, more: object = {}): Promise<string | undefined> {
     const task: Task = { app: 'calls', workMs: this.#upTo(120), ...draft, number: ++this.#state.tasks };
-    const { app, number, workMs, fate, wait, throttle, role, ...settings } = task;
+    const { app, number, workMs, fate, wait, throttle, role, stepUses, ...settings } = task;
     const retry = { attemptsMax: 20, delaysMs: [this.#upTo(400)] };
     const askedMs = this.#witness.nowMs();
     const answer = this.#client.runs.submit(app, { ...settings, arguments: { ...task }, retry, ...more });

@@ -130,9 +130,9 @@ export class Notes {
    * fails the attempts that store steps or output.
    */
   isDisturbed(run: string): boolean {
-    const { wait, processor } = this.tasks.get(run)!;
+    const { wait, processor, stepUses } = this.tasks.get(run)!;
     const isHit = (call: Call): boolean => call.run === run && !this.isCalm(call.atMs, call.atMs + callMsMax);
-    const stores = wait !== undefined || processor === 'talk';
+    const stores = wait !== undefined || stepUses !== undefined || processor === 'talk';
     return this.ends.get(run)!.interruptions > 0 || (stores && this.calls.some(isHit));
   }
 

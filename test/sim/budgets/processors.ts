@@ -8,6 +8,7 @@ import {
   NonRetryable,
   type ProcessorContext,
   type RunContext,
+  type StepInfo,
   Throttled,
   Worker,
 } from '../../../src/worker/worker.js';
@@ -29,6 +30,7 @@ export function createWorkers(servers: Servers, runtime: Runtime, witness: Witne
     other: task,
     plain: task,
     talk: (given: Task, context: ProcessorContext) => service.talk(given, context),
+    pay: (given: Task, context: ProcessorContext) => service.pay(given, context),
     batch: {
       batch: { size: batchSize, waitMs: 80 },
       run: (tasks: Task[], contexts: readonly RunContext[]) => service.batch(tasks, contexts),
@@ -86,6 +88,19 @@ class Processors {
     await Promise.allSettled(contexts.map((context, i) => this.#work(tasks[i]!.workMs, context, context.signal)));
     if (throws) throw new Error('the batch has failed');
     return tasks.map((task, i) => this.#throttleOf(task, contexts[i]!) ?? failureOf(task, contexts[i]!) ?? task.number);
+  }
+
+  /** The second step fails once in each process. */
+  async pay(task: Task, context: ProcessorContext): Promise<number> {
+    this.#called(task, context);
+    for (const name of ['first', 'second']) {
+      const work = async ({ signal }: StepInfo): Promise<void> => {
+        await this.#work(task.workMs, context, signal);
+        if (name === 'second' && isNew(this.#stumbled, context.runId)) throw new Error('the step has failed');
+      };
+      await context.step(name, work, { uses: task.stepUses, retry: { attemptsMax: 100, delaysMs: [50] } });
+    }
+    return task.number;
   }
 
   /** Emits the parts that `partsOf` in output-rules.ts lists. The second step fails once in each process. */

@@ -5,6 +5,7 @@ export const apps = ['calls', 'turns'] as const;
 export type App = (typeof apps)[number];
 
 interface Limits {
+  readonly per?: 'tenant';
   readonly rate?: { readonly count: number; readonly perMs: number };
   readonly concurrency?: number;
 }
@@ -16,6 +17,8 @@ export const budgets: Readonly<Record<App, Readonly<Record<string, Limits>>>> = 
     pool: { concurrency: 3 },
     // This window outlasts a restart.
     quota: { rate: { count: 6, perMs: 5_000 } },
+    plan: { per: 'tenant', concurrency: 2 },
+    requests: { per: 'tenant', rate: { count: 6, perMs: 2_000 } },
   },
   turns: {
     tokens: { rate: { count: 4, perMs: 160 } },
@@ -28,12 +31,15 @@ export interface Task {
   /** Grows with each submission, and is the run's result. A child has the negative number of its caller. */
   readonly number: number;
   readonly app: App;
-  /** `task`, `other` and `plain` have the same code. */
-  readonly processor: 'task' | 'other' | 'plain' | 'batch' | 'talk';
+  /** `task`, `other` and `plain` have the same code. `python` is `pay` in scripts/budgets/paying-worker.py. */
+  readonly processor: 'task' | 'other' | 'plain' | 'batch' | 'talk' | 'pay' | 'python';
+  readonly labels?: { readonly tenant: string };
   readonly key?: string;
   readonly ordered?: true;
   readonly overlap?: 'cancel-previous' | 'skip';
   readonly uses?: Readonly<Record<string, number>>;
+  /** For `pay` and `python`, which work only in steps: what each try pays. */
+  readonly stepUses?: Readonly<Record<string, number>>;
   readonly workMs: number;
   /** `fails` and `fails its batch` concern only the first attempt. */
   readonly fate?: 'fails' | 'fails its batch' | 'dies' | 'is cancelled' | undefined;
