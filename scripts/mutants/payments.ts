@@ -75,3 +75,17 @@ export const paymentMutants: readonly MutantList[] = [
   ]),
   among(['used', 'steps'], 'a repeated correction changes nothing', [payments, 'before.set(name, cost);', '']),
 ].map((list) => ({ ...list, subject: 'payments' }));
+
+/** Seeds rarely load a checkpoint while a step is at work, or end a lease in the turn of a withdrawal. */
+export const rarePaymentMutants: MutantList = {
+  subject: 'payments',
+  simulation: 'payments-tests',
+  seeds: 1,
+  mutants: [
+    {
+      name: 'a checkpoint has the payments',
+      edits: [[payments, 'yield { appId, name, payers: saved,', 'void { appId, name, payers: saved,']],
+    },
+    { name: 'a report does not overtake a withdrawal', edits: [[payments, 'payment.isWithdrawn === true', 'false']] },
+  ],
+};

@@ -45,7 +45,7 @@ import { lingeringMutants } from './lingering.js';
 import { logMutants } from './log.js';
 import type { Mutant, MutantList } from './mutant.js';
 import { pauseMutants } from './pauses.js';
-import { paymentMutants } from './payments.js';
+import { paymentMutants, rarePaymentMutants } from './payments.js';
 import { policiesMutants } from './policies.js';
 import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
@@ -103,6 +103,7 @@ const lists: readonly MutantList[] = [
   stepsMutants,
   ...togetherMutants,
   ...paymentMutants,
+  rarePaymentMutants,
   policiesMutants,
   badWorkersMutants,
   adoptionMutants,
