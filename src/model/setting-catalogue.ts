@@ -209,8 +209,8 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     httpHelp: 'Other apps whose jobs may run after this job and read its results' },
 
   /**
-   * Names with values, such as `{ tenant: 'acme' }`, by which `runs.search` and `bulk.runs` find runs. They don't affect
-   * when or where a run executes. At most 8. A name has 1 to 64 bytes, without `=` or `,`, and a value has 1 to 128
+   * Names with values, such as `{ tenant: 'acme' }`, by which `runs.search` and `bulk.runs` find runs. A budget with
+   * `per` limits each value of one label. At most 8. A name has 1 to 64 bytes, without `=` or `,`, and a value has 1 to 128
    * bytes. Neither may have control characters.
    *
    * A job's runs, a run's parts and a dead letter's replay have the same labels. A child has its caller's labels, and

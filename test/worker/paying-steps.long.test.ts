@@ -293,3 +293,20 @@ t.test("a throttle of a budget with per holds only the thrower's tenant in its w
     t.same(executions, ['acme', 'acme', 'other', 'other goes on']);
   }),
 );
+
+t.test('a step that has lost a race holds its concurrency until it ends, for at most 10 s', (t) =>
+  onStage(async ({ client: { runs, budgets }, worker, elapse, now }) => {
+    const peak = new Peak();
+    await budgets.put('a', 'ai', { concurrency: 1 });
+    await worker({
+      flow: (ms: number, { step, sleep }) =>
+        Promise.race([step('slow', () => peak.during(elapse(ms)), { uses }), sleep('deadline', 500)]),
+    });
+    const run = async (ms: number) => runs.result((await runs.submit('a', { processor: 'flow', arguments: ms })).id);
+    for (const ms of [6_000, 6_000]) t.match(await run(ms), succeeded);
+    t.equal(peak.most, 1);
+    const beganMs = now();
+    await run(minuteMs);
+    t.ok(now() - beganMs < 15_000);
+  }),
+);

@@ -195,8 +195,9 @@ export class Attempt extends DispatchedLease {
     const error = execution?.returned();
     this.#flow?.writeRepeated();
     const cleaned = this.cleanUp();
-    if (error === undefined && cleaned === undefined) return undefined;
-    return Promise.resolve(cleaned).then(() => (error === undefined ? this.output?.takeFailure() : { error }));
+    const paid = execution?.tries.paidEnded();
+    if (error === undefined && cleaned === undefined && paid === undefined) return undefined;
+    return Promise.all([cleaned, paid]).then(() => (error === undefined ? this.output?.takeFailure() : { error }));
   }
 
   /**

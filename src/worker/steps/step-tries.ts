@@ -20,6 +20,9 @@ import type { StepWork } from './step-requests.js';
 
 const { StepKind } = taskd;
 
+/** How long a paid try may take to obey its signal after the processor has returned. */
+const paidGraceMs = 10_000;
+
 export class StepTries {
   /** Why the signals of steps are aborted. */
   abortReason: Error | undefined;
@@ -28,6 +31,9 @@ export class StepTries {
   readonly #core: Shared['core'];
   #throttle: EarlyThrottle | undefined;
   #hasThrottledStep = false;
+  /** The number of executing tries that have paid, and what to call when none is left. */
+  #paidTries = 0;
+  #onPaidEnded: (() => void) | undefined;
 
   constructor(shared: Shared) {
     this.#shared = shared;
@@ -39,6 +45,21 @@ export class StepTries {
   longestThrottle(): EarlyThrottle | undefined {
     if (this.#hasThrottledStep) this.#throttle!.knownEntries = this.#core.known;
     return this.#throttle;
+  }
+
+  /**
+   * Call this when the processor has returned. A report ends all payments, so it must wait for the paid tries that have
+   * lost a race. Undefined if none executes.
+   */
+  paidEnded(): Promise<void> | undefined {
+    if (this.#paidTries === 0) return undefined;
+    return new Promise((resolve) => {
+      const timer = this.#shared.clock.timer(paidGraceMs, resolve);
+      this.#onPaidEnded = () => {
+        timer.cancel();
+        resolve();
+      };
+    });
   }
 
   /**
@@ -55,12 +76,16 @@ export class StepTries {
     if (work.uses !== undefined) {
       begun.paid = { uses: work.uses, correct: (used) => link.payments().correct(ask.name, used) };
       link.payments().begin(ask.name);
+      this.#paidTries++;
     }
     const call = (): Promise<unknown> => inScope(begun, () => callAsStep(work.fn, this.#infoOf(ask, begun)));
     const beganMs = clock.monotonicMs();
     const ended = (value: unknown, failure?: { readonly error: unknown }): void => {
       const ranMs = Math.round(clock.monotonicMs() - beganMs);
-      if (work.uses !== undefined) link.payments().end(ask.name);
+      if (work.uses !== undefined) {
+        link.payments().end(ask.name);
+        if (--this.#paidTries === 0) this.#onPaidEnded?.();
+      }
       // The function may have caught the rejection of its call, so its value may not be the real one.
       failure ??= this.#shared.broken ? { error: this.#shared.broken } : attempt.output?.takeUnseen();
       try {

@@ -22,13 +22,20 @@ async function open(t: Test, app: string, limits: object) {
     const { id } = (await ask('POST', `/apps/${app}/workers`, { body })).body;
     const logOut = () => ask('DELETE', `/workers/${id}`);
     t.teardown(logOut);
+    const post = (name: string, { leaseToken }: Taken, body: object = {}) =>
+      ask('POST', `/workers/${id}/${name}`, { body: { leaseToken, ...body } });
+    /** Repeats `starts` while it waits, because a slow disk can delay the end of the payment before it. */
+    const start = async (run: Taken, body: object): ReturnType<typeof post> => {
+      const answer = await post('starts', run, body);
+      return answer.body.isWaiting ? start(run, body) : answer;
+    };
     return {
       id,
       logOut,
+      post,
+      start,
       take: async (body: object = {}): Promise<[Taken, ...Taken[]]> =>
         (await ask('POST', `/workers/${id}/take`, { body })).body.runs,
-      post: (name: string, { leaseToken }: Taken, body: object = {}) =>
-        ask('POST', `/workers/${id}/${name}`, { body: { leaseToken, ...body } }),
     };
   };
   return { put, budget, submit, login };
@@ -56,15 +63,15 @@ t.test('each try pays once, and a long wait needs no slot and no attempt', async
 
 t.test('a try holds its concurrency until it is stored, ends, or loses its worker', async (t) => {
   const { budget, submit, login } = await open(t, 'ends', { concurrency: 1 });
-  const { take, post, logOut } = await login();
+  const { take, post, start, logOut } = await login();
   await submit();
   const [run] = await take();
   t.match(await post('starts', run, { name: 'a', uses }), begins);
-  const second = post('starts', run, { name: 'b', uses });
+  const second = start(run, { name: 'b', uses });
   await post('steps', run, { name: 'a' });
   t.match(await second, begins);
   t.match(await post('payments', run, { name: 'b', ends: true }), { status: 204 });
-  t.match(await post('starts', run, { name: 'c', uses }), begins);
+  t.match(await start(run, { name: 'c', uses }), begins);
   await logOut();
   t.match(await budget(), { inUse: 0 });
 });
@@ -89,12 +96,12 @@ t.test('a try that has begun stays paid at the next login, which corrects and en
   await old.post('starts', run, { name: 'a', uses: { model: 3 } });
   // The answer to this one is lost.
   await old.post('starts', run, { name: 'b', uses: { model: 2 } });
-  const { post } = await login({ resumes: { id: old.id, running: [run.leaseToken] } });
-  t.match(await post('starts', run, { name: 'b', uses: { model: 2 } }), begins);
+  const { post, start } = await login({ resumes: { id: old.id, running: [run.leaseToken] } });
+  t.match(await start(run, { name: 'b', uses: { model: 2 } }), begins);
   t.match(await budget(), { inUse: 5, spent: 5 });
   t.match(await post('payments', run, { name: 'a', used: { model: 30 } }), { status: 204 });
   await post('steps', run, { name: 'a' });
-  t.match(await post('starts', run, { name: 'c', uses }), begins);
+  t.match(await start(run, { name: 'c', uses }), begins);
   t.match(await budget(), { inUse: 3, spent: 33 });
 });
 

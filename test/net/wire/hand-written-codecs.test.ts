@@ -101,9 +101,10 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   t.strictSame(notRead('RunLeased', read('RunLeased', readLeased, leased), leased), []);
   t.strictSame(
     notRead('RunReport', read('RunReport', readReport, report), { ...report, resultArtifact: report.artifact }),
-    ['unfit', 'delayByRule', 'errorCopy'],
-    'replay ignores these',
+    ['unfit', 'delayByRule', 'errorCopy', 'awaitedStep'],
+    'replay ignores these, but for the last, which it decodes',
   );
+  t.match(report.awaitedStep, sample('AwaitedStep'));
 });
 
 t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {

@@ -80,7 +80,14 @@ export class FakeJournal {
 
   start(flow: Flow): Executed {
     const { entries, originMs, isCancelled, seenEntries, busyMs } = this;
-    const journal = { length: entries.length, originRun: 5, originMs, isCancelled, seenEntries, busyMs };
+    const journal = {
+      length: entries.length,
+      originRun: 5,
+      originMs,
+      isCancelled,
+      busyMs,
+      ...(entries.length > 0 && { seenEntries }),
+    };
     const attempt = new Attempt(
       taskd.Dispatch.create({ run: 5, token: 6, journal }),
       3,

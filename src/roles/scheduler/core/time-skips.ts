@@ -42,17 +42,33 @@ export class TimeSkips {
     this.#state.skipsTime = true;
   }
 
-  /** True if a run has a lease, or may get one as soon as a connected worker has answered. */
+  /** True if a run has a lease and doesn't only wait to pay, or may get one as soon as a connected worker has answered. */
   get isAtWork(): boolean {
     const { apps } = this.#state.queues;
     const { sessions, monoMs } = this.#owner;
-    for (const { counts } of apps.values())
-      if (counts[RunState.RUNNING]! + counts[RunState.CANCELLING]! > 0) return true;
+    let leases = 0;
+    for (const { counts } of apps.values()) leases += counts[RunState.RUNNING]! + counts[RunState.CANCELLING]!;
+    if (leases > 0 && leases > this.#leasesThatWaitToPay()) return true;
     for (const session of sessions.attached()) {
       const hasReady = (apps.get(session.info.appId)?.counts[RunState.READY] ?? 0) > 0;
       if (hasReady && !session.isDraining && !sessions.isResponsive(session, monoMs)) return true;
     }
     return false;
+  }
+
+  /** Counts the leases of batches that wait for budgets. A skip would end those with a timeout, so they don't count. */
+  #leasesThatWaitToPay(): number {
+    const { runs, queues, specs, payments } = this.#state;
+    const { sessions, starts } = this.#owner;
+    let count = 0;
+    for (const session of sessions.attached()) {
+      for (const row of session.info.batches?.length ? session.leases.rows(runs) : []) {
+        const waits = session.batchOf(queues.of(row))?.isWaiting === true && starts.isWaiting(row);
+        const isPaid = payments.chargesOf(runs.lease.get(row)).length > 0;
+        if (waits && !isPaid && specs.at(runs.spec.get(row)).timeoutMs === 0) count++;
+      }
+    }
+    return count;
   }
 
   /** Call this only while `isAtWork` is false, and move the wall clock by the same amount. */

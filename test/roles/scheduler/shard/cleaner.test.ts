@@ -111,6 +111,7 @@ t.test('a new owner writes no checkpoint if a trim would free nothing', async (t
   await rig.stopScheduler();
   await rig.startScheduler('node-3');
   await rig.client().apps.stats('shop');
+  // Real time: nothing shows that the cleaner has decided against a checkpoint.
   await elapse(10 * eager.checkMs);
   t.equal(await checkpoints(), 1);
   await rig.close();

@@ -275,12 +275,12 @@ export class PaymentDesk {
    * True if a PAY may have a payment that exists. Only one that this owner has granted, and still counts as starting, is
    * sure to fit into the rates now.
    */
-  #covers(app: App, { holding }: Payment, { uses }: taskd.PaymentRequest): boolean {
+  #covers(app: App, { holding, offset }: Payment, { uses }: taskd.PaymentRequest): boolean {
     const { charges } = holding;
     const isSame = ({ budget, cost }: Charge, i: number): boolean =>
       budget.name === uses[i]!.name && cost === uses[i]!.cost;
     if (!holding.isUnstarted || charges.length !== uses.length || !charges.every(isSame)) return false;
-    return !this.#isThrottled(app, charges);
+    return !this.#isOvertaken(app, charges, offset);
   }
 
   /** Refuses the ask, or puts it into its lane. Withdraws a payment that was made for it, but can't be used. */
@@ -461,7 +461,7 @@ export class PaymentDesk {
     return throttles !== undefined && charges.some(({ budget }) => throttles.budget.has(budget.throttleName));
   }
 
-  /** True if stricter limits or a throttle have reached the log before the payment. */
+  /** True if stricter limits or a throttle have reached the log since the offset at which a payment was granted. */
   #isOvertaken(app: App, charges: readonly Charge[], decidedAt: number): boolean {
     return this.#isThrottled(app, charges) || charges.some(({ budget }) => budget.limitedAt >= decidedAt);
   }

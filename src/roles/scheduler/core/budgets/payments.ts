@@ -21,6 +21,7 @@ interface PaymentState {
   readonly journals: Journals;
   readonly logClock: LogClock;
   readonly accounts: Accounts;
+  readonly nextOffset: number;
   readonly budgets: { paidByAttempt(row: number): Pick<Holding, 'charges' | 'paidMs'>; loaded(): Sliced };
 }
 
@@ -35,6 +36,8 @@ export interface Payment {
   /** The number of its leases in this shard that are valid. */
   leases: number;
   readonly holding: Holding;
+  /** The offset of the record that has made it. For one from a checkpoint, a later offset. */
+  readonly offset: number;
   /** What counts for the rates that were corrected, by the budget's name. */
   used: Map<string, number> | undefined;
   /** True once this owner has received its WITHDRAW. The end of its lease may reach the log before that record does. */
@@ -199,7 +202,16 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
     const key = paymentKey(payers[0]!, name);
     const former = this.#byKey.get(key);
     if (former !== undefined) this.#end(former, false);
-    const payment: Payment = { key, appId, name, payers, leases: 0, holding, used: undefined };
+    const payment: Payment = {
+      key,
+      appId,
+      name,
+      payers,
+      leases: 0,
+      holding,
+      offset: this.#state.nextOffset,
+      used: undefined,
+    };
     this.#byKey.set(key, payment);
     if (payers[0]!.shard != null) this.foreign.add(payment);
     for (const payer of payers) {

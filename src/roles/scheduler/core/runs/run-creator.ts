@@ -2,6 +2,7 @@ import { digestsIn } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { inEnglish } from '../../../../base/reason-sentences.js';
+import { byName, labelValue } from '../../../../model/labels.js';
 import { hasParts } from '../../../../model/policy-rules.js';
 import {
   replayRulesBackfills,
@@ -183,12 +184,28 @@ export class RunCreator {
     const { runs, traces } = this.#state;
     const id = runs.id.get(row);
     if (!this.#addKey(key, id, appendMs)) return tooManyKeys;
-    this.#applyLabels(row, record.value!);
+    this.#relabel(row, record.value!);
     this.#mention(id, record.value!, appendMs);
     traces.ended(id);
     traces.add(id, record.value!, this.#submit.traceparent);
     this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
     return undefined;
+  }
+
+  /** Gives a waiting run the labels of an update. It keeps those that its budgets need, unless the update has them too. */
+  #relabel(row: number, value: Uint8Array): void {
+    const { runs, queues, budgets } = this.#state;
+    const queue = queues.of(row);
+    const needed = budgets.usesOf(row).flatMap(({ name }) => queue.app.budgets.get(name)?.per || []);
+    const kept = needed.length === 0 ? [] : runs.terms.labelsOf(row).filter(({ name }) => needed.includes(name!));
+    const labels = this.#applyLabels(row, value)?.labels;
+    if (labels === undefined) return;
+    const lacked = kept.filter(({ name }) => labelValue(labels, name!) === undefined);
+    if (lacked.length > 0) runs.terms.setLabels(row, [...labels, ...lacked].sort(byName));
+    const isMoved = kept.some(({ name, value: before }) => (labelValue(labels, name!) ?? before) !== before);
+    if (!isMoved || queues.values.of(row) === undefined) return;
+    queue.remove(runs, row);
+    queue.push(runs, row);
   }
 
   /** Makes a RunSubmit a duplicate of its rival `run`. Returns the reason if that is impossible. */

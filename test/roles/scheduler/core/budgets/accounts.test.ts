@@ -200,3 +200,17 @@ t.test('random work keeps each limit, and every run ends', async (t) => {
     );
   }
 });
+
+t.test(
+  'a debounced update moves its run to the new value, and leaves it the label that its budget needs',
+  async (t) => {
+    const shard = new Shard({ plan: { per, concurrency: 1 } });
+    const debounce = { key: 'd', delayMs: 0 };
+    const first = shard.submitFor('full', plan);
+    const run = shard.submitFor('full', plan, { debounce });
+    shard.submit({}, { debounce, policy: { labels: [{ name: 'other', value: 'x' }] } });
+    t.match(shard.waitsFor(run), /"plan" for "full"/);
+    shard.submitFor('idle', plan, { debounce });
+    t.same(shard.started(), [first, run]);
+  },
+);

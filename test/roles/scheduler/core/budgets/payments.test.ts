@@ -269,3 +269,26 @@ t.test('bad requests are refused by name', async (t) => {
   shard.session = shard.worker('stranger', { appId: appId + 1 });
   t.equal(shard.ask('PAY', run, { db: 1 })(), 'the lease has ended');
 });
+
+t.test('a step that its lease has paid waits again if the limit was lowered since', async (t) => {
+  const shard = new Desk({ db: { concurrency: 2 } });
+  const runs = [shard.leased(), shard.leased()];
+  for (const run of runs) shard.suspendFor(run, { db: 1 });
+  t.same(shard.started(), runs);
+  shard.put('db', { concurrency: 1 });
+  const answers = runs.map((run) => shard.ask('PAY', run, { db: 1 }));
+  t.same(
+    answers.map((answer) => answer()),
+    ['done', 'waits'],
+  );
+});
+
+t.test('a test server may skip time while a batch only waits to pay', async (t) => {
+  const shard = new Desk({ api: perMinute(1) }, { announces: true, batches: [{ processor: 'p', size: 1, waitMs: 0 }] });
+  const [paid, waiting] = [shard.leased(), shard.leased()];
+  for (const run of [paid, waiting]) shard.ask('PAY', run, { api: 1 }, { name: 'p', isBatch: true });
+  t.ok(shard.core.skips.isAtWork);
+  shard.ask('BEGIN', paid, {}, { name: 'p' });
+  shard.end(paid);
+  t.notOk(shard.core.skips.isAtWork);
+});
