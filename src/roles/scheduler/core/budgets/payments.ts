@@ -140,7 +140,8 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
 
   /** Call this before the run loses the lease's token. */
   leaseEnded(row: number, isUnstarted: boolean): void {
-    if (this.#usedByAttempts.size > 0 && !this.#state.journals.isResumed(row)) this.#usedByAttempts.delete(row);
+    // Whether a run with a journal resumes its attempt is known only at its next lease.
+    if (this.#usedByAttempts.size > 0 && this.#state.journals.of(row) === undefined) this.#usedByAttempts.delete(row);
     if (this.#byToken.size === 0) return;
     const token = this.#state.runs.lease.get(row);
     const payments = this.#byToken.get(token) ?? [];
