@@ -12,6 +12,7 @@ import { setTimeout as elapse } from 'node:timers/promises';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 import { freePort, runProgram, startTaskd } from '../programs.js';
+import { until } from '../until.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { appName, fill, jobApps, largeApp, type Sizes, sizesOf } from './scale-data.js';
 import { executeFlows } from './sleeping-flows.js';
@@ -34,6 +35,8 @@ const lists: Readonly<Record<string, string>> = {
 };
 /** Number of apps whose statistics the console's overview loads. */
 const overviewApps = 30;
+
+const startMsMax = 120_000;
 
 const flowsOf = (size: number): number => Math.round(100_000 * size);
 
@@ -120,7 +123,7 @@ async function measure(size: number): Promise<Figures> {
   let server = await startTaskd(argv);
   try {
     await executeFlows(server.listen, largeApp, flowsOf(size));
-    const dueMs = await fill(server.listen, sizes, 12_000 + sizes.jobs / 7 + flowsOf(size) / 10);
+    const dueMs = await fill(server.listen, sizes, 12_000 + sizes.jobs / 7 + flowsOf(size) * 0.7);
     const fillMb = peakMb(server.program.pid);
     await server.program.stop('SIGKILL');
     const killedMs = performance.now();
@@ -128,7 +131,9 @@ async function measure(size: number): Promise<Figures> {
     const { listen: servers, program } = server;
     const client = new TaskdClient({ servers });
     try {
-      await Promise.all(jobApps.map((app) => client.apps.stats(app)));
+      const isLoaded = (): Promise<boolean> =>
+        Promise.all(jobApps.map((app) => client.apps.stats(app))).then(() => true);
+      await until('the shards were loaded', isLoaded, startMsMax);
       const startMs = performance.now() - killedMs;
       return {
         startMs,

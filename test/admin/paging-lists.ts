@@ -53,6 +53,19 @@ export const lists: Readonly<Record<string, (scene: Scene) => Promise<Listing>>>
     };
   },
 
+  async 'values of a budget'({ client: { budgets }, rig, app, count }) {
+    const [after, ...expected] = names('tenant&', count + 1) as [string, ...string[]];
+    await budgets.put(app, 'plan', { per: 'tenant', concurrency: 1 });
+    await Promise.all([after, ...expected].map((value) => budgets.put(app, 'plan', { for: value, concurrency: 2 })));
+    const path = `/apps/${app}/budgets/plan/values`;
+    return {
+      expected,
+      field: 'for',
+      whole: { 'HTTP listBudgetValues': () => rig.pages(path, 'values', 'after', { after }) },
+      limited: { 'budgets.values': async (limit) => (await budgets.values(app, 'plan', { after, limit })).values },
+    };
+  },
+
   async 'found jobs of one app'(scene) {
     const { client, rig, app } = scene;
     const search = { app, text: 'wanted' };

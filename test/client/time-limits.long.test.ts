@@ -103,6 +103,7 @@ const fixed: Record<number, Calls> = {
     'apps.stats': (c) => c.apps.stats(app),
     'budgets.list': (c) => c.budgets.list(app),
     'budgets.get': (c) => c.budgets.get(app, 'api'),
+    'budgets.values': (c) => c.budgets.values(app, 'api'),
     'calendars.list': (c) => c.calendars.list(app),
     'calendars.get': (c) => c.calendars.get(app, 'days'),
     'bulk.jobs': (c) => c.bulk.jobs(app, 'pause'),

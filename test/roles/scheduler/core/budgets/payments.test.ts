@@ -292,3 +292,16 @@ t.test('a test server may skip time while a batch only waits to pay', async (t) 
   shard.end(paid);
   t.notOk(shard.core.skips.isAtWork);
 });
+
+t.test('an attempt that pays its rate again forgets its corrections', async (t) => {
+  const shard = new Desk({ tokens: perMinute(100) });
+  const run = shard.leased({ tokens: 8 });
+  shard.ask('CORRECT', run, { tokens: 3 }, { name: '' });
+  shard.end(run, { outcome: Outcome.OUTCOME_SUSPENDED });
+  shard.started();
+  shard.end(run, { outcome: Outcome.OUTCOME_FAILED, throttle: '', retryAfterMs: 100 });
+  shard.wait(100);
+  t.same(shard.started(), [run]);
+  shard.ask('CORRECT', run, { tokens: 3 }, { name: '' });
+  t.equal(shard.budget('tokens').spent, 6);
+});
