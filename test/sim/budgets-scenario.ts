@@ -25,11 +25,12 @@ const settleMs = 180_000;
 /** Longer than the slowest message of `speeds`. */
 const recallMs = 250;
 
-/** Each seed has three parts of the load, which keeps it cheap. Every second one also splits the apps. */
+/** Each seed has three parts of the load, which keeps it cheap. Every second one also splits the apps, and every third has payments. */
 function partsOf(seed: number): LoadPart[] {
   const random = new SeededRandom(seed).fork();
   const parts = loadParts.filter((part) => part !== 'splits');
   while (parts.length > 3) parts.splice(random.below(parts.length), 1);
+  if (seed % 3 === 0 && !parts.includes('payments')) parts.push('payments');
   return seed % 2 === 0 ? [...parts, 'splits'] : parts;
 }
 

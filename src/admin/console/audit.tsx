@@ -112,9 +112,8 @@ function Subject({ of: { action, app, name, run, before, after } }: { of: AuditE
   return (
     <span>
       <a href={linkTo(isJob ? ['apps', app, 'jobs', name] : ['apps', app, run === null ? 'settings' : 'runs'])}>
-        {label}
+        {typeof value === 'string' ? `${label} ${text('forValue', plainText(value))}` : label}
       </a>{' '}
-      {typeof value === 'string' && text('forValue', plainText(value))}
       {run !== null && <RunLink id={run} />}
     </span>
   );

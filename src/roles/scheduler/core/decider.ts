@@ -71,7 +71,7 @@ export class Decider {
     this.#leasesLeft = shortage?.leases ?? Number.POSITIVE_INFINITY;
     this.#owner.heldRuns.review(shortage?.memory?.level ?? MemoryLevel.ENOUGH, monoMs);
     this.#owner.avoidance.health.review(monoMs);
-    this.#state.budgets.noteStarts((row) => this.#owner.starts.isWaiting(row));
+    this.#state.budgets.noteStarts((row) => this.#holdsRates(row));
     this.#owner.budgetTurns.review();
     this.#owner.payments.decide();
     this.#lease();
@@ -103,6 +103,16 @@ export class Decider {
   drop(): void {
     this.#jobs.drop();
     this.#splitter.drop();
+  }
+
+  /**
+   * True if the lease's rates still count as starting. Those of a batch that waits to pay don't, because the batch could
+   * wait for ever for the room that they take.
+   */
+  #holdsRates(row: number): boolean {
+    const { runs, queues } = this.#state;
+    const { starts, sessions } = this.#owner;
+    return starts.isWaiting(row) && !sessions.at(runs.holder.get(row))?.batchOf(queues.of(row))?.isWaiting;
   }
 
   /** Jobs get as many steps as a batch has room for their fires. */

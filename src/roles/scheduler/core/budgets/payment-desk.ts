@@ -440,6 +440,8 @@ export class PaymentDesk {
   #countBatch({ request: { session, message, payers } }: Ask, change: 1 | -1): void {
     if (!message.isBatch || payers[0]!.shard != null) return;
     session.batchWaits(message.name, change);
+    // The next `decide` stops counting the rates of its runs as starting.
+    if (change === 1) this.#decisions.leaveWork();
     this.#sessions.makeAvailable(session, this.#state.logClock.monoMs);
   }
 

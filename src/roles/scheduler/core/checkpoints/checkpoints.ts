@@ -35,7 +35,14 @@ const partEntriesMax = 256;
 const wholeFields = ['shard', 'runs', 'debounceUpdates', 'duplicateStates', 'calls', 'order'] as const;
 const isWhole = (field: Field): boolean => (wholeFields as readonly Field[]).includes(field);
 
-type Part = Required<Omit<taskd.SavedState.$Properties, '$unknowns'>>;
+/** The entries of these sections stay encoded: see `PackedState`. */
+const packedFields = ['journals', 'outputs'] as const;
+const isPacked = (field: Field): boolean => (packedFields as readonly Field[]).includes(field);
+
+type Part = Required<
+  Omit<taskd.SavedState.$Properties, '$unknowns' | (typeof packedFields)[number]> &
+    Omit<taskd.PackedState.$Properties, '$unknowns'>
+>;
 type Field = keyof Part;
 type Entry<F extends Field, Value = NonNullable<Part[F]>> = F extends (typeof wholeFields)[number]
   ? Value
@@ -122,7 +129,9 @@ export class Checkpoints {
       let size = 0;
       const endPart = (): void => {
         const part = { [field]: isWhole(field) ? entries[0] : entries };
-        add(taskd.SavedStates.encode({ parts: [part] }, writer.reset()).finish());
+        if (isPacked(field)) taskd.PackedStates.encode({ parts: [part] }, writer.reset());
+        else taskd.SavedStates.encode({ parts: [part] }, writer.reset());
+        add(writer.finish());
         [entries, size] = [[], 0];
       };
       for (const entry of section.saved(rows)) {
@@ -147,7 +156,10 @@ export class Checkpoints {
     const loading: Loading = { monoMs, indexes: { queue: [0], spec: [0], policy: [0], worker: [0], job: [0] } };
     const { bytes } = pieces;
     while (pieces.bytes > 0) {
-      this.#restore(taskd.SavedState.decode(takePart(pieces)), loading);
+      const part = takePart(pieces);
+      const packed = taskd.PackedState.decode(part);
+      const hasPacked = packedFields.some((field) => packed[field].length > 0);
+      this.#restore(hasPacked ? packed : taskd.SavedState.decode(part), loading);
       onPart?.(1 - pieces.bytes / bytes);
       yield;
     }
@@ -166,7 +178,7 @@ export class Checkpoints {
     atOnce(this.loading(new ByteQueue([bytes].flat()), monoMs));
   }
 
-  #restore(part: taskd.SavedState, loading: Loading): void {
+  #restore(part: Partial<Record<Field, unknown>>, loading: Loading): void {
     for (const [field, section] of this.#sections) {
       const value = part[field];
       if (value == null || (Array.isArray(value) && value.length === 0)) continue;

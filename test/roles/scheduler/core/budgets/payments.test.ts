@@ -305,3 +305,11 @@ t.test('an attempt that pays its rate again forgets its corrections', async (t) 
   shard.ask('CORRECT', run, { tokens: 3 }, { name: '' });
   t.equal(shard.budget('tokens').spent, 6);
 });
+
+t.test('a batch does not wait for ever for the rate that its own run has taken', async (t) => {
+  const shard = new Desk({ api: perSecond(8) }, { announces: true, batches: [{ processor: 'p', size: 1, waitMs: 0 }] });
+  const answer = shard.ask('PAY', shard.leased({ api: 3 }), { api: 6 }, { name: 'p', isBatch: true });
+  t.equal(answer(), 'waits');
+  shard.wait(1_000);
+  t.equal(answer(), 'done');
+});
