@@ -25,7 +25,10 @@ export interface Clock {
   suspendedMs?(): number;
   /** How far a test has moved `wallMs` ahead on purpose. Only the clock of a test server has this. */
   readonly skippedMs?: number;
-  /** Only a simulation has this, because its time stands still during work. Above 0: sliced work stops for so long. @internal */
+  /**
+   * For simulations, in which work takes no time. If this returns more than 0, sliced work waits that many milliseconds at
+   * its break. @internal
+   */
   breakMs?(): number;
   /** Calls `callback` once, at least `delayMs` from now (0 or more). */
   timer(delayMs: number, callback: () => void): Timer;

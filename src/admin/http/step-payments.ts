@@ -60,7 +60,7 @@ export class StepPayments {
     return false;
   }
 
-  /** Call this when the worker is told that a paid try may begin. Returns false if it was withdrawn in the meantime. */
+  /** Call this just before answering that the step may begin. Returns false if its payment has been withdrawn. */
   begin(name: string): boolean {
     const payment = this.#payments.get(name);
     if (payment?.state === 'paid') {

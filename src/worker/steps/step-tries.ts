@@ -7,6 +7,7 @@ import { encodePayload } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inScope } from '../../runtime/node/scope.js';
 import { callAsStep, callHandler } from '../../runtime/node/who-awaits.js';
+import { wokenWithin } from '../../runtime/waiting.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
 import { NonRetryable } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
@@ -53,13 +54,7 @@ export class StepTries {
    */
   paidEnded(): Promise<void> | undefined {
     if (this.#paidTries === 0) return undefined;
-    return new Promise((resolve) => {
-      const timer = this.#shared.clock.timer(paidGraceMs, resolve);
-      this.#onPaidEnded = () => {
-        timer.cancel();
-        resolve();
-      };
-    });
+    return wokenWithin(this.#shared.clock, paidGraceMs, (wake) => void (this.#onPaidEnded = wake));
   }
 
   /**

@@ -266,7 +266,7 @@ export class SessionService {
     const session = this.#byPeer.get(peer.id);
     if (session === undefined) return;
     if (request.requests.length > paymentRequestsMax) {
-      this.end(session, invalid(`one message can have at most ${paymentRequestsMax} requests for payments`));
+      this.end(session, invalid(`a message has more than ${paymentRequestsMax} requests for payments: send several`));
     } else this.#core.pay(session.id, request);
     this.#deps.changed();
   }

@@ -208,7 +208,7 @@ export class BudgetLedger {
     if (step !== undefined) payments.prepaid(row, step.name!, this.charges(app, step.uses!, row), appendMs);
     if (runs.policy.get(row) === 0 || this.usesOf(row).length === 0) return;
     const charges = this.charges(app, this.usesOf(row), row, this.#paysRate(row));
-    if (this.#paysRate(row)) payments.attemptEnded(row);
+    if (this.#paysRate(row)) payments.forgetCorrections(row);
     const isOwn = this.#granted.has(runs.id.get(row));
     this.#held.set(row, new Holding(charges, appendMs, isOwn ? 'own record' : 'record'));
     if (isOwn && charges.some(({ rateCost }) => rateCost > 0)) this.#unstarted.add(row);

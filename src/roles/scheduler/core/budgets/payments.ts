@@ -157,7 +157,7 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
   }
 
   /** Call this when the run's next lease, if there is one, will pay its rates again. */
-  attemptEnded(row: number): void {
+  forgetCorrections(row: number): void {
     if (this.#usedByAttempts.size > 0) this.#usedByAttempts.delete(row);
   }
 

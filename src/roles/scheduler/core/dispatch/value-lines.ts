@@ -12,7 +12,7 @@ import type { RunTable } from '../runs/run-table.js';
 import { heldBy, type Route } from './route.js';
 
 /** What value lines use of a `ReadyQueue`. */
-interface ReadyQueue {
+interface DividedQueue {
   readonly index: number;
   readonly route: Route | undefined;
   readonly app: { readonly budgets: ReadonlyMap<string, { readonly per: string }> };
@@ -51,7 +51,7 @@ export class ValueLines {
   }
 
   /** Call this when a run enters the queue. Does nothing if none of the queue's budgets has `per`. */
-  join(runs: RunTable, queue: ReadyQueue, row: number): void {
+  join(runs: RunTable, queue: DividedQueue, row: number): void {
     const names = labelsOf(queue);
     if (names.length === 0) return;
     const labels = runs.terms.labelsOf(row);
@@ -81,7 +81,7 @@ export class ValueLines {
   }
 
   /** The number of runs in the queue's value lines that have this value of one of the queue's labels. */
-  count(queue: ReadyQueue, label: string, value: string): number {
+  count(queue: DividedQueue, label: string, value: string): number {
     if (labelsOf(queue).length > 1) return this.#sums.get(sumOf(queue, label, value)) ?? 0;
     let count = 0;
     for (let priority = 0; priority <= priorityMax; priority++)
@@ -99,11 +99,11 @@ export class ValueLines {
   }
 }
 
-const idOf = ({ index }: ReadyQueue, priority: number, values: string): string => `${index} ${priority} ${values}`;
-const sumOf = ({ index }: ReadyQueue, label: string, value: string): string => `${index} ${label}=${value}`;
+const idOf = ({ index }: DividedQueue, priority: number, values: string): string => `${index} ${priority} ${values}`;
+const sumOf = ({ index }: DividedQueue, label: string, value: string): string => `${index} ${label}=${value}`;
 
 /** The names of the labels by which the queue's runs are divided. */
-function labelsOf({ app, route }: ReadyQueue): readonly string[] {
+function labelsOf({ app, route }: DividedQueue): readonly string[] {
   let names = none;
   for (const budget of heldBy(route) ?? none) {
     const per = app.budgets.get(budget)?.per;

@@ -172,7 +172,7 @@ export class StepMachine {
     const journal = journals.edit(row);
     if (journal === undefined) return;
     this.stopAwaitingBudgets(row);
-    this.#state.payments.attemptEnded(row);
+    this.#state.payments.forgetCorrections(row);
     runs.due.set(row, journals.dueMs(row));
     runs.started.set(row, journals.startedMs(row));
     journal.began = undefined;
