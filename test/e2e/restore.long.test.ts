@@ -12,8 +12,8 @@ const passphrase = { TASKD_BACKUP_PASSPHRASE: 'a long passphrase' };
 
 async function newHosts(t: Test, length: number) {
   const programs: Program[] = [];
-  t.teardown(() => Promise.all(programs.map((each) => each.stop('SIGKILL'))));
   const folder = temporaryFolder(t);
+  t.teardown(() => Promise.all(programs.map((each) => each.stop('SIGKILL'))));
   const hosts = [];
   for (let i = 0; i < length; i++) {
     const [address, data] = [`127.0.0.1:${await freePort()}`, `${folder}/data-${i}`];

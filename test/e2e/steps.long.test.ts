@@ -14,8 +14,8 @@ async function newShop(t: Test) {
   const programs: Program[] = [];
   const servers = `127.0.0.1:${await freePort()}`;
   const client = new TaskdClient({ servers, logger: silentLogger });
-  t.teardown(() => Promise.all([client.close(), ...programs.map((each) => each.stop('SIGKILL'))]));
   const folder = temporaryFolder(t);
+  t.teardown(() => Promise.all([client.close(), ...programs.map((each) => each.stop('SIGKILL'))]));
   const bankFile = join(folder, 'bank');
   writeFileSync(bankFile, '');
   return {

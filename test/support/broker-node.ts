@@ -17,7 +17,10 @@ interface Teardown {
   teardown(callback: () => unknown): void;
 }
 
-/** Creates a temporary folder that is deleted when the test ends. */
+/**
+ * Creates a temporary folder that is deleted when the test ends. Teardowns run in reverse order, so call this before you
+ * register the teardown of a server that writes to the folder.
+ */
 export function temporaryFolder(t: Teardown): string {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-broker-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));

@@ -34,8 +34,8 @@ class Rig {
   #runs = 0;
 
   constructor(t: Test) {
-    t.teardown(() => this.stop());
     this.folder = join(temporaryFolder(t), 'history');
+    t.teardown(() => this.stop());
   }
 
   get files(): string[] {
