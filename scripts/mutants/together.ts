@@ -10,6 +10,16 @@ export function among(features: readonly Feature[], name: string, ...edits: Edit
 
 /** The rules that hold where features meet. */
 export const togetherMutants: readonly MutantList[] = [
+  among(['tasks'], "a lease gives a run its task's settings", [
+    `${core}/runs/run-machine.js`,
+    'fields.retry.end > 0',
+    'false',
+  ]),
+  among(['tasks', 'attemptsMax'], "a run's own attempts win over its task's", [
+    `${core}/dispatch/task-defaults.js`,
+    'own.attemptsMax === attemptsDefault',
+    'true',
+  ]),
   among(['cancel-previous', 'children'], "a run's place waits for its cancelled descendants", [
     `${core}/steps/wind-downs.js`,
     'this.#byPlace.size === 0',

@@ -22,6 +22,8 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['ResultValue', '$0'],
   ['StepValue', 'Json<$0>'],
   ['SubmissionFor', 'Submission'],
+  ['TaskArguments', '[args: $0, options?: $1]'],
+  ['TaskValue', 'Json<$0>'],
   ['Uint8Array', 'Uint8Array'],
   ['ValueOf', "$0[$1]['result']"],
   ['WorkFor', '$0'],
@@ -33,6 +35,7 @@ export const fragments: ReadonlySet<string> = new Set(['ByHand', 'PartFields']);
 /** Simpler definitions for aliases and properties that users do need. With '', the description stands alone. */
 export const definitions: ReadonlyMap<string, string> = new Map([
   ['AppEvent.run', "SucceededRun<T[P]['result']> | UnsuccessfulRun"],
+  ['DeclaredTask.~task', 'object'],
   ['ErrorCode', ''],
   ['Json', ''],
   ['ProcessorOf', `${processors} | FileProcessor`],
@@ -43,6 +46,7 @@ export const definitions: ReadonlyMap<string, string> = new Map([
   ['TaskMap', '{ [processor: string]: Task }'],
   ['TaskOf.args', 'the input of S'],
   ['TaskOf.parsed', 'the output of S'],
+  ['TaskWorkerOptions.processors', 'Processors<T>'],
   ['TopicChange', 'Partial<TopicConfig> & { partitions?: number }'],
   ['WithCodec', ''],
   ['WorkerOptions.processors', 'Processors<T>'],

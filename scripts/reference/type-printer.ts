@@ -52,7 +52,9 @@ export class TypePrinter {
   signature({ typeParameters = [], parameters = [], type }: Reflection, result: ': ' | ' => '): string {
     const list = parameters
       .filter(isUsable)
-      .map((each) => `${each.flags.isRest ? '...' : ''}${optionalName(each)}: ${this.#type(each.type!)}`);
+      .map((each) => `${each.flags.isRest ? '...' : ''}${optionalName(each)}: ${this.#type(each.type!)}`)
+      // A rest parameter with named members reads best as those members.
+      .map((text) => text.replace(/^\.\.\.\w+: \[(\w+\??: .*)\]$/, '$1'));
     const text = `(${list.join(', ')})${result}${this.#type(type!)}`;
     return this.typeParameters(typeParameters.filter(({ name }) => new RegExp(`\\b${name}\\b`).test(text))) + text;
   }

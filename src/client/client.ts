@@ -1,10 +1,13 @@
+import type { AbortOptions } from '../base/abortable.js';
 import { Retry as ErrorRetry, invalid } from '../base/errors.js';
 import { isBytes, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
 import { Schedulers } from '../link/schedulers.js';
+import type { DeclaredTask, SubmitOptions, TaskArguments, TaskValue } from '../model/declared-task.js';
 import type { Retry as RetryPolicy } from '../model/job-definition.js';
 import { decodePayload, type PayloadCodec } from '../model/payload.js';
+import type { Submitted } from '../model/run.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import { Artifacts } from './artifacts/artifacts.js';
 import { LargePayloads } from './artifacts/large-payloads.js';
@@ -24,6 +27,7 @@ import { DeadLetters } from './jobs/dead-letters.js';
 import { Jobs } from './jobs/jobs.js';
 import { Runs } from './jobs/runs.js';
 import { ShardLog } from './jobs/shard-log.js';
+import { TaskRuns } from './jobs/task-runs.js';
 import { codecOf } from './logger-option.js';
 import { OutboxLink } from './outbox/outbox-link.js';
 import { cancelDelivery } from './topics/delayed.js';
@@ -40,6 +44,7 @@ export type { ProducerOptions } from '../link/producer/producer-options.js';
 export type { AuditAction, AuditKind } from '../model/audit-actions.js';
 export type { BudgetLimits, BudgetOptions } from '../model/budgets.js';
 export type { Debounce } from '../model/debounce.js';
+export type { DeclaredTask, SubmitOptions, TaskArguments, TaskValue } from '../model/declared-task.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { JobAbout, JobLabels } from '../model/job-about.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
@@ -118,6 +123,7 @@ export type { DeadReplayOptions } from './jobs/dead-letters.js';
 export type { FailureFilter, FailureGroup, Failures } from './jobs/failures.js';
 export type { JobChange } from './jobs/job-change.js';
 export type { JobSearch } from './jobs/job-search.js';
+export type { Synced, SyncOptions } from './jobs/job-sync.js';
 export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
@@ -127,6 +133,7 @@ export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from '.
 export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
 export type { RunEvent } from './jobs/run-watch.js';
 export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
+export { RunFailed } from './jobs/task-runs.js';
 export type { AnyLogger } from './logger-option.js';
 export type {
   GroupDescription,
@@ -197,6 +204,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly #producers = new Set<TopicProducer>();
   readonly #consumers = new Set<Consumer>();
   readonly #codec: PayloadCodec | undefined;
+  readonly #tasks: TaskRuns;
   #groups: Groups | undefined;
   #deadRecords: DeadRecords | undefined;
 
@@ -219,6 +227,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.jobs = new Jobs(schedulers, log, controls, this.payloads, this.#codec);
     const sources = { clock: network.clock, schedulers, brokers: network.topics, payloads: this.payloads };
     this.runs = new Runs({ ...sources, codec: this.#codec }, log);
+    this.#tasks = new TaskRuns(this.runs, schedulers, this.#codec);
     this.dead = new DeadLetters(schedulers, log, this.runs);
     this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
     this.calendars = new Calendars(schedulers, log);
@@ -228,6 +237,38 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.audit = new Audit(network, schedulers);
     this.topics = new Topics(network.topics);
     this.outboxLink = new OutboxLink(network, schedulers, log, this.payloads);
+  }
+
+  /**
+   * Submits a run of a task, with the task's settings. Resolves like `runs.submit`, once the submission is on disk. Rejects
+   * with INVALID if the arguments don't match the task's schema, and nothing is stored then.
+   */
+  submit<A>(task: DeclaredTask<A>, ...rest: TaskArguments<A, SubmitOptions>): Promise<Submitted> {
+    return this.#tasks.submit(task, rest[0], rest[1]);
+  }
+
+  /**
+   * Submits a run of a task, waits until it has ended, and resolves with its result. Rejects with `RunFailed` if it ends
+   * in another state than SUCCEEDED, and otherwise like `submit` and `runs.result`. It waits through all retries: to stop
+   * earlier, give a `signal`, which doesn't cancel the run. In a task or processor, use `context.call` instead.
+   */
+  run<A, R>(
+    task: DeclaredTask<A, R>,
+    ...rest: TaskArguments<A, SubmitOptions & AbortOptions>
+  ): Promise<TaskValue<R, T>> {
+    return this.#tasks.run(task, rest[0], rest[1]) as Promise<TaskValue<R, T>>;
+  }
+
+  /**
+   * Submits a run of a task for each entry of `list`, like `runs.submitMany`. An entry that doesn't match the task's schema
+   * is rejected alone. The options apply to each run.
+   */
+  submitMany<A>(
+    task: DeclaredTask<A>,
+    list: readonly NoInfer<A>[],
+    options?: SubmitOptions & AbortOptions,
+  ): Promise<PromiseSettledResult<Submitted>[]> {
+    return this.#tasks.submitMany(task, list, options);
   }
 
   /**

@@ -163,7 +163,7 @@ export const submissionNames: OptionNames<Submission> = {
   debounce: true,
   overlap: true,
 };
-const jobNames: OptionNames<JobDefinition> = {
+export const jobNames: OptionNames<JobDefinition> = {
   ...workNames,
   description: true,
   owner: true,
@@ -191,7 +191,7 @@ const workRemedies = {
   limiter: 'did you mean rate?',
 };
 const onlyJobs = 'this option is only for jobs; see jobs.put';
-const submissionRemedies = {
+export const submissionRemedies: Readonly<Record<string, string>> = {
   ...workRemedies,
   ...Object.fromEntries(Object.keys(jobPolicyNames).map((name) => [name, onlyJobs])),
   cron: onlyJobs,

@@ -103,7 +103,7 @@ export interface Job extends JobAbout, RunPolicy, JobPolicy {
   readonly failing?: boolean;
   /** The oldest unfinished run, if there is one. */
   readonly currentRun?: RecentRun;
-  /** Why the last change to the job was rejected. Empty if it was accepted. */
+  /** Why the last change to the job was rejected. Empty if it was accepted, or only expected another version. */
   readonly refusal: string;
   /**
    * Why the job can't fire or make progress. Empty if there is no problem. Being paused or having no schedule doesn't

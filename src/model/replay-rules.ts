@@ -64,6 +64,8 @@ export const replayRulesAdmission = 22;
 export const replayRulesTogether = 23;
 /** Adds budgets for each value of a label, and payments: steps and batches that use budgets, and corrections of costs. */
 export const replayRulesPayments = 24;
+/** A lease may give its run the retry and timeout of the worker's task. A job may belong to a set. */
+export const replayRulesTasks = 25;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesPayments;
+export const replayRulesNewest: number = replayRulesTasks;

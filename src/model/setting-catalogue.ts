@@ -11,6 +11,7 @@ import {
   replayRulesBudgets,
   replayRulesErasure,
   replayRulesGateway,
+  replayRulesTasks,
   replayRulesTeam,
   replayRulesTiming,
 } from './replay-rules.js';
@@ -207,6 +208,10 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
   sharedWith: { of: 'JobPolicy', group: 'sharing', kind: 'names', max: 100,
     help: 'other apps whose jobs may run after this job',
     httpHelp: 'Other apps whose jobs may run after this job and read its results' },
+  /** The option `set` of the `jobs.sync` that has stored the job. A sync of that set with `prune` may remove the job. */
+  set: { of: 'JobPolicy', group: 'about', kind: 'name', rules: replayRulesTasks, placeholder: '<name>',
+    refusedAs: { client: 'a set of jobs', scheduler: 'sets of jobs' },
+    help: 'the set of declared jobs that it belongs to' },
 
   /**
    * Names with values, such as `{ tenant: 'acme' }`, by which `runs.search` and `bulk.runs` find runs. A budget with

@@ -29,11 +29,10 @@ import type { AppLocation, OwnerLink } from './owner-link.js';
 import { OwnerSession, type SessionEvents, type WorkerProfile } from './owner-session.js';
 import { PaymentChannel } from './payments/payment-channel.js';
 import type { Processor } from './processors/processor.js';
-import { ProcessorPool } from './processors/processor-pool.js';
 import { aheadTimeoutMsMin, inheritedGraceMs } from './proxy.js';
 import type { ShardDrivers } from './shard-drivers.js';
 import type { SlotDeadlock } from './slot-deadlock.js';
-import type { Slots } from './slots.js';
+import { ownSlots, type Slots } from './slots.js';
 import { StartPace } from './start-pace.js';
 import { drainGraceMs, SessionSteps } from './steps/session-steps.js';
 import type { StepCallers } from './steps/step-callers.js';
@@ -86,7 +85,7 @@ export type WorkerState = 'idle' | 'working' | 'draining' | 'stopped';
 /** What the drivers of a worker's shards share. */
 export interface WorkerParts {
   readonly runtime: Runtime;
-  readonly options: LeaseDriverOptions;
+  options: LeaseDriverOptions;
   readonly events: WorkerEmitter;
   readonly slots: Slots;
   readonly deadlock: SlotDeadlock;
@@ -164,7 +163,7 @@ export class LeaseDriver {
     });
     const payments = (): PaymentChannel => shards.home.#openChannel();
     this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, {
-      needsSlot: ({ ownSlots }) => worker.state !== 'working' || this.#slots.isFull || ownSlots?.isFull === true,
+      needsSlot: (lease) => worker.state !== 'working' || this.#slots.isFull || lease.ownSlots?.isFull === true,
       awaitsInStep: (attempt, calls) => callers.awaits(attempt, calls),
       throttle: (attempt, budget, delayMs) => {
         this.wake();
@@ -190,9 +189,7 @@ export class LeaseDriver {
       takesAny: options.anyProcessor !== undefined,
       ...(this.adopter && { adopter: this.adopter.id, incarnation: 0, takesSteps: false }),
       processors: [...options.processors.keys()],
-      processorSlots: [...options.processors.values()].map((each) =>
-        each instanceof ProcessorPool ? each.slots.limit : 0,
-      ),
+      processorSlots: [...options.processors.values()].map((each) => ownSlots(each)?.limit ?? 0),
     };
     this.session = new OwnerSession(runtime, link, this.core, profile, {
       pushed: (push, location) => this.#pushed(push, location),

@@ -17,7 +17,13 @@ import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
 import { adoptionRulesMissing } from '../model/adoption.js';
 import type { BatchSettings } from '../model/batches.js';
-import { replayRulesGateway, replayRulesResumptions, replayRulesSteps } from '../model/replay-rules.js';
+import { completeUpgrade } from '../model/releases.js';
+import {
+  replayRulesGateway,
+  replayRulesResumptions,
+  replayRulesSteps,
+  replayRulesTasks,
+} from '../model/replay-rules.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
 import type { taskd } from '../net/wire/generated/messages.js';
@@ -68,6 +74,8 @@ export interface WorkerProfile {
   readonly processorSlots: readonly number[];
   /** The batch processors among `processors`. Each must join its runs with `batched` of processors/batch-call.ts. */
   readonly batches?: ReadonlyMap<string, BatchSettings>;
+  /** See `AttachRequest.defaults`. */
+  readonly defaults?: readonly taskd.ProcessorDefaults.$Properties[];
   readonly slots: number;
   readonly prefetch: number;
   readonly tags?: readonly string[];
@@ -84,6 +92,8 @@ export interface WorkerProfile {
   readonly succession?: Succession | undefined;
   readonly lookahead?: Lookahead;
 }
+
+export type WorkerSize = Required<Pick<WorkerProfile, 'slots' | 'prefetch' | 'weight'>>;
 
 export interface SessionEvents {
   pushed(push: taskd.SessionPush, location: AppLocation): void;
@@ -140,7 +150,7 @@ export class OwnerSession {
   readonly #runtime: Runtime;
   readonly #link: OwnerLink;
   readonly #core: LeaseCore<Attempt>;
-  readonly #profile: WorkerProfile;
+  #profile: WorkerProfile;
   readonly #events: SessionEvents;
   #session: OpenSession | undefined;
   /** True if the last claim was answered by a test server. See `ClaimResponse.skips_time`. */
@@ -287,6 +297,12 @@ export class OwnerSession {
     if (this.#session !== undefined) this.#lost(this.#session, new Error('the event loop was blocked'));
   }
 
+  /** Only `attach` can tell the owner the worker's size, so this opens a new session. Running attempts keep their leases. */
+  resize(size: WorkerSize): void {
+    this.#profile = { ...this.#profile, ...size };
+    if (this.#session !== undefined) this.#lost(this.#session, new Error('the number of slots has changed'));
+  }
+
   /** Sends the queued messages, and then closes the session. After that, no new session is opened. */
   close(): void {
     this.#isClosed = true;
@@ -405,6 +421,7 @@ export class OwnerSession {
         takesSteps,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
+        defaults: [...(this.#profile.defaults ?? [])],
         batches: Array.from(this.#profile.batches ?? [], ([processor, { size, waitMs }]) => ({
           processor,
           size,
@@ -447,6 +464,7 @@ export class OwnerSession {
       const fields = { worker: this.#profile.workerId, scheduler: formatAddress(location.owner) };
       this.#runtime.logger.warn(fields, 'reconnected to a scheduler');
     }
+    if (!this.#hasHadSession) this.#warnOfDefaults(location);
     this.#noteMark(location, message);
     this.#failures = 0;
     this.#hasReported = false;
@@ -466,6 +484,15 @@ export class OwnerSession {
     }
     if (message.held.length > 0) void this.#hold(session, message.held);
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
+  }
+
+  /** Rules 1 say nothing: a shard has them until it is acquired. */
+  #warnOfDefaults({ rules = 0 }: AppLocation): void {
+    const tasks = this.#profile.defaults?.map(({ processor }) => processor) ?? [];
+    if (tasks.length === 0 || rules <= 1 || rules >= replayRulesTasks) return;
+    const problem =
+      'runs that are started by name lack the retry and timeoutMs of their task while the cluster keeps to an older release';
+    this.#runtime.logger.warn({ tasks }, `${problem}: ${completeUpgrade}`);
   }
 
   /** Keeps these attempts from beginning further steps, and then tells the owner. Doesn't wait for running steps. */

@@ -10,8 +10,7 @@ import { taskd } from '../net/wire/generated/messages.js';
 import type { Attempt } from './attempts/attempt.js';
 import { LeasePhase } from './lease-core.js';
 import type { Processor } from './processors/processor.js';
-import { ProcessorPool } from './processors/processor-pool.js';
-import type { Slots } from './slots.js';
+import { ownSlots, type Slots } from './slots.js';
 import type { WorkerEmitter } from './worker-events.js';
 
 const checkMs = 1_000;
@@ -31,7 +30,7 @@ export class SlotDeadlock {
   isDraining = false;
   readonly #worker: WatchedWorker;
   readonly #slots: Slots;
-  /** The slots of the worker and of its pools. */
+  /** The slots of the worker and of its processors. */
   readonly #all: readonly Slots[];
   readonly #held: () => Attempt[];
   readonly #events: WorkerEmitter;
@@ -44,7 +43,7 @@ export class SlotDeadlock {
   constructor(worker: WatchedWorker, slots: Slots, held: () => Attempt[], events: WorkerEmitter) {
     this.#worker = worker;
     this.#slots = slots;
-    this.#all = [slots, ...[...worker.processors.values()].flatMap((each) => poolSlots(each) ?? [])];
+    this.#all = [slots, ...[...worker.processors.values()].flatMap((each) => ownSlots(each) ?? [])];
     this.#held = held;
     this.#events = events;
   }
@@ -92,7 +91,7 @@ export class SlotDeadlock {
     const { app, processors } = this.#worker;
     const processor = processors.get(run.processor);
     if (run.app !== app || processor === undefined || !waitsForSlot(run)) return false;
-    return slots === this.#slots || slots === poolSlots(processor);
+    return slots === this.#slots || slots === ownSlots(processor);
   }
 
   #warn(waiters: readonly Attempt[], starved: AwaitedRun, slots: Slots, nowMs: number): void {
@@ -111,8 +110,4 @@ export class SlotDeadlock {
     const fields = { processor: waiters[0]!.processorName, run: waiters[0]!.runId };
     this.#events.trouble(new TaskdError(ErrorCode.BUSY, text), 'processors wait for runs that get no slot', fields);
   }
-}
-
-function poolSlots(processor: Processor): Slots | undefined {
-  return processor instanceof ProcessorPool ? processor.slots : undefined;
 }

@@ -3,7 +3,7 @@
  * and all these sessions share the same `Slots`.
  */
 export class Slots {
-  readonly limit: number;
+  limit: number;
   used = 0;
 
   constructor(limit: number) {
@@ -13,6 +13,12 @@ export class Slots {
   get isFull(): boolean {
     return this.used >= this.limit;
   }
+}
+
+/** The slots of a `ProcessorPool`, or of a task with the option `slots`. Undefined for any other processor. */
+export function ownSlots(processor: object | undefined): Slots | undefined {
+  const slots = (processor as { readonly slots?: unknown } | undefined)?.slots;
+  return slots instanceof Slots ? slots : undefined;
 }
 
 /** A FIFO queue of leases that wait for one of `slots` to become free. Each shard has its own queues. */

@@ -21,12 +21,12 @@ export type {
   BytesProcessor,
   JsonProcessor,
   ManagedProcessor,
-  PayingContext,
   Processor,
   ProcessorContext,
   ProcessorType,
   RunContext,
   SchemaProcessor,
+  TaskContext,
 } from './processors/processor.js';
 export { StepFailed } from './steps/step-errors.js';
 export { type CodecCases, checkCodec } from './testing/check-codec.js';

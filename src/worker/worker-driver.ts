@@ -19,8 +19,8 @@ import {
   type WorkerState,
 } from './lease-driver.js';
 import type { OwnerLink } from './owner-link.js';
-import { ManagedProcessors } from './processors/managed-processors.js';
-import type { ManagedProcessor } from './processors/processor.js';
+import type { WorkerSize } from './owner-session.js';
+import { type Lifecycle, ManagedProcessors } from './processors/managed-processors.js';
 import { ProcessorPool } from './processors/processor-pool.js';
 import { ShardDrivers } from './shard-drivers.js';
 import { SlotDeadlock } from './slot-deadlock.js';
@@ -44,7 +44,7 @@ const awaitingDrain = new WeakSet<object>();
 
 export interface WorkerDriverOptions extends LeaseDriverOptions {
   /** The processors to start and close, with their names. */
-  readonly managed?: ReadonlyMap<ManagedProcessor, string>;
+  readonly managed?: ReadonlyMap<Lifecycle, string>;
 }
 
 export class WorkerDriver {
@@ -126,6 +126,14 @@ export class WorkerDriver {
     if (this.#managed === undefined) connect();
     else this.#managed.start().then(connect, (error: Error) => this.#failStart(error));
     return new Promise((resolve, reject) => (this.#starting = { resolve, reject }));
+  }
+
+  resize(size: WorkerSize): void {
+    const parts = this.#parts;
+    if (size.slots === parts.slots.limit) return;
+    parts.slots.limit = size.slots;
+    parts.options = { ...parts.options, ...size };
+    for (const { session } of this.shards.all) outsideScope(() => session.resize(size));
   }
 
   /** Resolves the promise of `start`. Returns false if that wasn't pending. */

@@ -6,33 +6,18 @@ import { shareClass } from '../base/package-copies.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
-import type { BatchSettings } from '../model/batches.js';
+import { checkTasks, type DeclaredTask } from '../model/declared-task.js';
 import { checkName } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
-import type { Clock } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { checkRetryRuleOption, type RetryRule } from './attempts/retry-rule.js';
 import { ClusterLink } from './cluster-link.js';
 import { placementOf } from './placement.js';
-import { batchOf } from './processors/batch-processor.js';
-import { around, checkMiddleware, type Middleware } from './processors/middleware.js';
-import {
-  callable,
-  checkManaged,
-  decodingWith,
-  type FileProcessor,
-  type InferredProcessors,
-  isBatch,
-  isManaged,
-  type ManagedProcessor,
-  type Processor,
-  type Processors,
-  type StepDefaults,
-} from './processors/processor.js';
-import { inlineProcessor } from './processors/processor-file.js';
-import { ProcessorPool } from './processors/processor-pool.js';
-import { stepDefaultsOf, withStepDefaults } from './processors/step-defaults.js';
+import { checkMiddleware, type Middleware } from './processors/middleware.js';
+import type { InferredProcessors, Processors, StepDefaults } from './processors/processor.js';
+import { ProcessorTable } from './processors/processor-table.js';
+import { stepDefaultsOf } from './processors/step-defaults.js';
 import { WorkerDriver } from './worker-driver.js';
 import type { WorkerEvents } from './worker-events.js';
 import { runUntilStopped, type WorkerRunOptions } from './worker-process.js';
@@ -41,6 +26,7 @@ export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 export type { AnyLogger } from '../client/logger-option.js';
 export type { Servers } from '../discovery/name-servers.js';
 export type { BatchSettings } from '../model/batches.js';
+export type { Computed, DeclaredTask, TaskSettings } from '../model/declared-task.js';
 export type { Labels } from '../model/labels.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
@@ -64,7 +50,6 @@ export type {
   FlowProcessor,
   JsonProcessor,
   ManagedProcessor,
-  PayingContext,
   Processor,
   ProcessorContext,
   ProcessorOf,
@@ -74,6 +59,7 @@ export type {
   SchemaProcessor,
   StepDefaults,
   StrictProcessor,
+  TaskContext,
 } from './processors/processor.js';
 export type {
   Call,
@@ -83,9 +69,19 @@ export type {
   StepOptions,
   Steps,
   StepValue,
+  TaskCall,
+  TaskCallOptions,
   WaitOptions,
 } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
+export {
+  type BatchTaskOptions,
+  type CommonTaskOptions,
+  type TaskOptions,
+  type TaskRunOptions,
+  task,
+  type WorkerTask,
+} from './task.js';
 export type { AttemptInfo, WorkerEvents } from './worker-events.js';
 export type { WorkerRunOptions } from './worker-process.js';
 
@@ -95,9 +91,8 @@ const slotsDefault = 64;
 const prefetchDefault = 256;
 /** Minimum for `offlineMs`. The worker pings once a second, so this is the time for three pings. */
 const offlineMsMin = 3_000;
-const processorsMax = 1_000;
 
-/** The options of `new Worker`. Only `app` and `processors` are required. */
+/** The options of `new Worker`. Only `app` and `processors` are required. For tasks, see `TaskWorkerOptions`. */
 export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> extends StepDefaults {
   /**
    * The cluster's connection string (`taskd://…`), or addresses of name servers, as `host:port`. Default: the
@@ -148,6 +143,14 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> exten
   readonly runtime?: Runtime;
 }
 
+/** The options of `new Worker` with tasks. Only `tasks` is required. */
+export interface TaskWorkerOptions<T extends TaskMap<T> = AnyTasks, O = never>
+  extends Omit<WorkerOptions<T, O>, 'app' | 'processors'>,
+    Partial<Pick<WorkerOptions<T, O>, 'app' | 'processors'>> {
+  /** The tasks that this worker executes. Each needs a `run`. All must belong to one app, which is the worker's. */
+  readonly tasks: readonly DeclaredTask[];
+}
+
 /** Limits how long `worker.drain` waits. */
 export interface DrainOptions {
   /**
@@ -159,9 +162,10 @@ export interface DrainOptions {
 
 const drainOptions: OptionNames<DrainOptions> = { timeoutMs: true };
 
-const workerOptions: OptionNames<WorkerOptions> = {
+const workerOptions: OptionNames<TaskWorkerOptions> = {
   servers: true,
   app: true,
+  tasks: true,
   processors: true,
   middleware: true,
   slots: true,
@@ -186,7 +190,7 @@ const workerRemedies = {
 };
 
 /**
- * Runs an app's processors in this process. Call `run`, or else `start` and later `drain` or `stop`. If you pass a
+ * Runs an app's tasks and processors in this process. Call `run`, or else `start` and later `drain` or `stop`. If you pass a
  * `TaskMap` as `T`, the compiler checks the names, arguments and results of processors. `O` is inferred: without
  * a task map, it holds the outputs of the processors' schemas.
  */
@@ -195,11 +199,18 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
   readonly workerId: string;
   readonly #driver: WorkerDriver;
   readonly #logger: Logger;
+  /** The options that `setSlots` must keep. */
+  readonly #sizes: { readonly prefetch: number | undefined; readonly weight: number | undefined };
 
   /** Throws INVALID for an invalid option. */
-  constructor(options: WorkerOptions<NoInfer<T>, O>) {
+  constructor(options: TaskWorkerOptions<NoInfer<T>, O>);
+  constructor(options: WorkerOptions<NoInfer<T>, O>);
+  constructor(options: Partial<TaskWorkerOptions<T, O>>) {
     checkOptions(options, 'Worker', workerOptions, workerRemedies);
-    checkName(options.app, 'the app');
+    const { tasks = [] } = options;
+    const app = checkTasks(tasks, options.app, 'the worker');
+    if (app === undefined && options.tasks !== undefined) throw invalid('tasks is empty: give at least one task');
+    checkName(app, 'the app');
     const cluster = parseServers(options.servers);
     const runtime = runtimeOf(options);
     this.#logger = runtime.logger;
@@ -207,21 +218,14 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     checkCodecOption(codec);
     checkRetryRuleOption(retryRule);
     const middleware = checkMiddleware(options.middleware);
-    const { processors, managed, batches } = checkProcessors(runtime.clock, options.processors, {
-      codec,
-      middleware,
-      ...stepDefaultsOf(options),
-    });
+    const shared = { codec, middleware, ...stepDefaultsOf(options) };
+    const table = new ProcessorTable(runtime, options.processors ?? (options.tasks && {}), tasks, shared);
     const slots = options.slots ?? slotsDefault;
-    const prefetch = options.prefetch ?? Math.min(Math.max(slots, prefetchDefault), capacityMax - slots);
-    checkInteger(slots, 'slots', 1, capacityMax);
-    checkInteger(prefetch, 'prefetch', 0, capacityMax);
+    const prefetch = prefetchFor(slots, options.prefetch);
+    this.#sizes = { prefetch: options.prefetch, weight: options.weight };
     const { offlineMs } = options;
     if (offlineMs !== undefined && !(Number.isSafeInteger(offlineMs) && offlineMs >= offlineMsMin)) {
       throw invalid(`offlineMs is ${shown(offlineMs)}: give a whole number of at least ${offlineMsMin}`);
-    }
-    if (slots + prefetch > capacityMax) {
-      throw invalid(`slots and prefetch together are ${slots + prefetch}; at most ${capacityMax} are allowed`);
     }
     this.workerId = options.workerId ?? `worker-${runtime.random.u32().toString(36)}`;
     checkName(this.workerId, 'the worker id');
@@ -229,14 +233,12 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     const incarnation = runtime.clock.wallMs();
     const { discoveryCache } = options;
     if (discoveryCache !== undefined) checkCachePath(discoveryCache);
-    const link = new ClusterLink(runtime, cluster, options.app, this.workerId, discoveryCache);
+    const link = new ClusterLink(runtime, cluster, app, this.workerId, discoveryCache);
     this.#driver = new WorkerDriver(runtime, link, {
-      app: options.app,
+      app,
       workerId: this.workerId,
       incarnation,
-      processors,
-      managed,
-      batches,
+      ...table,
       codec,
       retryRule,
       slots,
@@ -318,6 +320,16 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     return this.#driver.handBack();
   }
 
+  /**
+   * Changes the option `slots`, also while the worker runs. Attempts above a lower limit go on, and no other starts until
+   * there are fewer. The worker connects again, which hands its prefetched runs back. `prefetch` and `weight` follow
+   * unless you have set them. Throws INVALID for an invalid number.
+   */
+  setSlots(slots: number): void {
+    const { prefetch, weight = slots } = this.#sizes;
+    this.#driver.resize({ slots, prefetch: prefetchFor(slots, prefetch), weight });
+  }
+
   /** Number of running attempts. */
   get running(): number {
     return this.#driver.runningCount;
@@ -325,49 +337,11 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
 }
 shareClass('Worker', Worker);
 
-/** The worker's options that apply to each of its processors. */
-interface SharedOptions extends StepDefaults {
-  readonly codec: PayloadCodec | undefined;
-  readonly middleware: readonly Middleware[];
-}
-
-function checkProcessors(
-  clock: Clock,
-  given: unknown,
-  shared: SharedOptions,
-): { processors: Map<string, Processor>; managed: Map<ManagedProcessor, string>; batches: Map<string, BatchSettings> } {
-  if (typeof given !== 'object' || given === null || Array.isArray(given)) {
-    const remedy = 'give an object with a function for each name, { greet: async (args, context) => result }';
-    throw invalid(`processors is ${shown(given)}: ${remedy}`);
-  }
-  const processors = new Map<string, Processor>();
-  const managed = new Map<ManagedProcessor, string>();
-  const batches = new Map<string, BatchSettings>();
-  for (const [name, processor] of Object.entries(given)) {
-    checkName(name, 'a processor');
-    if (isBatch(processor)) {
-      const { settings, single } = batchOf(name, processor);
-      batches.set(name, settings);
-      processors.set(name, decodingWith(shared.codec, around(shared.middleware, single)));
-      continue;
-    }
-    processors.set(name, decodingWith(shared.codec, processorOf(clock, name, processor, shared)));
-    if (isManaged(processor)) managed.set(processor, name);
-  }
-  if (processors.size > 0 && processors.size <= processorsMax) return { processors, managed, batches };
-  const note = processors.size === 0 ? '; only own properties count, not the methods of a class' : '';
-  throw invalid(`${processors.size} processors: give 1 to ${processorsMax}${note}`);
-}
-
-function processorOf(clock: Clock, name: string, given: unknown, shared: SharedOptions): Processor {
-  const { codec, middleware } = shared;
-  const defaults = stepDefaultsOf(shared, given);
-  if (isManaged(given)) return withStepDefaults(defaults, around(middleware, checkManaged(name, given)));
-  if (typeof given !== 'object' || given === null || !('file' in given)) {
-    return withStepDefaults(defaults, around(middleware, callable(name, given)));
-  }
-  const options = given as FileProcessor;
-  if (options.runIn === 'thread' || options.runIn === 'process')
-    return new ProcessorPool(clock, name, { ...options, ...defaults }, codec, middleware);
-  return withStepDefaults(defaults, inlineProcessor(name, options, codec, middleware));
+/** Returns the option `prefetch` or its default. Throws INVALID if it or `slots` is wrong. */
+function prefetchFor(slots: number, given: number | undefined): number {
+  checkInteger(slots ?? null, 'slots', 1, capacityMax);
+  checkInteger(given, 'prefetch', 0, capacityMax);
+  const prefetch = given ?? Math.min(Math.max(slots, prefetchDefault), capacityMax - slots);
+  if (slots + prefetch <= capacityMax) return prefetch;
+  throw invalid(`slots and prefetch together are ${slots + prefetch}; at most ${capacityMax} are allowed`);
 }

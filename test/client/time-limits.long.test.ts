@@ -1,4 +1,5 @@
 /** Every public call ends at its time limit. `docs/guide/time-limits.md` lists the limits. */
+
 import { digestBytes, digestOf, formatDigest } from '../../src/base/digest.js';
 import { ErrorCode, TaskdClient, type TaskdError, type TopicProducer } from '../../src/client/client.js';
 import { connect } from '../../src/client/client-network.js';
@@ -8,6 +9,7 @@ import { RpcServer } from '../../src/net/rpc/server.js';
 import { BucketArtifacts } from '../../src/roles/broker/bucket/bucket-artifacts.js';
 import { writeLabel } from '../../src/roles/broker/bucket/bucket-label.js';
 import { elapse } from '../../src/runtime/waiting.js';
+import { task } from '../../src/worker/worker.js';
 import { FolderCluster } from '../sim/folder-cluster.js';
 import { MemoryBucket } from '../support/memory-bucket.js';
 import { MemoryTaskLog } from '../support/memory-task-log.js';
@@ -47,6 +49,8 @@ const chosen: Calls = {
   'runs.signal': (c, { id }) => c.runs.signal(id, 'go'),
   'runs.signal submitting': (c) => c.runs.signal({ app, idempotencyKey: 'k' }, 'go', 1, { submit: work }),
   'runs.result': (c, { id, limitMs }) => c.runs.result(id, limitMs),
+  'client.submit': (c) => c.submit(task({ app, name: 'p' })),
+  'client.submitMany': (c) => c.submitMany(task({ app, name: 'p' }), [1, 2]).then(last),
   'jobs.put': (c) => c.jobs.put(app, 'job', work),
   'jobs.update': (c) => c.jobs.update(app, 'job', { priority: 1, paused: true }),
   'jobs.restore': (c) => c.jobs.restore(app, 'job', 1),
@@ -150,12 +154,13 @@ const fixed: Record<number, Calls> = {
 
 /** The other methods, by the reason why they have no row. */
 const others = {
-  'wait through outages': 'runs.watch consumer.run consumer.runBatch consumer.records producer.room',
+  'wait through outages': 'runs.watch client.run consumer.run consumer.runBatch consumer.records producer.room',
   'send nothing': 'client.decode client.producer client.consumer consumer.pause consumer.resume',
   'have their own test below': 'client.nodes client.close producer.close consumer.close consumer.commit',
+  'calls jobs.get, put, list and remove, each with its own limit': 'jobs.sync',
   'reads real files, and then uploads like putBytes': 'artifacts.put',
   internal: `runs.matching runs.erasing runs.forgetArguments runs.watchEncoded runs.outputPage
-    runs.find runs.cancelIn runs.storedTimeline runs.stepId jobs.page jobs.searchPage jobs.backfillFires
+    runs.find runs.cancelIn runs.storedTimeline runs.stepId jobs.page jobs.searchPage jobs.backfillFires jobs.syncDefinitions
     groups.close groups.removeAndListKept consumer.closeAll consumer.waitForOthers`,
 };
 

@@ -14,6 +14,7 @@ export interface StandaloneOptions {
   readonly space?: NonNullable<RolesOptions['space']>;
   readonly memoryGauge?: RolesOptions['memoryGauge'];
   readonly alarms?: RolesOptions['alarms'];
+  readonly release?: RolesOptions['release'];
   readonly writesHistory?: boolean;
   readonly endedRunsMax?: number;
   readonly cleanerPace?: RolesOptions['cleanerPace'];

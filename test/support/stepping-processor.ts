@@ -1,7 +1,7 @@
 /** Processors for test/worker/host-steps.long.test.ts. They run in their own thread or process. */
 import { threadId } from 'node:worker_threads';
 import { TaskdClient } from '../../src/client/client.js';
-import { type PayingContext, Throttled } from '../../src/worker/worker.js';
+import { type TaskContext, Throttled } from '../../src/worker/worker.js';
 
 interface Order {
   readonly way: string;
@@ -12,7 +12,7 @@ let tries = 0;
 let hasWorked = false;
 let asks = 0;
 
-export async function stepping({ way, servers }: Order, context: PayingContext): Promise<unknown> {
+export async function stepping({ way, servers }: Order, context: TaskContext): Promise<unknown> {
   const { step, waitFor, call, defer } = context;
   const host = `${process.pid}/${threadId}`;
   if (way === 'host') return host;

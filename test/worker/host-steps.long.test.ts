@@ -3,6 +3,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
+import { pooled } from '../support/pooled-task.js';
 import { startStandalone } from '../support/standalone.js';
 import t from '../support/tap.js';
 
@@ -74,3 +75,16 @@ for (const runIn of ['thread', 'process'] as const) {
     t.match((await warning).message, /each slot of the processor "stepping" \(slots: 1\) .* context\.call/);
   });
 }
+
+t.test('a task runs in a thread, with its schema and its attempts', async (t) => {
+  const runtime = nodeRuntime(silentLogger);
+  const listen = { host: '127.0.0.1', port: 0 };
+  const server = await startStandalone(runtime, { dataFolder: temporaryFolder(t), listen, shards: 1 });
+  const options = { servers: [`127.0.0.1:${server.address.port}`], runtime };
+  const [client, worker] = [new TaskdClient(options), new Worker({ ...options, tasks: [pooled] })];
+  t.teardown(() => Promise.all([worker.stop(), client.close()]).then(() => server.stop()));
+  await worker.start();
+  t.same(await client.run(pooled, {}), { width: 64, attemptsMax: 1, isLastAttempt: true, isMainThread: false });
+  const { id } = await client.runs.submit('shop', { processor: pooled.name, arguments: { width: 'wide' } });
+  t.match(await client.runs.result(id), { state: 'DEAD', error: /schema: width/ });
+});

@@ -1,5 +1,5 @@
 import type { TaskdClient } from '../../src/client/client.js';
-import { type PayingContext, Throttled } from '../../src/worker/worker.js';
+import { type TaskContext, Throttled } from '../../src/worker/worker.js';
 import { onStage, Peak, range, type Stage } from '../roles/scheduler/policy-world.js';
 import { onSplitStage, shardOf } from '../roles/scheduler/split/split-stage.js';
 import t from '../support/tap.js';
@@ -53,7 +53,7 @@ t.test('the retries of steps keep to a rate', (t) =>
 t.test('a long wait frees the slot, and adds no attempt, entry, log line or value', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     let executions = 0;
-    const flow = async (_: unknown, { step, log, emit }: PayingContext): Promise<void> => {
+    const flow = async (_: unknown, { step, log, emit }: TaskContext): Promise<void> => {
       executions++;
       log('begins');
       await emit('begins');
@@ -80,7 +80,7 @@ t.test('parallel steps share a concurrency, and short waits stay in the worker',
   onStage(async ({ client, worker, elapse }) => {
     const peak = new Peak();
     let executions = 0;
-    const flow = (ms: number, { step }: PayingContext): Promise<unknown> => {
+    const flow = (ms: number, { step }: TaskContext): Promise<unknown> => {
       executions++;
       return Promise.all(range(6).map((i) => step(`ask ${i}`, () => peak.during(elapse(ms)), { uses })));
     };
@@ -98,7 +98,7 @@ t.test('parallel steps share a concurrency, and short waits stay in the worker',
 t.test("a dead worker's share comes back", (t) =>
   onStage(async ({ client, worker, program, elapse }) => {
     await client.budgets.put('a', 'ai', { concurrency: 1 });
-    const hang = (_: unknown, { step }: PayingContext) => step('hang', () => new Promise(() => {}), { uses });
+    const hang = (_: unknown, { step }: TaskContext) => step('hang', () => new Promise(() => {}), { uses });
     const kill = program((_, runtime) => worker({ hang }, { runtime, workerId: 'dying' }));
     await submit(client, 'hang');
     await elapse(1_000);
@@ -117,7 +117,7 @@ t.test('a restart of the server loses neither a payment nor a request', (t) =>
     const release = await occupy(stage);
     let calls = 0;
     // The other step keeps the run in its worker.
-    const flow = (_: unknown, { step }: PayingContext) =>
+    const flow = (_: unknown, { step }: TaskContext) =>
       Promise.all([step('ask', () => ++calls, { uses }), step('slow', () => elapse(minuteMs))]);
     await worker({ flow });
     const id = await submit(client, 'flow');
@@ -142,7 +142,7 @@ for (const way of ['cancel', 'pause', 'drain', 'throttle'] as const) {
       const release = await occupy(stage);
       let calls = 0;
       let throttles = 0;
-      const flow = (isThrottled: boolean, { step }: PayingContext): Promise<unknown> => {
+      const flow = (isThrottled: boolean, { step }: TaskContext): Promise<unknown> => {
         if (isThrottled) return throttles++ === 0 ? Promise.reject(new Throttled(30_000)) : Promise.resolve();
         return Promise.all([step('ask', () => ++calls, { uses }), step('slow', () => elapse(5_000))]);
       };
@@ -171,7 +171,7 @@ t.test('the steps and batches of a split app pay in its home shard', (t) =>
   onSplitStage(async (stage) => {
     const peak = new Peak();
     const both = { ai: 1, tokens: 100 };
-    const work = async ({ used }: Pick<PayingContext, 'used'>): Promise<void> => {
+    const work = async ({ used }: Pick<TaskContext, 'used'>): Promise<void> => {
       await used({ tokens: 1 });
       await peak.during(stage.elapse(700));
     };
@@ -183,7 +183,7 @@ t.test('the steps and batches of a split app pay in its home shard', (t) =>
       flow: (_, { step }) => step('ask', work, { uses: both }),
       many: {
         batch: { size: 3, waitMs: 50, uses: both },
-        run: (items: unknown[], [first]: Pick<PayingContext, 'used'>[]) => work(first!).then(() => items.fill(++calls)),
+        run: (items: unknown[], [first]: Pick<TaskContext, 'used'>[]) => work(first!).then(() => items.fill(++calls)),
       },
     });
     await stage.split(3);

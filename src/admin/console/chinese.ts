@@ -418,6 +418,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   groupSharing: '共享',
   groupSharingNote: '这些应用的任务可以在此任务之后运行，并读取其结果。',
   sharedWith: '共享给应用',
+  jobSet: '所属的声明集合',
   yes: '是',
   scheduleEvery: '每 {0}',
   scheduleAfterEnd: '每次运行结束后 {0}',

@@ -421,6 +421,7 @@ export const english = {
   groupSharing: 'Sharing',
   groupSharingNote: 'Jobs of these apps may run after this job and read its results.',
   sharedWith: 'Shared with apps',
+  jobSet: 'Declared in the set',
   yes: 'yes',
   scheduleEvery: 'every {0}',
   scheduleAfterEnd: '{0} after each run',

@@ -164,6 +164,7 @@ export type SettingName = Exclude<CatalogueName, Absent> | 'start' | 'end' | 'pr
 const titles = {
   description: 'jobDescription',
   owner: 'jobOwner',
+  set: 'jobSet',
   delaysMs: 'delays',
   timeoutMs: 'timeout',
   calendars: 'exceptCalendars',

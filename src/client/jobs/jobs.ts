@@ -5,6 +5,7 @@ import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/op
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
+import { checkTasks, type DeclaredTask, jobOfTask } from '../../model/declared-task.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
 import { needsOf, rulesFor } from '../../model/needed-rules.js';
@@ -21,6 +22,7 @@ import type { Controls } from './controls.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
 import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
+import { type Synced, type SyncOptions, type SyncTarget, syncJobs } from './job-sync.js';
 import type { ShardLog } from './shard-log.js';
 
 type FiresOptions = { readonly forBackfill?: boolean; readonly deadline?: Deadline | undefined };
@@ -111,10 +113,50 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     misplaced?: never,
   ): Promise<Job> {
     checkNotMisplaced(misplaced, 'jobs.put', 'three', 'put all settings into the third argument, beside processor');
-    const record = jobPut(0, name, definition, this.#codec);
+    return this.#store(appName, jobPut(0, name, definition, this.#codec));
+  }
+
+  #store(appName: string, record: taskd.JobPut.$Properties): Promise<Job> {
     return this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, (app, deadline) =>
-      this.#put(app, name, record, deadline),
+      this.#put(app, record.name!, record, deadline),
     );
+  }
+
+  /**
+   * Stores a job for each task that has a schedule, under the task's name. A job that is as declared gets no new version,
+   * and a paused job stays paused. Any other change to such a job, as in the console, is undone. Many processes may call
+   * this at the same time.
+   *
+   * Before anything is stored, it rejects with INVALID if two tasks have one name, if a task belongs to another app, or if
+   * the `arguments` of a schedule don't match the schema. It rejects with CONFLICT if a job with a task's name belongs to
+   * another set. A job without a set is taken over. The errors of `put` apply too: the jobs before the failed one are then
+   * stored, and none is removed.
+   */
+  async sync(appName: string, tasks: readonly DeclaredTask[], options: SyncOptions = {}): Promise<Synced> {
+    checkName(appName, 'the app');
+    checkTasks(tasks, appName, 'jobs.sync');
+    const definitions = new Map<string, JobDefinition>();
+    for (const task of [...tasks]) {
+      const job = await jobOfTask(task, this.#codec);
+      if (job !== undefined) definitions.set(task.name, job);
+    }
+    return this.syncDefinitions(appName, definitions, options);
+  }
+
+  /** Like `sync`, for jobs by their names. They must have no `set`, `paused` or `expectedVersion`. @internal */
+  syncDefinitions(
+    appName: string,
+    definitions: ReadonlyMap<string, JobDefinition>,
+    options: SyncOptions,
+  ): Promise<Synced> {
+    const target: SyncTarget = {
+      codec: this.#codec,
+      get: (name) => needing('manage', this.get(appName, name)),
+      list: () => needing('manage', this.list(appName)),
+      put: (record) => this.#store(appName, record),
+      remove: (name) => this.remove(appName, name),
+    };
+    return syncJobs(target, definitions, options);
   }
 
   /**

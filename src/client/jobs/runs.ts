@@ -68,7 +68,7 @@ import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from
 import { type EncodedEvent, type RunEvent, RunWatch } from './run-watch.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
-import { manyRunsMax, submitMany } from './submit-many.js';
+import { checkManyRuns, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
 
 interface ByHand {
@@ -241,9 +241,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     if (!options.signal?.aborted) checkSignal(options.signal);
     checkName(appName, 'the app');
     if (!Array.isArray(runs)) throw invalid(`runs is ${shown(runs)}: give an array of { processor, arguments }`);
-    if (runs.length > manyRunsMax) {
-      throw invalid(`${runs.length} runs are too many for one call: submit at most ${manyRunsMax} at a time`);
-    }
+    checkManyRuns(runs.length);
     const outcomes = submitMany(
       [...runs],
       (run: Submission) => this.#recordOf(run),

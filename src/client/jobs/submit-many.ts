@@ -3,7 +3,7 @@
  * window are queued in order without waiting for the disk, so they share batches and syncs. Two windows are under way
  * at a time, so that the client encodes one while the broker stores the other.
  */
-import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
 import type { App } from '../../link/schedulers.js';
 import type { Submitted } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -37,6 +37,11 @@ export interface RunQueue {
   letSend(): Promise<void>;
   /** Call this when no more records follow. Later calls with the same keys wait for it. */
   end(): void;
+}
+
+export function checkManyRuns(count: number): void {
+  if (count > manyRunsMax)
+    throw invalid(`${count} runs are too many for one call: submit at most ${manyRunsMax} at a time`);
 }
 
 export async function submitMany<R>(

@@ -3,6 +3,14 @@
 import { invalid } from '../../base/errors.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { shareClass } from '../../base/package-copies.js';
+import {
+  checkSubmitOptions,
+  type DeclaredTask,
+  isTask,
+  type SubmitOptions,
+  submissionOf,
+  type TaskArguments,
+} from '../../model/declared-task.js';
 import { checkName, runSubmit, type Submission, type WorkFor } from '../../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
@@ -56,22 +64,33 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Like `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits. Needs no taskd
+   * Like `client.submit` or `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits. Needs no taskd
    * server. Rejects with INVALID or TOO_LARGE before it uses the transaction; the driver's errors pass through.
    *
-   * The rows of one transaction and app are submitted in the order of these calls. `delayMs` and `startWithinMs` count
+   * The rows of one transaction and app are submitted in the order of these calls, if you await each. `delayMs` and `startWithinMs` count
    * from this call. The run has no id yet: to find it later, give it an `idempotencyKey` and call
    * `runs.withKey`.
    */
-  async submit<P extends ProcessorName<T>>(
+  submit<A>(transaction: Database, task: DeclaredTask<A>, ...rest: TaskArguments<A, SubmitOptions>): Promise<void>;
+  submit<P extends ProcessorName<T>>(
     transaction: Database,
     appName: string,
     submission: WorkFor<Submission, T, P>,
     misplaced?: never,
+  ): Promise<void>;
+  async submit(
+    transaction: Database,
+    target: DeclaredTask | string,
+    given?: unknown,
+    options?: SubmitOptions,
   ): Promise<void> {
     checkDatabase(transaction);
-    checkNotMisplaced(misplaced, 'outbox.submit', 'three', submitRemedy);
+    if (isTask(target)) checkSubmitOptions(options, 'outbox.submit');
+    else checkNotMisplaced(options, 'outbox.submit', 'three', submitRemedy);
+    const appName = isTask(target) ? target.app : target;
     checkName(appName, 'the app');
+    const made = isTask(target) ? submissionOf(target, given, options, this.#codec) : (given as Submission);
+    const submission = made instanceof Promise ? await made : made;
     const record = runSubmit(0, submission, this.#clock, this.#codec);
     await this.#table.insert(transaction, appName, submission.processor, taskd.RunSubmit.encode(record).finish());
   }
@@ -85,7 +104,10 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
    * `pool` must lead to the primary server, and commit each statement at once. `client` is a `TaskdClient` with any task
    * map, from `taskd` or `taskd-client`.
    */
-  relay(pool: Database, client: Omit<TaskdClient, 'apps' | 'jobs' | 'runs'>): OutboxRelay {
+  relay(
+    pool: Database,
+    client: Omit<TaskdClient, 'apps' | 'jobs' | 'runs' | 'submit' | 'submitMany' | 'run'>,
+  ): OutboxRelay {
     checkDatabase(pool);
     if (!(client instanceof TaskdClient)) throw invalid(`the client is ${shown(client)}: give a TaskdClient`);
     return new OutboxRelay(this.#table, pool, client.outboxLink);

@@ -19,7 +19,7 @@ const noDefaults: StepDefaults = {};
 /** What a flow uses of its `Attempt`. */
 interface AttemptOfFlow
   extends ExecutingAttempt,
-    Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'ownSlots'> {
+    Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'isHosted'> {
   readonly deferred: Deferred | undefined;
   readonly stopped: AttemptStopped | undefined;
   readonly hasEnded: boolean;
@@ -73,7 +73,7 @@ export class AttemptFlow {
     if (this.execution === undefined) {
       if (attempt.hasEnded) return tooLate(kind, name);
       if (attempt.batch !== undefined) return Promise.reject(invalid(stepsInBatch));
-      if (attempt.ownSlots !== undefined) {
+      if (attempt.isHosted) {
         const problem = `middleware can't use ${kind} around a thread or process`;
         return Promise.reject(invalid(`${problem}: use it in the processor`));
       }

@@ -18,7 +18,6 @@ import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js'
 import type { Runtime } from '../../runtime/runtime.js';
 import { Timers } from '../../timer/timers.js';
 import { type LeaseCore, LeasePhase } from '../lease-core.js';
-import { ProcessorPool } from '../processors/processor-pool.js';
 import type { PayingStep } from '../steps/journal-link.js';
 import type { WorkerEmitter } from '../worker-events.js';
 import type { Attempt } from './attempt.js';
@@ -281,7 +280,7 @@ export class AttemptRunner {
 
   #completed(attempt: Attempt, report: Report, value: unknown): void {
     if (!this.finish(attempt, report)) return;
-    const isElsewhere = attempt.processor instanceof ProcessorPool;
+    const isElsewhere = attempt.isHosted;
     this.#events.completed(attempt, isElsewhere ? resultValue(value as Uint8Array, this.#codec) : value);
   }
 

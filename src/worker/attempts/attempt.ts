@@ -2,6 +2,7 @@ import { invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
+import { isTask } from '../../model/declared-task.js';
 import type { Labels } from '../../model/labels.js';
 import { encodePayload, type PayloadCodec, payloadText } from '../../model/payload.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
@@ -13,7 +14,7 @@ import { Emitter, tooLateToEmit } from '../output/emitter.js';
 import type { OutputHost } from '../output/output-link.js';
 import { Corrections } from '../payments/corrections.js';
 import { parseJsonArguments } from '../processors/json-arguments.js';
-import type { PayingContext, Processor, ProcessorContext, RunContext } from '../processors/processor.js';
+import type { Processor, ProcessorContext, RunContext, TaskContext } from '../processors/processor.js';
 import type { StepHost } from '../steps/journal-link.js';
 import type { StepTry } from '../steps/output-origin.js';
 import { AttemptFlow } from './attempt-flow.js';
@@ -135,7 +136,7 @@ export class Attempt extends DispatchedLease {
     return this.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
   }
 
-  /** See `PayingContext.used`, and with `from`, `PayingStepInfo.used`. */
+  /** See `TaskContext.used`, and with `from`, `PayingStepInfo.used`. */
   used(costs: unknown, from?: StepTry): Promise<void> {
     const { execution, link } = this.flow;
     // The next execution repeats this code, and corrects the costs then.
@@ -316,11 +317,13 @@ const noLabels: Labels = Object.freeze({});
  * The context passed to a processor. It can be copied and destructured. The functions for steps are getters, so that a
  * run without steps doesn't create them.
  */
-export class AttemptContext extends SignalContext implements PayingContext {
+export class AttemptContext extends SignalContext implements TaskContext {
   // Without `declare`, each field would first be set to undefined, for every run.
   declare readonly runId: string;
   declare readonly job: string;
   declare readonly attempt: number;
+  declare readonly attemptsMax: number;
+  declare readonly isLastAttempt: boolean;
   declare readonly leaseToken: number;
   declare readonly dueMs: number;
   declare readonly createdMs: number;
@@ -335,14 +338,14 @@ export class AttemptContext extends SignalContext implements PayingContext {
   declare readonly parts: RunContext['parts'];
   declare readonly caller: RunContext['caller'];
   declare readonly after: RunContext['after'];
-  declare step: PayingContext['step'];
+  declare step: TaskContext['step'];
   declare sleep: ProcessorContext['sleep'];
   declare waitFor: ProcessorContext['waitFor'];
-  declare call: ProcessorContext['call'];
+  declare call: TaskContext['call'];
   declare patched: ProcessorContext['patched'];
   declare defer: ProcessorContext['defer'];
   declare emit: ProcessorContext['emit'];
-  declare used: PayingContext['used'];
+  declare used: TaskContext['used'];
   readonly #source: Attempt;
 
   constructor(source: Attempt) {
@@ -352,6 +355,8 @@ export class AttemptContext extends SignalContext implements PayingContext {
     this.runId = source.runId;
     this.job = source.job;
     this.attempt = source.attempt;
+    this.attemptsMax = source.attemptsMax;
+    this.isLastAttempt = source.attemptsMax > 0 && source.attempt >= source.attemptsMax;
     this.leaseToken = source.token;
     this.dueMs = source.dueMs;
     // Schedulers of the first release don't send `createdMs`.
@@ -399,7 +404,8 @@ for (const kind of functionNames) {
     get(this: AttemptContext) {
       const attempt = this.taskdAttempt;
       if (kind === 'defer' || kind === 'emit' || kind === 'used') return (given: unknown) => attempt[kind](given);
-      return (name: string, second: unknown, third: unknown) => attempt.flow.ask(kind, name, second, third);
+      return (name: string, second: unknown, third: unknown, fourth: unknown) =>
+        attempt.flow.ask(kind, name, second, kind === 'call' && isTask(second) ? [third, fourth] : third);
     },
     // Users' code may assign its own value to the name.
     set(value: unknown) {

@@ -3,7 +3,7 @@ import { byInput, linksOf } from '../../model/run-links.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { HeldLease } from '../lease-core.js';
 import type { Processor, Related } from '../processors/processor.js';
-import { Slots } from '../slots.js';
+import { ownSlots } from '../slots.js';
 
 const unrelated: Related = {};
 
@@ -19,6 +19,7 @@ interface AttemptAdoption {
 /** A lease, with what its dispatch says about the run. */
 export class DispatchedLease extends HeldLease {
   readonly attempt: number;
+  readonly attemptsMax: number;
   readonly job: string;
   /** See `Dispatch.external_id`. Empty if there is none. */
   readonly externalId: string;
@@ -52,10 +53,10 @@ export class DispatchedLease extends HeldLease {
 
   /** `codec` decodes the results of upstream jobs (`after`), unless the processor's own thread or process does that. */
   constructor(dispatch: taskd.Dispatch, shard: number, processor: Processor | undefined, codec?: PayloadCodec) {
-    const slots = ownSlots(processor);
-    super(dispatch.run, dispatch.token, dispatch.guarded, slots);
+    super(dispatch.run, dispatch.token, dispatch.guarded, ownSlots(processor));
     this.number = dispatch.number;
     this.attempt = dispatch.attempt;
+    this.attemptsMax = dispatch.attemptsMax;
     this.job = dispatch.job;
     this.externalId = dispatch.externalId;
     this.dueMs = dispatch.dueMs;
@@ -69,9 +70,14 @@ export class DispatchedLease extends HeldLease {
     this.argumentsArtifact = dispatch.argumentsArtifact;
     if (dispatch.budgets.length > 0) this.budgets = dispatch.budgets;
     const { links } = dispatch;
-    if (links != null) this.related = relatedOf(shard, links, slots !== undefined, codec);
+    if (links != null) this.related = relatedOf(shard, links, this.isHosted, codec);
     if (links?.inputs?.length && typeof processor === 'object')
       this.afterBytes = byInput(links, (_, { result }) => new Uint8Array(result));
+  }
+
+  /** True if the processor runs in a thread or process of a `ProcessorPool`. */
+  get isHosted(): boolean {
+    return this.ownSlots !== undefined && 'isHosted' in this.processor!;
   }
 
   get runId(): string {
@@ -96,10 +102,4 @@ function relatedOf(
     return { runId, value: isEncoded ? bytes : resultValue(bytes, codec), ...(fireMs == null ? {} : { fireMs }) };
   });
   return { ...linksOf(shard, links), after };
-}
-
-/** The slots of a processor that runs in threads or processes (a `ProcessorPool`). Undefined for any other. */
-function ownSlots(processor: Processor | undefined): Slots | undefined {
-  if (typeof processor !== 'object' || !('slots' in processor)) return undefined;
-  return processor.slots instanceof Slots ? processor.slots : undefined;
 }

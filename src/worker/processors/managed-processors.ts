@@ -7,18 +7,20 @@ import type { ManagedProcessor } from './processor.js';
 /** How long a worker waits for the `close` of one processor. */
 const closeMsMax = 10_000;
 
+export type Lifecycle = Pick<ManagedProcessor, 'start' | 'close'>;
+
 type Trouble = (error: unknown, message: string, fields: object) => void;
 
 /** Starts a worker's managed processors in order. Closes the started ones in reverse order. */
 export class ManagedProcessors {
   readonly #clock: Clock;
-  readonly #names: ReadonlyMap<ManagedProcessor, string>;
+  readonly #names: ReadonlyMap<Lifecycle, string>;
   readonly #trouble: Trouble;
-  readonly #started: ManagedProcessor[] = [];
+  readonly #started: Lifecycle[] = [];
   #isClosed = false;
 
   /** `names` maps each processor to its name. `trouble` is called if a processor's `close` fails or takes too long. */
-  constructor(clock: Clock, names: ReadonlyMap<ManagedProcessor, string>, trouble: Trouble) {
+  constructor(clock: Clock, names: ReadonlyMap<Lifecycle, string>, trouble: Trouble) {
     this.#clock = clock;
     this.#names = names;
     this.#trouble = trouble;
@@ -49,7 +51,7 @@ export class ManagedProcessors {
     for (const processor of this.#started.splice(0).reverse()) await this.#close(processor);
   }
 
-  async #close(processor: ManagedProcessor): Promise<void> {
+  async #close(processor: Lifecycle): Promise<void> {
     try {
       await timeLimit(this.#clock, closeMsMax, 'close', processor.close?.());
     } catch (error) {

@@ -2,10 +2,12 @@
 
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
 import { decodePayload, isCodec, type PayloadCodec, payloadText } from '../../model/payload.js';
 import { programFile } from '../../runtime/node/program-file.js';
 import { errorOf } from '../attempts/error-copy.js';
 import { LoadFailure } from '../attempts/report.js';
+import { inlineFormOf } from '../task.js';
 import { parseJsonArguments } from './json-arguments.js';
 import { aroundFile, type Middleware } from './middleware.js';
 import { callable, type FileProcessor, hasJsonRun, type Processor, type ProcessorContext } from './processor.js';
@@ -44,13 +46,17 @@ export function checkFileProcessor(name: string, given: FileProcessor): string {
   }
 }
 
-/** Imports the processor from `url`. Uses the export called `name`, or else the default export. */
+/** Imports the processor from `url`. Uses an exported task with this `name`, the export called `name`, or else the default export. */
 export async function loadProcessor(url: string, name: string): Promise<Processor> {
   const exported = (await import(url)) as Record<string, unknown>;
   const byDefault = exported['default'] as Record<string, unknown> | undefined;
   // For a CommonJS file, `default` is the whole `module.exports`. If TypeScript compiled that file, the value of its
   // `export default` is in `module.exports.default`.
+  const task = [...Object.values(exported), ...Object.values(byDefault ?? {})].find(
+    (each): each is DeclaredTask => isTask(each) && each.name === name && 'run' in partsOf(each).processor,
+  );
   const found =
+    (task && inlineFormOf(task)) ??
     named(exported, name) ??
     (hasJsonRun(byDefault) ? byDefault : named(byDefault, name)) ??
     byDefault?.['default'] ??

@@ -112,6 +112,7 @@ async function run({
   journal,
   stepDefaults,
   takesOutput,
+  attemptsMax,
 }: HostRun): Promise<Pick<HostReport, 'report' | 'thrown' | 'throttle'>> {
   let attempt: Attempt | undefined;
   try {
@@ -124,6 +125,7 @@ async function run({
       run,
       token,
       attempt: number,
+      attemptsMax,
       job,
       dueMs,
       createdMs,

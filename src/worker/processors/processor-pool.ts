@@ -43,6 +43,7 @@ export interface HostRun {
   readonly arguments: Uint8Array;
   /** The processor's context. The results of upstream jobs in `context.after` are not decoded yet. */
   readonly context: Omit<RunContext, 'signal' | 'deadline' | 'log' | 'progress'>;
+  readonly attemptsMax: number;
   readonly deadline: number | undefined;
   /** The attempt's tracing span, as a W3C `traceparent` string. Empty if the worker has not started a span. */
   readonly span: string;
@@ -146,6 +147,7 @@ function hostScript(): URL {
 
 export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly bytes = true;
+  readonly isHosted = true;
   /**
    * One slot for each thread or process that the pool may start. These slots are separate from the worker's own slots,
    * which limit its runs across all processors. While a run waits for a slot of the pool, it occupies no slot of the
@@ -252,6 +254,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           kind: 'run',
           arguments: args,
           context: info,
+          attemptsMax: source.attemptsMax,
           deadline,
           span,
           journal,

@@ -5,11 +5,12 @@ import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
 import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
+import { isStandardSchema, withParsed } from '../../model/schema-check.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
-import type { PayingStepInfo, StepOptions, Steps, StepValue } from '../steps/step-context.js';
-import { isStandardSchema, withParsed } from './schema-check.js';
+import { NonRetryable } from '../attempts/run-error.js';
+import type { Call, PayingStepInfo, StepOptions, Steps, StepValue, TaskCall } from '../steps/step-context.js';
 
 /** Information about the current attempt, and functions for logging. See `ProcessorContext` for steps. */
 export interface RunContext extends RunLinks {
@@ -63,7 +64,7 @@ export interface RunContext extends RunLinks {
 
 /**
  * The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. `V` is what it
- * emits. `PayingContext` adds `used`.
+ * emits. `TaskContext` adds `used`, `attemptsMax` and calls of tasks.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a context without `V` must fit each entry of a task map
 export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> extends RunContext, Steps<T> {
@@ -92,9 +93,18 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
   readonly emit: (value: V) => Promise<void>;
 }
 
-/** What a processor gets from a worker: a `ProcessorContext` with `used`, which its steps get too. */
+/** What a task or a processor gets from a worker: a `ProcessorContext` with further members. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
-export interface PayingContext<T extends TaskMap<T> = AnyTasks, V = any> extends ProcessorContext<T, V> {
+export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends ProcessorContext<T, V> {
+  /** How many attempts the run may use. 0 if the scheduler is 0.3.0 or older. */
+  readonly attemptsMax: number;
+  /**
+   * True if the run becomes a dead letter when this attempt fails. `NonRetryable`, a retry rule and `startWithinMs` can
+   * end a run earlier. Always false if the scheduler is 0.3.0 or older.
+   */
+  readonly isLastAttempt: boolean;
+  /** As in `Steps`. It also takes a task with its arguments. */
+  readonly call: TaskCall<T> & Call<T>;
   /** As in `Steps`. */
   readonly step: <R>(
     name: string,
@@ -159,7 +169,7 @@ export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.
  *
- * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps, and `PayingContext` for `used`.
+ * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps, and `TaskContext` for all members.
  */
 // biome-ignore lint/suspicious/noExplicitAny: arguments are what the submitter sent; the processor says what it expects
 export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, context: C) => R | Promise<R>;
@@ -315,27 +325,27 @@ type Decoding<A, R, C> =
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ?
-          | SchemaProcessor<T[P]['args'], O, T[P]['result'], PayingContext<T, Emitted<T[P]>>>
-          | (UninferredBatch<O, T[P]['result'], PayingContext<T, Emitted<T[P]>>> & {
+          | SchemaProcessor<T[P]['args'], O, T[P]['result'], TaskContext<T, Emitted<T[P]>>>
+          | (UninferredBatch<O, T[P]['result'], TaskContext<T, Emitted<T[P]>>> & {
               readonly schema: StandardSchema<T[P]['args'], O>;
             })
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
-          ? Decoding<T[P]['args'], T[P]['result'], PayingContext<T, Emitted<T[P]>>>
+          ? Decoding<T[P]['args'], T[P]['result'], TaskContext<T, Emitted<T[P]>>>
           : never
-        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], PayingContext<T, Emitted<T[P]>>>)
+        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], TaskContext<T, Emitted<T[P]>>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
-  | (NotBatch<BytesProcessor<T[P]['result'], PayingContext<T, Emitted<T[P]>>>> & { readonly schema?: undefined })
+  | (NotBatch<BytesProcessor<T[P]['result'], TaskContext<T, Emitted<T[P]>>>> & { readonly schema?: undefined })
   | (BesideBatch<NotBytes<FileProcessor>> & { readonly batch?: undefined });
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */
 type Untyped<O> =
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  | BesideBatch<WithoutRun<any, unknown, PayingContext> | NotBatch<BytesProcessor<unknown, PayingContext>>>
-  | FlowProcessor<O, unknown, PayingContext>
-  | StrictProcessor<O, unknown, PayingContext>
-  | BatchProcessor<AnyInput, unknown, PayingContext>
-  | SchemaProcessor<unknown, O, unknown, PayingContext>;
+  | BesideBatch<WithoutRun<any, unknown, TaskContext> | NotBatch<BytesProcessor<unknown, TaskContext>>>
+  | FlowProcessor<O, unknown, TaskContext>
+  | StrictProcessor<O, unknown, TaskContext>
+  | BatchProcessor<AnyInput, unknown, TaskContext>
+  | SchemaProcessor<unknown, O, unknown, TaskContext>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
 export type InferredProcessors<O> =
@@ -347,8 +357,8 @@ export type InferredProcessors<O> =
         Exclude<
           Untyped<never>,
           | { readonly schema: unknown }
-          | FlowProcessor<never, unknown, PayingContext>
-          | StrictProcessor<never, unknown, PayingContext>
+          | FlowProcessor<never, unknown, TaskContext>
+          | StrictProcessor<never, unknown, TaskContext>
         >
       >
     >;
@@ -368,8 +378,10 @@ export function callable(name: string, given: unknown): Processor {
   if (problem !== '') throw invalid(`processor "${name}" ${problem}`);
   if (isFlow(given)) return (args, context) => given.run(args, context);
   if (!hasSchema(given)) return given as Processor;
-  return (args, context) => withParsed(given.schema, args, (parsed) => given.run(parsed, context));
+  return (args, context) => withParsed(given.schema, args, (parsed) => given.run(parsed, context), mismatch);
 }
+
+const mismatch = (problem: string): Error => new NonRetryable(problem);
 
 /** True for an object whose `run` gets decoded arguments. */
 export function hasJsonRun(given: unknown): boolean {

@@ -1,14 +1,17 @@
 /** Takes the processor's calls of `step`, `sleep`, `waitFor`, `call` and `patched`, and settles their promises. */
 import { invalid } from '../../base/errors.js';
-import { decodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { checkSubmitOptions, type DeclaredTask, isTask, submissionOf } from '../../model/declared-task.js';
+import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { inPresentContext } from '../../runtime/node/scope.js';
+import type { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import { Ask, type Shared } from './ask.js';
 import type { Hand, Slot, SlotKind } from './execution-core.js';
 import type { Step } from './journal-link.js';
-import type { ChildRun, StepOptions, WaitOptions } from './step-context.js';
+import type { ChildRun, StepOptions, TaskCallOptions, WaitOptions } from './step-context.js';
 import { StepFailed, storedError } from './step-errors.js';
 import { patchName } from './step-keys.js';
 import { callStep, checkStepName, sleepStep, stepWork, waitStep } from './step-requests.js';
@@ -36,7 +39,7 @@ export class Asks {
     this.verdict = new Verdict(shared.core);
   }
 
-  /** `given` and `options` are the second and third argument of the function `kind`. */
+  /** `given` and `options` are the second and third argument of the function `kind`. For a task, `options` lists the rest. */
   add(kind: SlotKind, name: string, given: unknown, options: unknown): Promise<unknown> {
     const ask: Ask = new Ask(kind, name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
     try {
@@ -116,19 +119,49 @@ export class Asks {
         ask.outer = this.#tries.origin.current();
       }
       this.#tries.prepare(ask, work);
+    } else if (kind === 'call' && isTask(given)) {
+      this.#prepareTaskCall(ask, given, ...(options as [unknown, TaskCallOptions?]));
     } else if (kind === 'call') {
       const step = callStep(name, given as ChildRun, options, clock, codec);
       const [parent, { traceparent }] = [spans?.active, given as ChildRun];
       ask.isCancellable = !step.isSpared;
-      ask.begin = () => {
-        const own = parent && spans!.beginCall(step, parent);
-        if (own !== undefined) step.child!.traceparent = traceparent ?? own;
-        return step;
-      };
+      ask.begin = () => this.#traced(step, parent, traceparent);
     } else {
       const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as WaitOptions);
       ask.begin = () => step;
     }
+  }
+
+  #traced(call: Step, parent: Span | undefined, traceparent: string | undefined): Step {
+    const own = parent && this.#shared.spans!.beginCall(call, parent);
+    if (own !== undefined) call.child!.traceparent = traceparent ?? own;
+    return call;
+  }
+
+  /** The schema is checked only when the call begins, so that a stored call doesn't depend on it. */
+  #prepareTaskCall(ask: Ask, task: DeclaredTask, args: unknown, options?: TaskCallOptions): void {
+    const { attempt, clock, codec, core, plan, spans } = this.#shared;
+    checkSubmitOptions(options, `call "${ask.name}"`, { cancellable: true });
+    const given = { ...options, ...(task.app !== attempt.app && { app: task.app }) };
+    const bytes = encodePayload(args, 'the arguments', codec, task.name);
+    const parent = spans?.active;
+    const open = (child: ChildRun): void => {
+      const step = callStep(ask.name, child, undefined, clock, codec);
+      core.store(ask.slot!, this.#traced(step, parent, given.traceparent));
+      plan();
+    };
+    const fail = (error: unknown): void => this.#tries.failUnstored(ask.slot!, error);
+    ask.isCancellable = given.cancellable !== false;
+    ask.begin = inPresentContext(() => {
+      try {
+        const child = submissionOf(task, bytes, given, codec) as ChildRun | Promise<ChildRun>;
+        if (child instanceof Promise) child.then(open).catch(fail);
+        else open(child);
+      } catch (error) {
+        fail(error);
+      }
+      return undefined;
+    });
   }
 
   #nextWait(ask: Ask, options: WaitOptions | undefined): Step {

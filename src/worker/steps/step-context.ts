@@ -1,5 +1,6 @@
 /** The functions for durable steps in a processor's context. */
 import type { DateLike } from '../../base/option-values.js';
+import type { DeclaredTask, TaskArguments, TaskValue } from '../../model/declared-task.js';
 import type { Retry, Submission, WorkFor } from '../../model/job-definition.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap, ValueOf } from '../../model/tasks.js';
@@ -89,6 +90,20 @@ export interface Call<T extends TaskMap<T> = AnyTasks> {
   (name: string, run: ChildRun & { readonly app: string }): Promise<unknown>;
   <P extends ProcessorName<T>>(name: string, run: WorkFor<ChildRun, T, P>): Promise<ValueOf<T, P>>;
 }
+
+/** The options of a `call` of a task. They replace the task's own settings, as in `client.submit`. */
+export type TaskCallOptions = Omit<ChildRun, 'app' | 'processor' | 'arguments' | 'argumentsArtifact'>;
+
+/**
+ * The form of `call` that takes a task, which may belong to another app. The arguments are checked when the child is
+ * submitted, and not again when the run resumes. A task with an `idempotencyKey`, a `debounce` or the overlap 'skip' is
+ * refused, because each call needs a child of its own.
+ */
+export type TaskCall<T = AnyTasks> = <A, R>(
+  name: string,
+  task: DeclaredTask<A, R>,
+  ...rest: TaskArguments<A, TaskCallOptions>
+) => Promise<TaskValue<R, T>>;
 
 /**
  * A run that uses these functions may be executed many times, each time from the processor's first line. Finished steps

@@ -9,8 +9,11 @@ import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { stepList } from '../../client/jobs/step-list.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
+import { type DeclaredTask, isTask, partsOf, submissionOf, type TaskArguments } from '../../model/declared-task.js';
+import { runSubmit } from '../../model/job-definition.js';
 import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { attemptsDefault } from '../../model/retry-defaults.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep } from '../../model/steps.js';
 import type { ResultValue } from '../../model/tasks.js';
@@ -30,13 +33,14 @@ import {
   isBatch,
   isManaged,
   type NotBatch,
-  type PayingContext,
   type Processor,
   type SchemaProcessor,
   type StrictProcessor,
+  type TaskContext,
   type WithoutRun,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
+import { inlineFormOf, type TaskRunOptions } from '../task.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { memoryBatchPayment, type TestPayment } from './memory-payments.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
@@ -68,6 +72,7 @@ export type AttemptOutcome<R> = { readonly steps?: readonly RunStep[]; readonly 
 
 const attemptOptions: OptionNames<AttemptOptions> = {
   attempt: true,
+  attemptsMax: true,
   job: true,
   dueMs: true,
   createdMs: true,
@@ -92,11 +97,11 @@ const attemptOptions: OptionNames<AttemptOptions> = {
 const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
 
 type AnyProcessor<A, R, O> =
-  | WithoutRun<A, R, PayingContext>
-  | NotBatch<BytesProcessor<R, PayingContext>>
-  | FlowProcessor<O, R, PayingContext>
-  | StrictProcessor<O, R, PayingContext>
-  | SchemaProcessor<A, O, R, PayingContext>
+  | WithoutRun<A, R, TaskContext>
+  | NotBatch<BytesProcessor<R, TaskContext>>
+  | FlowProcessor<O, R, TaskContext>
+  | StrictProcessor<O, R, TaskContext>
+  | SchemaProcessor<A, O, R, TaskContext>
   // For a value of the type `ProcessorOf`, which may be any kind of processor.
   | { readonly batch: BatchSettings; readonly bytes?: undefined };
 
@@ -114,9 +119,16 @@ type AnyProcessor<A, R, O> =
  *
  * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs
  * have consecutive ids, and share the other options.
+ *
+ * A task gives the options its app, name, key, labels, attempts and timeout. It runs in this thread, whatever its `runIn`.
+ * With `batch`, it is called with one item.
  */
 export function runProcessor<A, R>(
-  processor: BatchProcessor<A, R, PayingContext>,
+  task: DeclaredTask<A, R>,
+  ...rest: TaskArguments<A, AttemptOptions>
+): Promise<AttemptOutcome<ResultValue<R>>>;
+export function runProcessor<A, R>(
+  processor: BatchProcessor<A, R, TaskContext>,
   items: readonly NoInfer<A>[],
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
@@ -132,7 +144,7 @@ export function runProcessor<A, R, O = unknown>(
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
 export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  processor: AnyProcessor<any, unknown, any>,
+  processor: AnyProcessor<any, unknown, any> | DeclaredTask,
   args?: unknown,
   options: AttemptOptions = {},
 ): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
@@ -141,6 +153,7 @@ export async function runProcessor(
   checkMiddleware(options.middleware);
   checkStepOptions(options);
   checkedLabels(options.labels ?? {});
+  if (isTask(processor)) return runTask(processor, args, options);
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }
@@ -154,6 +167,22 @@ export async function runProcessor(
     return await runAttempt(withStepDefaults(defaults, handle), args, options);
   } finally {
     await processor.close?.();
+  }
+}
+
+async function runTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<AttemptOutcome<unknown>> {
+  const processor = inlineFormOf(task);
+  const work = await submissionOf(task, args, { labels: given.labels }, given.codec ?? testJson);
+  runSubmit(0, work, undefined, given.codec);
+  const { key, labels, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
+  const options = { app: task.app, processor: task.name, key, timeoutMs, attemptsMax, ...given, labels };
+  const { start, close } = partsOf(task).processor as TaskRunOptions;
+  await start?.();
+  try {
+    if (isBatch(processor)) return (await runBatch(processor, [work.arguments], options))[0]!;
+    return await runProcessor(processor as BytesProcessor, work.arguments as Uint8Array, options);
+  } finally {
+    await close?.();
   }
 }
 

@@ -1,8 +1,10 @@
 /** Executes a run of a unit test until it ends: the worker's part, with a `MemoryJournal` as its scheduler. */
 import { invalid } from '../../base/errors.js';
 import { codecOf } from '../../client/logger-option.js';
+import { isTask } from '../../model/declared-task.js';
 import { checkedLabels, childLabels, labelsIn } from '../../model/labels.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { attemptsDefault } from '../../model/retry-defaults.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -18,12 +20,13 @@ import {
   decodingWith,
   hasJsonRun,
   isBatch,
-  type PayingContext,
   type Processor,
   type Related,
   type StepDefaults,
+  type TaskContext,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
+import { inlineFormOf } from '../task.js';
 import { type ChildEnd, type Family, MemoryJournal } from './memory-journal.js';
 import { MemoryOutput } from './memory-output.js';
 
@@ -38,6 +41,8 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly runId?: string;
   /** The number that the processor sees as `context.attempt`. Default: 1. */
   readonly attempt?: number;
+  /** The number that it sees as `context.attemptsMax`. Default: that of the task, or 14. */
+  readonly attemptsMax?: number;
   /** The name that the processor sees as `context.job`. Default: the run belongs to no job. */
   readonly job?: string;
   /** When the run was due. Default: now. */
@@ -67,7 +72,7 @@ export interface AttemptOptions extends Related, StepDefaults {
   /** The signals that the run gets, for its `waitFor`. Children get none. */
   readonly signals?: readonly TestSignal[];
   /**
-   * What `call` runs, by the name of the child's processor. A function or a `{ schema, run }` is the processor. It gets
+   * What `call` runs, by the name of the child's processor. A task, a function or a `{ schema, run }` is the processor. It gets
    * one attempt, and can use steps too. A `{ batch, run }` is called for each child separately. Any other value is the
    * child's result.
    */
@@ -75,7 +80,7 @@ export interface AttemptOptions extends Related, StepDefaults {
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-type TestChild = (args: any, context: PayingContext) => unknown;
+type TestChild = (args: any, context: TaskContext) => unknown;
 
 /** A signal that `runProcessor` sends to the run, as `runs.signal` would. */
 export interface TestSignal {
@@ -207,6 +212,7 @@ export class TestRun {
     const dispatch = taskd.Dispatch.create({
       ...{ run, token: ++this.#token, processor, createdMs, arguments: this.#arguments, timeoutMs },
       ...{ attempt: options.attempt ?? 1, job: options.job ?? '', dueMs: options.dueMs ?? this.#createdMs },
+      attemptsMax: options.attemptsMax ?? attemptsDefault,
     });
     const attempt = new Attempt(dispatch, shard, this.#processor, {
       write: (_, { text, progress }) => (progress == null ? onLog?.(text!) : onProgress?.(progress, text!)),
@@ -236,7 +242,7 @@ export class TestRun {
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
-    const given = children[name];
+    const given = isTask(children[name]) ? inlineFormOf(children[name]) : children[name];
     const isBatched = isBatch(given) && 'run' in given;
     const processor = isBatched
       ? batchOf(name, given).single
@@ -251,6 +257,7 @@ export class TestRun {
       children,
       middleware,
       timeoutMs: child.timeoutMs ?? 0,
+      attemptsMax: child.retry?.attemptsMax || attemptsDefault,
       key: child.policy?.key || undefined,
       labels: labelsIn(childLabels(checkedLabels(this.#options.labels ?? {}), child.policy?.labels ?? [])),
       ...(codec && { codec }),

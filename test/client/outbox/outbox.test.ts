@@ -1,6 +1,8 @@
+import { z } from 'zod';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { Outbox } from '../../../src/client/outbox/outbox.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { task } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 
 const unused = { query: () => Promise.reject(new Error('the database was used')) };
@@ -19,6 +21,17 @@ t.test("a row's arguments are encoded with the codec, or else as JSON", async (t
     ['"taskd_outbox"', 'shop', 'mail', '"Ada"'],
     ['"jobs"."outbox"', 'shop', 'mail', '<Ada>'],
   ]);
+});
+
+t.test("a task's row has its settings, and wrong arguments never reach the database", async (t) => {
+  const schema = z.object({ to: z.string() });
+  const send = task({ app: 'shop', name: 'mail', schema, priority: 3, key: ({ to }) => to });
+  const rows: unknown[] = [];
+  const query = async (_: string, [app, , submission]: string[]) =>
+    void rows.push([app, taskd.RunSubmit.decode(Buffer.from(submission!, 'base64'))]);
+  await new Outbox().submit({ query }, send, { to: 'ada' }, { delayMs: 5 });
+  t.match(rows, [['shop', { processor: 'mail', priority: 3, delayMs: 5, policy: { key: 'ada' } }]]);
+  await t.rejects(new Outbox().submit(unused, send, {} as never), { message: /^task "mail": .*schema: to/ });
 });
 
 t.test('refused rows have the same fields with each kind of driver', async (t) => {

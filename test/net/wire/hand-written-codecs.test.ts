@@ -10,6 +10,7 @@ import { root } from '../../../scripts/programs.js';
 import { encodeSubmit } from '../../../src/client/jobs/submitter.js';
 import { historyPayloadBytesMax } from '../../../src/model/history-limits.js';
 import type { Range } from '../../../src/net/wire/fields.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { Entry } from '../../../src/roles/broker/history/entry.js';
 import {
   HotWriter,
@@ -109,8 +110,19 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
 
 t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {
   const writer = new HotWriter();
-  const { epoch, run, attempt, lost, workerId, incarnation, timeoutMs, guarded } = sample('RunLeased');
-  const leased = writer.leased(epoch, run, attempt, lost, Buffer.from(workerId), incarnation, timeoutMs, guarded);
+  const { epoch, run, attempt, lost, workerId, incarnation, timeoutMs, guarded, retry } = sample('RunLeased');
+  const policy = taskd.RetryPolicy.encode(retry).finish();
+  const leased = writer.leased(
+    epoch,
+    run,
+    attempt,
+    lost,
+    Buffer.from(workerId),
+    incarnation,
+    timeoutMs,
+    guarded,
+    policy,
+  );
   t.strictSame(notWritten('RunLeased', leased), []);
   t.strictSame(notWritten('RunReport', writer.workerReport(sample('RunReport'))), ['unfit', 'delayByRule']);
 });

@@ -38,7 +38,7 @@ export type Feature =
   | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
-  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel';
+  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel' | 'tasks' | 'setSlots';
 
 interface Row {
   /**
@@ -92,6 +92,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   description: { of: 'job', values: ['a job'] },
   owner: { of: 'job', values: ['a team'] },
   externalId: { of: 'job', values: ['7'] },
+  set: { of: 'job', values: ['web'] },
   cron: { of: 'job', chance: 0.1, excludes: ['everyMs', 'afterEndMs', 'after'], values: ['* * * * * ?'] },
   dialect: { of: 'job', chance: 0.4, needs: ['cron'], values: ['quartz'] },
   zone: { of: 'job', chance: 0.4, needs: ['cron'], values: ['Asia/Kathmandu'] },
@@ -116,6 +117,8 @@ export const table: Readonly<Record<Feature, Row>> = {
   'children in another app': { of: 'run', needs: ['children'] },
   "children on their callers' keys": { of: 'run', needs: ['children', 'key'] },
   'children that undo': { of: 'run', chance: 0.1, needs: ['children'] },
+  tasks: { of: 'cluster', chance: 0.4 },
+  setSlots: { of: 'cluster' },
   strictCancel: { of: 'cluster', needs: ['steps'] },
   'step retries': { of: 'run', needs: ['steps', 'failures'] },
   'large values': { of: 'run', chance: 0.1 },

@@ -26,6 +26,7 @@ export interface Call {
   readonly task: Task;
   readonly lease: number;
   readonly attempt: number;
+  readonly attemptsMax: number;
   readonly worker: string;
   readonly atMs: number;
   /** False if the call may resume an attempt, or undo it. */

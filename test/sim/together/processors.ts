@@ -5,10 +5,11 @@ import { elapse } from '../../../src/runtime/waiting.js';
 import {
   type AttemptStopped,
   type ChildRun,
+  task as declare,
   NonRetryable,
-  type PayingContext,
   type RunContext,
   StepFailed,
+  type TaskContext,
   Throttled,
   Worker,
 } from '../../../src/worker/worker.js';
@@ -27,6 +28,7 @@ import {
   type Task,
   taskOf,
   type Uses,
+  usualRetry,
 } from './recipes.js';
 
 export const words: readonly string[] = Array.from({ length: 8 }, (_, i) => `${personal} ${i}`);
@@ -39,7 +41,7 @@ const throttleMs = 1_200;
 const longThrottleMs = 30_000;
 const batch = { size: 3, waitMs: 100 };
 
-type Context = RunContext & Pick<PayingContext, 'emit' | 'used'>;
+type Context = RunContext & Pick<TaskContext, 'emit' | 'used' | 'attemptsMax'>;
 type StepName = 'write' | 'ask' | 'ask too' | 'confirm' | 'undo';
 
 export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger): Worker[] {
@@ -63,10 +65,23 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
   };
   const place = workerId === 'worker-1' ? { tags: ['large'], zone: 'zone-1' } : { zone: 'zone-2' };
   const slots = ledger.dice.for(workerId).pick(1, 2, 4, 8);
-  const options = { servers, runtime, workerId, processors, slots, strictCancel: ledger.has('strictCancel'), ...place };
-  return apps
+  const options = { servers, runtime, workerId, slots, strictCancel: ledger.has('strictCancel'), ...place };
+  const tasksOf = (app: string) =>
+    Object.entries(processors).map(([name, form]) =>
+      declare({ app, name, retry: usualRetry, ...((typeof form === 'function' ? { run: form } : form) as object) }),
+    );
+  const workers = apps
     .filter((app) => app === 'shop' || ledger.has('children in another app'))
-    .map((app) => new Worker({ ...options, app }).on('failed', () => {}));
+    .map(
+      (app) =>
+        new Worker({ ...options, app, tasks: [], ...(ledger.has('tasks') ? { tasks: tasksOf(app) } : { processors }) }),
+    );
+  // The last change restores the number.
+  for (const [turn, count] of (ledger.has('setSlots') ? [slots + 3, 1, 8, slots] : []).entries()) {
+    const atMs = 2_000 * (turn + ledger.dice.for(workerId, turn).unit());
+    runtime.clock.timer(atMs, () => workers[0]!.setSlots(count));
+  }
+  return workers.map((worker) => worker.on('failed', () => {}));
 }
 
 /** One call of a processor. */
@@ -86,7 +101,7 @@ class Execution {
     this.#runtime = runtime;
     this.#ledger = ledger;
     this.#context = context;
-    const { runId, leaseToken: lease, attempt, part, processor } = context;
+    const { runId, leaseToken: lease, attempt, attemptsMax, part, processor } = context;
     const worker = runtime.process.hostName;
     const process = ledger.world.process(worker);
     // A process that is killed in a turn still runs to the end of that turn.
@@ -97,7 +112,7 @@ class Execution {
     const isStart = !run.has('steps') || run.calls.every((each) => each.attempt < attempt);
     const isSummary = processor === 'summary';
     const costs = { tenant: context.labels?.customer, uses: (!isSummary && run.settings.uses) || {} };
-    this.#call = { run, task, lease, attempt, worker, atMs: ledger.nowMs, isStart, isSummary, ...costs };
+    this.#call = { run, task, lease, attempt, attemptsMax, worker, atMs: ledger.nowMs, isStart, isSummary, ...costs };
     this.#name = `${task.recipe} ${task.number || runId} ${part?.index}`;
     this.#dice = ledger.dice.for(this.#name);
   }
@@ -107,7 +122,7 @@ class Execution {
     const { run, task, isSummary } = this.#call;
     if (this.#isAlive()) this.#noteCall();
     if (isSummary) await this.#work('summary', this.#context.signal);
-    else if (run.has('steps')) await this.#flow(this.#context as PayingContext);
+    else if (run.has('steps')) await this.#flow(this.#context as TaskContext);
     else {
       await this.#work('all', this.#context.signal, this.#context.emit, payment);
       // The first run of a batch corrects its payment.
@@ -154,7 +169,7 @@ class Execution {
   }
 
   /** Writes, waits and confirms. If it is cancelled after the write, it undoes that. */
-  async #flow(context: PayingContext): Promise<void> {
+  async #flow(context: TaskContext): Promise<void> {
     const { run } = this.#call;
     await this.#step(context, 'write');
     try {
@@ -181,7 +196,7 @@ class Execution {
     }
   }
 
-  async #undo(context: PayingContext): Promise<void> {
+  async #undo(context: TaskContext): Promise<void> {
     const { recipe, did } = this.#call.run;
     if (this.#ledger.has('strictCancel')) {
       const problem = `steps: ${this.#call.run} begins a cancellable step after its cancel`;
@@ -195,7 +210,7 @@ class Execution {
     });
   }
 
-  async #callChild(context: PayingContext, child: Recipe): Promise<void> {
+  async #callChild(context: TaskContext, child: Recipe): Promise<void> {
     const task = taskOf(child, this.#call.task.number);
     const cancellable = !this.#ledger.has('strictCancel') || child !== this.#call.run.recipe!.undoer;
     const settings = { ...(child.settings as ChildRun), app: child.app, arguments: task, cancellable };
@@ -205,14 +220,14 @@ class Execution {
       this.#ledger.broken(`results: ${this.#call.run} has got another value from its child ${child.name}`);
   }
 
-  async #awaitSignal(context: PayingContext): Promise<void> {
+  async #awaitSignal(context: TaskContext): Promise<void> {
     const { run } = this.#call;
     const signal = await context.waitFor('go', { timeoutMs: 1_000 });
     if (signal === undefined && run.did.get('signal')! < run.did.get('write')!)
       this.#ledger.broken(`signals: the wait of ${run} has missed an earlier signal`);
   }
 
-  async #step(context: PayingContext, name: StepName): Promise<void> {
+  async #step(context: TaskContext, name: StepName): Promise<void> {
     const [ledger, { run }] = [this.#ledger, this.#call];
     const uses = name === 'write' ? undefined : run.recipe!.stepUses;
     const isAsk = name.startsWith('ask');

@@ -1,5 +1,5 @@
 /** A *recipe* is one kind of run: its settings, and what its processor does. Each has some of its seed's features. */
-import type { JobDefinition, Submission } from '../../../src/model/job-definition.js';
+import type { JobDefinition, Retry, Submission } from '../../../src/model/job-definition.js';
 import { type Dice, type Feature, table, withNeeds } from './features.js';
 
 export const apps = ['shop', 'mail'] as const;
@@ -96,7 +96,7 @@ export function recipesOf(dice: Dice, features: readonly Feature[]): Recipe[] {
     const names = has.has('children') ? own.for('children').pick(['a'], ['a'], ['a', 'b']) : [];
     const children = names.map((each) => draw(name + each, 'child', childApp, depth + 1, childKeys));
     const undoer = has.has('children that undo') ? draw(`${name}u`, 'child', childApp, depthMax, childKeys) : undefined;
-    const { settings, stepUses } = settingsOf(name, has, keys, own);
+    const { settings, stepUses } = settingsOf(name, has, keys, own, features.includes('tasks') ? {} : usualRetry);
     const held = namesIn(settings.uses ?? {}).filter((each) => 'concurrency' in budgets[each]);
     // A step that needs a concurrency which its own run holds is refused.
     const payable = budgetsOf(features).filter((each) => !held.includes(each));
@@ -112,7 +112,7 @@ export function recipesOf(dice: Dice, features: readonly Feature[]): Recipe[] {
 export function tenantRecipesOf(dice: Dice): Recipe[] {
   const recipe = (name: string, uses: Uses, ...features: Feature[]): Recipe => ({
     ...{ name, app: 'shop', features: new Set<Feature>(['per', ...features]), children: [] },
-    settings: { processor: 'work', uses, retry: { attemptsMax: 6, delaysMs: [200] } },
+    settings: { processor: 'work', uses, retry: usualRetry },
     stepUses: undefined,
     undoer: undefined,
   });
@@ -128,6 +128,9 @@ function only(names: readonly BudgetName[], uses: Uses): Uses {
   return Object.fromEntries(Object.entries(uses).filter(([name]) => names.includes(name as BudgetName)));
 }
 
+/** With the feature `tasks`, most runs get this from their worker. */
+export const usualRetry: Required<Retry> = { attemptsMax: 6, delaysMs: [200] };
+
 function chooseFrom(features: readonly Feature[], dice: Dice): Set<Feature> {
   let chosen: Feature[] = [];
   for (const feature of features.filter((each) => dice.unit(each) < 0.6).sort((a, b) => dice.unit(a) - dice.unit(b))) {
@@ -142,6 +145,7 @@ function settingsOf(
   has: ReadonlySet<Feature>,
   keys: string,
   dice: Dice,
+  usual: Retry,
 ): Pick<Recipe, 'settings' | 'stepUses'> {
   const all: Record<string, unknown> = { processor: has.has('batch') ? 'batch' : dice.pick('work', 'work', 'other') };
   for (const feature of has) {
@@ -155,7 +159,14 @@ function settingsOf(
   if (has.has('ordered') && has.has('concurrency')) all.concurrency = 1;
   // Otherwise a clock that is years ahead gives a run to each fire of those years.
   if (all.missed === 'all') all.missedWithinMs ??= 5_000;
-  const { attemptsMax = 6, delaysMs = [200], uses: shared, per, 'step uses': stepUses, ...others } = all;
+  const {
+    attemptsMax = usual.attemptsMax,
+    delaysMs = usual.delaysMs,
+    uses: shared,
+    per,
+    'step uses': stepUses,
+    ...others
+  } = all;
   let uses: Uses = { ...(shared as Uses), ...(per as Uses), ...(has.has('used') && { meter: 10 }) };
   if (has.has('batch uses')) {
     others.processor = 'paying';

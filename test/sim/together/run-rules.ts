@@ -1,9 +1,11 @@
 /** Checkers of single runs. Each yields the broken rules. */
+
 import type { RunWithValue } from '../../../src/model/run.js';
 import { groupBy, roundingMs } from '../budgets/notes.js';
 import { areRivals } from './key-rules.js';
 import { described, type Known, type Ledger } from './ledger.js';
 import { resultOf } from './processors.js';
+import { usualRetry } from './recipes.js';
 
 /** Without faults, a processor is called within this time after its start is stored. */
 const startMsMax = 600;
@@ -82,7 +84,10 @@ export function* checkStarts(ledger: Ledger): Generator<string> {
     if (((tags || run.settings.worker) && worker !== 'worker-1') || tags?.includes('mistyped'))
       yield `routes: ${described(call)} is on ${worker}`;
     const isRepeat = call !== run.calls[0] && !run.has('throttles');
-    if (!run.has('steps') && (attempt > retry!.attemptsMax! || (retry!.attemptsMax === 1 && isRepeat)))
+    const { attemptsMax = usualRetry.attemptsMax } = retry!;
+    if (call.attemptsMax !== attemptsMax)
+      yield `attempts: ${described(call)} has ${call.attemptsMax}, not ${attemptsMax}`;
+    if (!run.has('steps') && (attempt > attemptsMax || (attemptsMax === 1 && isRepeat)))
       yield `attempts: ${described(call)} is one too many`;
     const { created, replayOf, actions } = run.isPart && !run.replayOf ? run.above! : run;
     if (created === undefined || ledger.has('wrong clocks')) continue;

@@ -3,9 +3,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import {
   AttemptStopped,
   NonRetryable,
-  type PayingContext,
   RetryAfter,
   StepFailed,
+  type TaskContext,
   Throttled,
 } from '../../../src/worker/worker.js';
 import { poll } from '../../support/poll.js';
@@ -18,18 +18,18 @@ export const processorOptions = {
   stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
 } as const;
 
-export default function flow(script: Script, context: PayingContext): Promise<unknown> {
+export default function flow(script: Script, context: TaskContext): Promise<unknown> {
   return new Flow(script, context).execute();
 }
 
 class Flow {
   readonly #script: Script;
-  readonly #context: PayingContext;
+  readonly #context: TaskContext;
   readonly #notes: Notes;
   readonly #kept = new Map<string, unknown>();
   readonly #waits = new Map<string, number>();
 
-  constructor(script: Script, context: PayingContext) {
+  constructor(script: Script, context: TaskContext) {
     this.#script = script;
     this.#context = context;
     this.#notes = new Notes(script.notes);

@@ -1,6 +1,6 @@
 /** Plays stories with `runProcessor`. */
 import { runProcessor } from '../../../src/worker/testing.js';
-import type { PayingContext } from '../../../src/worker/worker.js';
+import type { TaskContext } from '../../../src/worker/worker.js';
 import { poll } from '../../support/poll.js';
 import type { Ending, Host, Play } from '../check.js';
 import { Notes } from '../notes.js';
@@ -19,7 +19,7 @@ async function play({ story, script }: Play): Promise<Ending> {
       notes.add('happened', index);
     }
   };
-  const run = (args: Script, context: PayingContext): Promise<unknown> => {
+  const run = (args: Script, context: TaskContext): Promise<unknown> => {
     context.defer(() => happen((event) => 'waitingAt' in event && notes.count('reached', event.waitingAt) > 0));
     return flow(args, context);
   };

@@ -2,7 +2,7 @@ import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../src/runtime/clock.js';
 import { Attempt } from '../../../src/worker/attempts/attempt.js';
 import { failureReport, type Report } from '../../../src/worker/attempts/report.js';
-import type { PayingContext } from '../../../src/worker/processors/processor.js';
+import type { TaskContext } from '../../../src/worker/processors/processor.js';
 import type {
   JournalEntry,
   JournalLink,
@@ -17,7 +17,7 @@ import { ManualClock } from '../../support/manual-clock.js';
 const { StepKind } = taskd;
 const opening = [StepKind.STEP_KIND_RETRY, StepKind.STEP_KIND_SLEEP, StepKind.STEP_KIND_WAIT, StepKind.STEP_KIND_CALL];
 
-export type Flow = (context: PayingContext) => unknown;
+export type Flow = (context: TaskContext) => unknown;
 
 /** One execution. It has ended once `value`, `report` or `known` is set. */
 export interface Executed {
@@ -91,7 +91,7 @@ export class FakeJournal {
     const attempt = new Attempt(
       taskd.Dispatch.create({ run: 5, token: 6, journal }),
       3,
-      (_, context) => flow(context as PayingContext),
+      (_, context) => flow(context as TaskContext),
       {
         write: (_, { text, progress }) => void this.lines.push(String(progress ?? text)),
       },

@@ -77,6 +77,7 @@ class JobOptions(WorkOptions, total=False):
     description: str | None
     owner: str | None
     external_id: str | None
+    set: str | None
     paused: bool
     expected_version: int
 

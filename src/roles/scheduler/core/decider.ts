@@ -1,4 +1,4 @@
-import { replayRulesBegun } from '../../../model/replay-rules.js';
+import { replayRulesBegun, replayRulesTasks } from '../../../model/replay-rules.js';
 import { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -354,7 +354,10 @@ export class Decider {
     queue.app.allowance--;
     this.#leasesLeft--;
     const { bytes, incarnation } = workers.at(session.worker);
-    const { attemptsMax, timeoutMs } = specs.at(runs.spec.get(row));
+    const own = specs.at(runs.spec.get(row));
+    const takesDefaults = runs.attempts.get(row) === 0 && this.#state.rules >= replayRulesTasks;
+    const completed = takesDefaults ? session.info.defaults?.get(queue.processor)?.complete(own) : undefined;
+    const { attemptsMax, timeoutMs } = completed ?? own;
     const needsGuard = attemptsMax === 1 || session.info.adopter !== undefined || this.#state.deadlines.applies(row);
     const isGuarded = needsGuard && session.info.announces === true && this.#state.rules >= replayRulesBegun;
     const value = this.#writer.leased(
@@ -366,6 +369,7 @@ export class Decider {
       incarnation,
       timeoutMs,
       isGuarded,
+      completed?.retry,
     );
     session.lacks?.leased(queue.processor, this.#monoMs);
     this.#owner.grant(row, queue, session, value);

@@ -111,6 +111,7 @@ export interface DispatchEffect {
   readonly processor: string;
   /** The job's name, or empty. */
   readonly job: string;
+  readonly attemptsMax: number;
   /** See `Dispatch.external_id`. */
   readonly externalId: string | null;
   readonly dueMs: number;
@@ -173,6 +174,7 @@ const noSteps: taskd.JournalHead.$Properties = { originMs: 0 };
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(state: ShardState, row: number, session: Session): DispatchEffect {
   const { runs, queues, specs, jobs, ownership } = state;
+  const { attemptsMax, timeoutMs } = specs.at(runs.spec.get(row));
   const links = state.relations.links(runs, row);
   // A part can be replayed while the summary waits for a worker. Its result is still missing, so it counts as failed.
   if (links?.parts?.succeeded != null) links.parts.failed = links.parts.total! - links.parts.succeeded;
@@ -183,13 +185,14 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     token: runs.lease.get(row),
     epoch: ownership.epoch,
     attempt: runs.attempts.get(row) + 1,
+    attemptsMax,
     processor: queues.of(row).processor,
     job: jobs.nameAt(runs.job.get(row)),
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
     journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES)) ?? (state.hasSteps ? null : noSteps),
-    timeoutMs: specs.at(runs.spec.get(row)).timeoutMs,
+    timeoutMs,
     number: session.dispatched(runs, row),
     guarded: runs.hasFlag(row, Flag.UNBEGUN),
     alone: session.batchOf(queues.of(row)) === undefined ? null : needsOwnBatch(state, row),

@@ -60,6 +60,7 @@ export interface LeasedFields {
   incarnation: number;
   timeoutMs: number;
   guarded: boolean;
+  readonly retry: Range;
 }
 
 export interface ReportFields {
@@ -113,6 +114,7 @@ export const newLeasedFields = (): LeasedFields => ({
   incarnation: 0,
   timeoutMs: 0,
   guarded: false,
+  retry: range(),
 });
 
 export const newReportFields = (): ReportFields => ({
@@ -181,6 +183,7 @@ export function readLeased(bytes: Uint8Array, into: LeasedFields): boolean {
   into.epoch = into.run = into.attempt = into.lost = into.incarnation = into.timeoutMs = 0;
   into.guarded = false;
   clear(into.workerId);
+  clear(into.retry);
   reader.begin(bytes, 0, bytes.length);
   while (reader.hasMore) {
     const tag = reader.number();
@@ -192,6 +195,7 @@ export function readLeased(bytes: Uint8Array, into: LeasedFields): boolean {
     else if (tag === 0x30) into.incarnation = reader.number();
     else if (tag === 0x38) into.timeoutMs = reader.number();
     else if (tag === 0x40) into.guarded = reader.number() !== 0;
+    else if (tag === 0x4a) reader.range(into.retry);
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -261,9 +265,10 @@ export class HotWriter {
     incarnation: number,
     timeoutMs: number,
     guarded: boolean,
+    retry?: Uint8Array,
   ): Uint8Array {
     const fields = this.#fields;
-    fields.begin(8 * fieldBytesMax + workerId.length);
+    fields.begin(9 * fieldBytesMax + workerId.length + (retry?.length ?? 0));
     fields.number(0x08, epoch);
     fields.number(0x10, run);
     fields.number(0x18, attempt);
@@ -272,6 +277,7 @@ export class HotWriter {
     fields.number(0x30, incarnation);
     fields.number(0x38, timeoutMs);
     fields.number(0x40, guarded ? 1 : 0);
+    if (retry !== undefined) fields.bytes(0x4a, retry);
     return fields.finish();
   }
 

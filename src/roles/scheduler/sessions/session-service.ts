@@ -11,6 +11,7 @@ import type { taskd } from '../../../net/wire/generated/messages.js';
 import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
+import { declaredSpec, TaskDefaults } from '../core/dispatch/task-defaults.js';
 import type { ShardCore } from '../core/shard-core.js';
 import { type LastRead, SessionStream } from './session-stream.js';
 
@@ -141,6 +142,7 @@ export class SessionService {
         size: size!,
         waitMs: waitMs!,
       })),
+      defaults: defaultsIn(request),
       announces: request.announces,
       readsArtifacts: request.readsArtifacts,
       holdsLeases: request.holdsLeases,
@@ -332,6 +334,11 @@ export class SessionService {
   }
 }
 
+function defaultsIn({ defaults }: taskd.AttachRequest): Map<string, TaskDefaults> | undefined {
+  if (defaults.length === 0) return undefined;
+  return new Map(defaults.map((each) => [each.processor!, new TaskDefaults(declaredSpec(each))]));
+}
+
 /** Returns what is wrong with a worker's request to attach, or undefined if it is valid. */
 function attachProblem(request: taskd.AttachRequest): string | undefined {
   const { workerId, processors, capacity } = request;
@@ -349,6 +356,12 @@ function attachProblem(request: taskd.AttachRequest): string | undefined {
     !processors.includes(processor!) || size! < 1 || size! > batchSizeMax || waitMs! > batchWaitMsMax;
   if (request.batches.length > processors.length || request.batches.some(isWrong)) {
     return `a batch needs a listed processor, a size from 1 to ${batchSizeMax}, and a wait of at most ${batchWaitMsMax} ms`;
+  }
+  if (request.defaults.length > processors.length) return 'there are more defaults than processors';
+  for (const each of request.defaults) {
+    if (!processors.includes(each.processor!)) return 'defaults need a listed processor';
+    const { problem } = declaredSpec(each);
+    if (problem !== '') return `the defaults of a processor are invalid: ${problem}`;
   }
   const long = processors.find((name) => Buffer.byteLength(name) > nameLengthMax);
   if (long !== undefined) return `a processor's name has more than ${nameLengthMax} bytes`;

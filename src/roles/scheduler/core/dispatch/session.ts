@@ -9,6 +9,7 @@ import { Lacks } from './lacks.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Stall } from './stall.js';
 import type { Standing } from './standing.js';
+import type { TaskDefaults } from './task-defaults.js';
 
 /** What a worker says about itself when it connects. */
 export interface SessionInfo {
@@ -30,6 +31,8 @@ export interface SessionInfo {
   readonly processorSlots?: readonly number[];
   /** The batch processors among `processors`. */
   readonly batches?: readonly (BatchSettings & { readonly processor: string })[];
+  /** By processor. See `AttachRequest.defaults`. */
+  readonly defaults?: ReadonlyMap<string, TaskDefaults> | undefined;
   /** True if the worker announces its starts, and asks permission to start single-attempt runs. See starts.ts. */
   readonly announces?: boolean;
   /** True if the worker can load arguments that are artifacts. */

@@ -9,7 +9,7 @@
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
-import { replayRulesFirst, replayRulesJobChanges } from '../../../../model/replay-rules.js';
+import { replayRulesFirst, replayRulesJobChanges, replayRulesTasks } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
 import { encodedWithoutLabels } from '../runs/policy-labels.js';
@@ -149,8 +149,11 @@ export class JobMachine {
     if (job === undefined) return false;
     jobs.takeProposal(job);
     if (job.proposals.length === 0 && !job.isInForce) jobs.delete(job);
-    job.refusal = message.message;
-    job.refusedVersion = message.version;
+    // A put that has lost a race says nothing about the job. Of many processes that sync it, all but one lose.
+    if (message.code !== ErrorCode.CONFLICT || this.#state.rules < replayRulesTasks) {
+      job.refusal = message.message;
+      job.refusedVersion = message.version;
+    }
     this.#state.refuse(message.version, message.code, message.message);
     return true;
   }

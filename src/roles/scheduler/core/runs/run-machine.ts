@@ -37,6 +37,7 @@ import {
   replayRulesGateway,
   replayRulesPayments,
   replayRulesStops,
+  replayRulesTasks,
   replayRulesTiming,
   replayRulesTogether,
 } from '../../../../model/replay-rules.js';
@@ -61,7 +62,7 @@ import { StepMachine } from '../steps/step-machine.js';
 import { WindDownMachine } from '../steps/wind-down-machine.js';
 import { Debouncer } from './debouncer.js';
 import type { Part } from './part-group.js';
-import { lostDelayMs, lostMax, retryDelayMs, stopsMax } from './retry-policy.js';
+import { lostDelayMs, lostMax, retryBytesMax, retryDelayMs, stopsMax } from './retry-policy.js';
 import { Flag, Place, Trait } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
 
@@ -147,6 +148,7 @@ export class RunMachine {
       return false;
     }
     this.waiting.proceed(row);
+    if (fields.retry.end > 0 && rules >= replayRulesTasks) this.#takeSettings(row, value, fields);
     const worker = workers.intern(value, fields.workerId.start, fields.workerId.end, fields.incarnation);
     if (runs.worker.get(row) !== 0) workers.release(runs.worker.get(row));
     runs.worker.set(row, worker);
@@ -161,6 +163,15 @@ export class RunMachine {
     this.#state.gates.countLease(row, appendMs);
     this.#state.budgets.leased(row, appendMs);
     return true;
+  }
+
+  #takeSettings(row: number, value: Uint8Array, { retry, timeoutMs }: LeasedFields): void {
+    const { runs, specs } = this.#state;
+    if (retry.end - retry.start > retryBytesMax) return;
+    const spec = specs.intern(value, retry.start, retry.end, timeoutMs);
+    const isValid = specs.at(spec).problem === '';
+    specs.release(isValid ? runs.spec.get(row) : spec);
+    if (isValid) runs.spec.set(row, spec);
   }
 
   /** LeaseBegun: the worker may call the processor. From now on, the attempt counts as started. */

@@ -1,6 +1,5 @@
 /** Checks the arguments of a run against its processor's schema. */
-import type { SchemaIssue, SchemaResult, StandardSchema } from '../../model/standard-schema.js';
-import { NonRetryable } from '../attempts/run-error.js';
+import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 import { checkWithZod, isZod } from './zod-check.js';
 
 const shownIssuesMax = 10;
@@ -13,12 +12,17 @@ export function isStandardSchema(given: unknown): given is StandardSchema {
 }
 
 /**
- * Calls `use` with the schema's output, or fails with `NonRetryable`. With a synchronous schema, the call is synchronous
- * too, so that the watchdog can tell which run blocks the event loop.
+ * Calls `use` with the schema's output, or fails with the error from `refusal`. With a synchronous schema, the call is
+ * synchronous too, so that the watchdog can tell which run blocks the event loop.
  */
-export function withParsed(schema: StandardSchema, args: unknown, use: (parsed: unknown) => unknown): unknown {
-  const proceed = (result: SchemaResult<unknown>): unknown => {
-    if (result.issues) throw new NonRetryable(`the arguments don't match the schema: ${issuesText(result.issues)}`);
+export function withParsed<R>(
+  schema: StandardSchema,
+  args: unknown,
+  use: (parsed: unknown) => R,
+  refusal: (problem: string) => Error,
+): R | Promise<R> {
+  const proceed = (result: SchemaResult<unknown>): R => {
+    if (result.issues) throw refusal(`the arguments don't match the schema: ${issuesText(result.issues)}`);
     return use(result.value);
   };
   const result = isZod(schema) ? checkWithZod(schema, args) : schema['~standard'].validate(args);

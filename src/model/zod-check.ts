@@ -2,7 +2,7 @@
  * Checks a value with a schema of zod. Its `~standard.validate` first tries a synchronous parse, and drops the promise of
  * an asynchronous check. That check would run twice, and its rejection would end the process.
  */
-import type { SchemaIssue, SchemaResult } from '../../model/standard-schema.js';
+import type { SchemaIssue, SchemaResult } from './standard-schema.js';
 
 interface Parsed {
   readonly value: unknown;

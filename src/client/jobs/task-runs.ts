@@ -1,0 +1,112 @@
+/** Submits the runs of tasks, through `Runs`. */
+import { type AbortOptions, abortable } from '../../base/abortable.js';
+import { invalid } from '../../base/errors.js';
+import { shown } from '../../base/options.js';
+import { shareClass } from '../../base/package-copies.js';
+import type { Schedulers } from '../../link/schedulers.js';
+import {
+  checkSubmitOptions,
+  checkTask,
+  type DeclaredTask,
+  type SubmitOptions,
+  submissionOf,
+} from '../../model/declared-task.js';
+import type { Submission } from '../../model/job-definition.js';
+import type { PayloadCodec } from '../../model/payload.js';
+import type { Submitted, UnsuccessfulRun } from '../../model/run.js';
+import type { Runs } from './runs.js';
+import { checkManyRuns, type Outcome } from './submit-many.js';
+
+/** `client.run` rejects with this error if the run ends without a result. */
+export class RunFailed extends Error {
+  override readonly name = 'RunFailed';
+  /** The run, with its `state` and its `error`. */
+  readonly run: UnsuccessfulRun;
+
+  constructor(run: UnsuccessfulRun) {
+    super(`run ${run.id} of "${run.processor}" has ended as ${run.state}${run.error && `: ${run.error}`}`);
+    this.run = run;
+  }
+}
+shareClass('RunFailed', RunFailed);
+
+/** @internal */
+export class TaskRuns {
+  readonly #runs: Runs;
+  readonly #schedulers: Schedulers;
+  readonly #codec: PayloadCodec | undefined;
+  /** Resolves when the last call that waits for a schema has passed its runs on. Undefined if none waits. */
+  #line: Promise<unknown> | undefined;
+
+  constructor(runs: Runs, schedulers: Schedulers, codec: PayloadCodec | undefined) {
+    this.#runs = runs;
+    this.#schedulers = schedulers;
+    this.#codec = codec;
+  }
+
+  submit(task: DeclaredTask, args: unknown, options: SubmitOptions | undefined): Promise<Submitted> {
+    try {
+      checkTask(task, 'client.submit', 'to submit by name, use client.runs.submit');
+      checkSubmitOptions(options, 'client.submit');
+      const submission = submissionOf(task, args, options, this.#codec);
+      return this.#inOrder(submission, (checked) => this.#runs.submit(task.app, checked));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async run(task: DeclaredTask, args: unknown, options: SubmitOptions & AbortOptions = {}): Promise<unknown> {
+    checkTask(task, 'client.run', 'to submit by name, use client.runs.submit and client.runs.result');
+    checkSubmitOptions(options, 'client.run', { signal: true });
+    const { signal, ...settings } = options;
+    const { id } = await abortable(signal, () => this.submit(task, args, settings));
+    const run = await this.#runs.result(id, signal && { signal });
+    if (run.state === 'SUCCEEDED') return run.value;
+    throw new RunFailed(run);
+  }
+
+  async submitMany(
+    task: DeclaredTask,
+    list: readonly unknown[],
+    options: SubmitOptions & AbortOptions = {},
+  ): Promise<Outcome[]> {
+    checkTask(task, 'client.submitMany', 'to submit by name, use client.runs.submitMany');
+    checkSubmitOptions(options, 'client.submitMany', { signal: true });
+    if (!Array.isArray(list))
+      throw invalid(`client.submitMany got ${shown(list)}: give an array with the arguments of each run`);
+    checkManyRuns(list.length);
+    const { signal, ...settings } = options;
+    const refusals = new Map<number, Outcome>();
+    const refuse = (index: number, reason: unknown): undefined =>
+      void refusals.set(index, { status: 'rejected', reason });
+    const made = Array.from(list, (args, index) => {
+      try {
+        const submission = submissionOf(task, args, settings, this.#codec);
+        return submission instanceof Promise ? submission.catch((error) => refuse(index, error)) : submission;
+      } catch (error) {
+        return refuse(index, error);
+      }
+    });
+    const all = made.some((each) => each instanceof Promise) ? Promise.all(made) : (made as (Submission | undefined)[]);
+    const sent = await this.#inOrder(all, (checked) =>
+      this.#runs.submitMany(
+        task.app,
+        checked.filter((each) => each !== undefined),
+        { signal },
+      ),
+    );
+    let next = 0;
+    return made.map((_, index) => refusals.get(index) ?? sent[next++]!);
+  }
+
+  /** Calls `send` in the order of the calls, also if a schema is asynchronous. Runs with a key depend on that order. */
+  #inOrder<S, R>(checked: S | Promise<S>, send: (checked: S) => Promise<R>): Promise<R> {
+    if (this.#line === undefined && !(checked instanceof Promise)) return send(checked);
+    const sending = Promise.allSettled([checked, this.#line]).then(([own]) => {
+      if (this.#line === sending) this.#line = undefined;
+      return [own.status === 'fulfilled' ? send(own.value) : Promise.reject(own.reason)] as const;
+    });
+    this.#line = sending;
+    return this.#schedulers.command(sending.then(([sent]) => sent));
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * A *task* is one value with a processor's app, name, types and settings. worker/task.ts creates it. This file turns it into
+ * the submission or the job that the other calls take. A task is plain data, so any copy of the library can use it.
+ */
+import { invalid, isTaskdError, TaskdError } from '../base/errors.js';
+import type { DateLike } from '../base/option-values.js';
+import { checkOptions, isBytes, type OptionNames, shown } from '../base/options.js';
+import type { Debounce } from './debounce.js';
+import type { JobAbout } from './job-about.js';
+import {
+  type Dialect,
+  type JobDefinition,
+  jobNames,
+  jobPut,
+  type Retry,
+  runSubmit,
+  type Submission,
+  submissionNames,
+  submissionRemedies,
+} from './job-definition.js';
+import { decodePayload, encodePayload, type PayloadCodec } from './payload.js';
+import type { JobPolicy, RunPolicy } from './policy.js';
+import { withParsed } from './schema-check.js';
+import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
+import type { StandardSchema } from './standard-schema.js';
+import type { AnyTasks, ResultValue } from './tasks.js';
+
+/** What `task` returns. `A` is the type of the arguments that it is submitted with, and `R` that of its result. */
+// biome-ignore lint/suspicious/noExplicitAny: a list of tasks has different arguments
+export interface DeclaredTask<A = any, R = unknown> {
+  /** The app that the task's runs belong to. */
+  readonly app: string;
+  /** The name of its processor, and of its job if it has a schedule. */
+  readonly name: string;
+  /** For taskd's own use. */
+  readonly '~task': { readonly types?: (args: A) => R };
+}
+
+/** A setting, or a function that computes it from the run's arguments. With a schema, it gets the schema's output. */
+export type Computed<V, O> = V | ((args: O) => V | undefined);
+
+/**
+ * The settings of a task's runs, and of its job if it has a schedule. They mean the same as in `runs.submit` and `jobs.put`.
+ * `O` is the type of the arguments that `run` gets, and `A` the type that is submitted.
+ *
+ * `retry` and `timeoutMs` hold however a run began. The others hold for the task's job, and for each call that gets the task.
+ */
+export interface TaskSettings<O = unknown, A = O>
+  extends Omit<RunPolicy, 'key' | 'labels' | 'uses'>,
+    Pick<Submission, 'priority' | 'delayMs' | 'idempotencyMs'>,
+    Omit<JobPolicy<number | DateLike>, 'overlap' | 'set'>,
+    JobAbout {
+  /**
+   * The attempts and delays of each run that doesn't set its own, also of one that was started by name. A run with the
+   * default of 14 attempts counts as not setting them.
+   */
+  readonly retry?: Retry;
+  /** The time limit for one attempt, of each run that has none of its own. Default: no limit. */
+  readonly timeoutMs?: number;
+  /**
+   * The key of each run. Default: the task's name if it has `concurrency`, `rate`, `share`, `ordered`, or the overlap 'skip'
+   * or 'cancel-previous', so that these hold for all its runs together.
+   */
+  readonly key?: Computed<string, O>;
+  /** The labels of each run. A submit can add more. */
+  readonly labels?: Computed<Labels, O>;
+  /** The budgets that each run needs, with its costs. A submit can add more. */
+  readonly uses?: Computed<Costs, O>;
+  /** As in `runs.submit`. The task's job doesn't use it. */
+  readonly idempotencyKey?: Computed<string, O>;
+  /** As in `runs.submit`. The task's job doesn't use it. */
+  readonly debounce?: Omit<Debounce, 'key'> & { readonly key: Computed<string, O> };
+  /** 'skip' and 'cancel-previous' hold for submitted runs and for the job. The other values need a schedule. */
+  readonly overlap?: NonNullable<JobPolicy['overlap']>;
+  /** A cron expression of 5 or 6 fields. With this, `everyMs`, `afterEndMs` or `after`, `jobs.sync` stores a job. */
+  readonly cron?: string;
+  /** The syntax of `cron`. Default 'cron'. */
+  readonly dialect?: Dialect;
+  /** The IANA time zone in which `cron` is evaluated. Default UTC. */
+  readonly zone?: string;
+  /** The arguments of the runs that the schedule starts. */
+  readonly arguments?: NoInfer<A>;
+}
+
+/**
+ * Settings for one run of a task. They replace the task's own. `labels`, `uses` and `retry` are merged with those of the
+ * task, name by name.
+ */
+export type SubmitOptions = Omit<Submission, 'processor' | 'arguments' | 'argumentsArtifact'>;
+
+/** The parameters that follow a task. Its arguments are optional if it accepts undefined. */
+export type TaskArguments<A, Options> = undefined extends A
+  ? [args?: NoInfer<A>, options?: Options]
+  : [args: NoInfer<A>, options?: Options];
+
+/** What arrives if a task returns `R`: JSON's view of it, or `R` itself if the map `T` is wrapped in `WithCodec`. */
+export type TaskValue<R, T = AnyTasks> = ResultValue<R, string extends keyof T ? unknown : T[keyof T]>;
+
+type Fields = Record<string, unknown>;
+
+/** The value of `DeclaredTask['~task']`. Copies of other releases read it, so fields may only be added. @internal */
+export interface TaskParts {
+  /** The settings of a submission. Some may be functions. */
+  readonly submission: Fields;
+  /** Likewise for the job. Undefined without a schedule. */
+  readonly job: Fields | undefined;
+  readonly isComputed: boolean;
+  /** The options of a processor, such as `schema` and `run`. */
+  readonly processor: Fields;
+}
+
+/** @internal */
+export const partsOf = (task: DeclaredTask): TaskParts => task['~task'] as TaskParts;
+
+/** @internal */
+export const isTask = (given: unknown): given is DeclaredTask =>
+  typeof given === 'object' && given !== null && '~task' in given;
+
+const { processor: _processor, argumentsArtifact: _artifact, ...ofBoth } = { ...jobNames, ...submissionNames };
+const { paused: _paused, expectedVersion: _version, set: _set, runAtMs: _at, traceparent: _trace, ...ofTasks } = ofBoth;
+/** @internal */
+export const taskSettingNames: OptionNames<TaskSettings> = ofTasks;
+
+const { processor: _name, arguments: _arguments, argumentsArtifact: _digest, ...ofSubmits } = submissionNames;
+const submitNames: OptionNames<SubmitOptions> = ofSubmits;
+const submitRemedies = { ...submissionRemedies, arguments: 'give the arguments directly after the task' };
+
+/** For each setting that may be a function, a valid value. It stands in for the function in the check of a declaration. */
+const samples: Fields = { key: 'key', labels: {}, uses: {}, idempotencyKey: 'key' };
+const computable = Object.keys(samples);
+
+/** Divides checked names between the submission and the job. Throws INVALID for an invalid value. @internal */
+export function settingParts(name: string, given: TaskSettings): Omit<TaskParts, 'processor'> {
+  const settings = Object.entries(given).filter(([, value]) => value !== undefined);
+  const among = (names: object): Fields => Object.fromEntries(settings.filter(([setting]) => setting in names));
+  const submission: Fields = { ...among(submitNames), processor: name };
+  const job: Fields = { ...among(jobNames), processor: name };
+  if (!(submissionOverlap.choices as readonly unknown[]).includes(given.overlap)) delete submission['overlap'];
+  if (given.key === undefined) {
+    if (given.concurrency || given.rate || given.share || given.ordered) job['key'] = name;
+    if ('key' in job || 'overlap' in submission) submission['key'] = name;
+  }
+  const sample = (setting: string): unknown => samples[setting];
+  const hasSchedule = (given.cron ?? given.everyMs ?? given.afterEndMs ?? given.after) !== undefined;
+  const needsSchedule = Object.keys(job).find((setting) => !(setting in submission));
+  if (hasSchedule) jobPut(0, name, { ...computed(job, sample), arguments: undefined } as JobDefinition);
+  else if (needsSchedule !== undefined) {
+    const what = needsSchedule === 'overlap' ? `overlap ${shown(given.overlap)}` : needsSchedule;
+    throw invalid(
+      `${what} is only for a task with a schedule: add cron, everyMs, afterEndMs or after, or leave it out`,
+    );
+  }
+  runSubmit(0, computed(submission, sample) as unknown as Submission);
+  const isComputed = [...settings.map(([, value]) => value), given.debounce?.key].some(isFunction);
+  return { submission, job: hasSchedule ? job : undefined, isComputed };
+}
+
+const isFunction = (value: unknown): value is (args: unknown) => unknown => typeof value === 'function';
+
+/** Returns a copy of `settings` in which `result` has replaced the functions. */
+function computed(settings: Fields, result: (setting: string, compute: (args: unknown) => unknown) => unknown): Fields {
+  const values = { ...settings };
+  for (const name of computable) if (isFunction(values[name])) values[name] = result(name, values[name]);
+  const debounce = settings['debounce'] as Fields | null | undefined;
+  if (isFunction(debounce?.['key'])) values['debounce'] = { ...debounce, key: result('key', debounce['key']) };
+  return values;
+}
+
+/** Returns `settings` for a run with these arguments. It is a promise only if the task's schema is asynchronous. */
+function workOf(task: DeclaredTask, settings: Fields, args: unknown, codec?: PayloadCodec): Fields | Promise<Fields> {
+  const { processor, isComputed } = partsOf(task);
+  const schema = processor['schema'] as StandardSchema | undefined;
+  if (schema === undefined && !isComputed) return { ...settings, arguments: args };
+  const finish = (parsed: unknown, payload: unknown): Fields => {
+    const work = computed(settings, (_, compute) => compute(parsed));
+    work['arguments'] = payload;
+    return work;
+  };
+  if (schema === undefined && (processor['bytes'] === true || !isBytes(args))) return finish(args, args);
+  // The schema checks what the worker will get, such as the text of a Date.
+  const bytes = encodePayload(args, 'the arguments', codec, task.name);
+  const arrived = decodePayload(bytes, 'the arguments', codec);
+  if (schema === undefined) return finish(arrived, bytes);
+  const refusal = (problem: string): Error => invalid(`task "${task.name}": ${problem}`);
+  return withParsed(schema, arrived, (parsed) => finish(parsed, bytes), refusal);
+}
+
+/** Throws INVALID unless `given` is a task. `what` names the call. @internal */
+export function checkTask(given: unknown, what: string, remedy: string): asserts given is DeclaredTask {
+  if (!isTask(given)) throw invalid(`${what} got ${shown(given)} instead of a task: ${remedy}`);
+}
+
+/** Throws INVALID for an unknown option. `more` has the options that the call adds. @internal */
+export function checkSubmitOptions(options: unknown, what: string, more?: Readonly<Record<string, true>>): void {
+  if (options === undefined) return;
+  checkOptions(options, `the options of ${what}`, more ? { ...submitNames, ...more } : submitNames, submitRemedies);
+}
+
+/** The submission for one run of a task. Fails with INVALID if the arguments don't match the schema. @internal */
+export function submissionOf(
+  task: DeclaredTask,
+  args: unknown,
+  options: object | undefined,
+  codec?: PayloadCodec,
+): Submission | Promise<Submission> {
+  const work = workOf(task, partsOf(task).submission, args, codec);
+  if (options === undefined) return work as unknown as Submission | Promise<Submission>;
+  if (!(work instanceof Promise)) return withOptions(work, options);
+  const copy = { ...options };
+  return work.then((checked) => withOptions(checked, copy));
+}
+
+const isRecord = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+function withOptions(work: Fields, options: object): Submission {
+  if ((options as SubmitOptions).runAtMs !== undefined) delete work['delayMs'];
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined) continue;
+    const own = work[name];
+    const isMerged = (name === 'labels' || name === 'uses' || name === 'retry') && isRecord(own) && isRecord(value);
+    if (!isMerged) work[name] = value;
+    else work[name] = { ...own, ...Object.fromEntries(Object.entries(value).filter(([, each]) => each !== undefined)) };
+  }
+  return work as unknown as Submission;
+}
+
+/** The job of a task. Undefined without a schedule. Rejects with INVALID if its arguments don't match the schema. @internal */
+export async function jobOfTask(task: DeclaredTask, codec?: PayloadCodec): Promise<JobDefinition | undefined> {
+  const { job } = partsOf(task);
+  try {
+    return job && ((await workOf(task, job, job['arguments'], codec)) as unknown as JobDefinition);
+  } catch (error) {
+    if (!isTaskdError(error)) throw error;
+    throw new TaskdError(
+      error.code,
+      `${error.message} (these are the arguments of its schedule: set them in the option arguments)`,
+      { cause: error },
+    );
+  }
+}
+
+/** Throws INVALID unless `tasks` are tasks of one app, with different names. Returns that app. @internal */
+export function checkTasks(tasks: unknown, app: string | undefined, owner: string): string | undefined {
+  if (!Array.isArray(tasks)) throw invalid(`the tasks of ${owner} are ${shown(tasks)}: give an array, such as [send]`);
+  const names = new Set<string>();
+  for (const task of tasks) {
+    checkTask(task, owner, 'give what task({ app, name }) returns');
+    app ??= task.app;
+    if (task.app !== app) {
+      const remedy = 'give it only the tasks of that app';
+      throw invalid(`task "${task.name}" belongs to the app "${task.app}", but ${owner} is for "${app}": ${remedy}`);
+    }
+    if (names.has(task.name))
+      throw invalid(`${owner} has two tasks with the name "${task.name}": rename one, or list it once`);
+    names.add(task.name);
+  }
+  return app;
+}

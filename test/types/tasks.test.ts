@@ -1,0 +1,69 @@
+/** Tests the types of tasks. The compiler must refuse the code after each `@ts-expect-error`. */
+import { z } from 'zod';
+import type { TaskdClient } from '../../src/client/client.js';
+import type { Database, Outbox } from '../../src/client/outbox/outbox.js';
+import { runProcessor } from '../../src/worker/testing.js';
+import { type ProcessorContext, type TaskContext, task, Worker } from '../../src/worker/worker.js';
+import t from '../support/tap.js';
+
+const Mail = z.object({ tenant: z.string().default('own'), to: z.string() });
+const send = task({
+  app: 'mail',
+  name: 'send',
+  schema: Mail,
+  labels: ({ tenant }) => ({ tenant }),
+  run: async ({ to }) => ({ sentTo: to, at: new Date() }),
+});
+const digest = task({
+  app: 'mail',
+  name: 'digest',
+  cron: '@daily',
+  run: (_, { call }) => call('ops', send, { to: 'ops' }),
+});
+const resize = task({ app: 'mail', name: 'resize', run: (width: number, { attemptsMax }) => width * attemptsMax });
+const remote = task<{ id: number }, string>({ app: 'mail', name: 'remote', key: ({ id }) => String(id) });
+const save = task({
+  app: 'mail',
+  name: 'save',
+  schema: Mail,
+  batch: { size: 9, waitMs: 0 },
+  run: async (mails) => mails.map(({ to }) => (to === '' ? new Error('empty') : to.length)),
+});
+
+export async function inferred(client: TaskdClient, outbox: Outbox, database: Database): Promise<unknown> {
+  new Worker({ tasks: [send, digest, resize, save, remote.withRun(({ id }) => id.toFixed())] });
+  new Worker({ tasks: [send], processors: { old: (_, { step }) => step('a', () => 1) } });
+  await client.jobs.sync('mail', [send, digest]);
+  const { sentTo, at }: { sentTo: string; at: string } = await client.run(send, { to: 'ada' });
+  const called: string = (await client.run(digest)).sentTo;
+  const sizes: number[] = [await client.run(resize, 5), await client.run(save, { to: 'ada' })];
+  await outbox.submit(database, send, { to: 'ada' }, { delayMs: 5 });
+  // @ts-expect-error a field is missing
+  await client.submit(send, { tenant: 'own' });
+  // @ts-expect-error the arguments are missing
+  await client.submit(send);
+  // @ts-expect-error the type comes from run
+  await client.submit(resize, '5');
+  // @ts-expect-error a field is misspelled
+  await client.submitMany(send, [{ to: 'ada', tennant: 'own' }]);
+  // @ts-expect-error a field has the wrong type
+  await outbox.submit(database, remote, { id: '5' });
+  // @ts-expect-error the result has no such field
+  void (await client.run(send, { to: 'ada' })).receipt;
+  // @ts-expect-error the result was declared as a string
+  remote.withRun(({ id }) => id);
+  // @ts-expect-error the arguments of a child are checked
+  task({ app: 'mail', name: 'x', run: (_, { call }) => call('ops', send, { to: 5 }) });
+  // @ts-expect-error so are those of a schedule
+  task({ app: 'mail', name: 'x', schema: Mail, cron: '@daily', arguments: { to: 5 } });
+  // @ts-expect-error a setting is misspelled
+  task({ app: 'mail', name: 'x', retries: 3 });
+  return [sentTo, at, called, sizes];
+}
+
+export const contextOf = (context: TaskContext): ProcessorContext => context;
+
+t.test("runProcessor has the type of a task's result", async (t) => {
+  const outcome = await runProcessor(resize, 5);
+  t.equal(outcome.outcome === 'succeeded' && outcome.value.toFixed(), '70');
+});
