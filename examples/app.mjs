@@ -1,23 +1,23 @@
 import { TaskdClient } from 'taskd/client';
 import { startServer } from 'taskd/server';
-import { Worker } from 'taskd/worker';
+import { task, Worker } from 'taskd/worker';
+import { z } from 'zod';
+
+const nightly = task({ app: 'hello', name: 'nightly', cron: '0 3 * * *', run: () => console.log('tidying up') });
+const welcome = task({
+  app: 'hello',
+  name: 'welcome',
+  schema: z.object({ name: z.string() }), // checks the arguments, and gives them their type
+  retry: { attemptsMax: 3 },
+  async run({ name }, { step, sleep }) {
+    const account = await step('create', () => ({ name, number: 7 })); // stored, so a restart doesn't repeat it
+    await sleep('pause', 1_000); // could be days: a sleeping run needs no worker
+    return `welcome, ${account.name}`;
+  },
+});
 
 const { servers } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
-await new Worker({
-  servers,
-  app: 'hello',
-  processors: {
-    tidy: () => console.log('tidying up'),
-    async welcome({ name }, { step, sleep }) {
-      const account = await step('create', () => ({ name, number: 7 })); // stored, so a restart doesn't repeat it
-      await sleep('pause', 1_000); // could be days: a sleeping run needs no worker
-      return `welcome, ${account.name}`;
-    },
-  },
-}).start();
-
+await new Worker({ servers, tasks: [nightly, welcome] }).start();
 const client = new TaskdClient({ servers });
-await client.jobs.put('hello', 'nightly', { processor: 'tidy', cron: '0 3 * * *', zone: 'Europe/Berlin' });
-const { id } = await client.runs.submit('hello', { processor: 'welcome', arguments: { name: 'Ada' } });
-const run = await client.runs.result(id);
-console.log(run.state, run.value);
+await client.jobs.sync('hello', [nightly]); // stores the schedule
+console.log(await client.run(welcome, { name: 'Ada' }));

@@ -65,7 +65,7 @@ const { startTestServer } = require('taskd/testing');
 try {
   for (const result of [await firstJob(), await oneProcess(), await firstLine('required.cjs', byRequire)]) {
     process.stdout.write(`${result}\n`);
-    if (!result.startsWith('SUCCEEDED')) process.exitCode = 1;
+    if (!/^(SUCCEEDED|welcome, Ada$)/.test(result)) process.exitCode = 1;
   }
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);

@@ -1,5 +1,14 @@
 /** How each file of a release is built and checked. */
-import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { freePort, root, startTaskd, type Taskd } from '../programs.js';
 import { writeClientPackage } from './client-package.js';
@@ -20,21 +29,37 @@ function npmPack(folder: string, out: string): Promise<string> {
   return run(folder, 'npm', 'pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', out);
 }
 
-/** Runs a script of this folder in `project`, and gives it the address of a new server. */
-async function runScript(
+/** Copies a script of this folder into `project`. */
+function copyScript(project: string, script: string, name: string = script): void {
+  copyFileSync(join(root, 'scripts', 'package', script), join(project, name));
+}
+
+/** Runs scripts in `project`, and gives them the address of a new server. */
+async function runScripts(
   project: string,
   command: string,
-  script: string,
+  scripts: readonly string[],
   address: (server: Taskd) => string,
 ): Promise<string> {
-  copyFileSync(join(root, 'scripts', 'package', script), join(project, script));
   const ports = ['--port', '0', '--admin-port', String(await freePort())];
   const server = await startTaskd(['standalone', '--data', join(project, 'data'), ...ports]);
   try {
-    return (await run(project, command, script, address(server))).trim();
+    const seen: string[] = [];
+    for (const script of scripts) seen.push((await run(project, command, script, address(server))).trim());
+    return seen.join('; ');
   } finally {
     await server.program.stop('SIGKILL');
   }
+}
+
+/** Compiles an `.mts` file in `project`, with this repository's TypeScript, zod and types of Node.js. */
+async function compile(project: string, file: string): Promise<void> {
+  mkdirSync(join(project, 'node_modules', '@types'), { recursive: true });
+  for (const name of ['@types/node', 'zod']) {
+    symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
+  }
+  const options = ['--strict', '--module', 'nodenext', '--target', 'es2022', '--types', 'node'];
+  await run(project, process.execPath, join(root, 'node_modules/typescript/bin/tsc'), ...options, file);
 }
 
 export const taskd: Product = {
@@ -70,7 +95,11 @@ export const client: Product = {
       const limit = `at most ${clientPackagesMax} packages and ${clientBytesMax / 1e6} MB are allowed`;
       throw new Error(`it installs ${size}, but ${limit}: look for new imports and dependencies`);
     }
-    return `${size}; ${await runScript(project, process.execPath, 'first-job.mjs', ({ listen }) => listen)}`;
+    copyScript(project, 'first-job.mjs');
+    copyScript(project, 'typed-tasks.mjs', 'typed-tasks.mts');
+    await compile(project, 'typed-tasks.mts');
+    const scripts = ['first-job.mjs', 'typed-tasks.mjs'];
+    return `${size}; ${await runScripts(project, process.execPath, scripts, ({ listen }) => listen)}`;
   },
 };
 
@@ -91,7 +120,8 @@ export const wheel: Product = {
   async check(file, project) {
     const python = await newPython(project);
     await run(project, python, '-m', 'pip', 'install', '--no-compile', file);
-    return runScript(project, python, 'first_job.py', ({ ready }) => String(ready['admin']));
+    copyScript(project, 'first_job.py');
+    return runScripts(project, python, ['first_job.py'], ({ ready }) => String(ready['admin']));
   },
 };
 

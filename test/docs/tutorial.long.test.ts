@@ -29,6 +29,7 @@ t.test('the tutorial works as written', async (t) => {
   });
   const programs = join(folder, 'node_modules');
   symlinkSync(join(root, 'bin', 'taskctl.cjs'), join(programs, 'taskctl'));
+  symlinkSync(join(root, 'node_modules', 'typescript', 'bin', 'tsc'), join(programs, 'tsc'));
   const PATH = [programs, dirname(process.execPath), process.env['PATH']].join(delimiter);
   const inFolder = ['sh', '-c', 'cd "$0" && exec "$@"', folder];
   const address = `127.0.0.1:${await freePort()}`;
@@ -55,7 +56,8 @@ t.test('the tutorial works as written', async (t) => {
     } else if (command === "export TASKD_SERVER='taskd://…'") worker = { TASKD_SERVER: output };
     else if (command === 'node worker.mjs') await start('worker.mjs', [], worker, shown);
     else {
-      const ended = spawnSync('sh', ['-c', command], { cwd: folder, env: { PATH, ...operator }, encoding: 'utf8' });
+      const env = { PATH, ...(command.startsWith('taskctl ') ? operator : worker) };
+      const ended = spawnSync('sh', ['-c', command], { cwd: folder, env, encoding: 'utf8' });
       output = ended.stdout.trim();
       t.match(output, patternOf(shown), command, { stderr: ended.stderr });
       t.equal(ended.status, shown.includes('state      DEAD') ? 7 : 0);

@@ -60,6 +60,7 @@ const pages = [
   'guide/signals.md',
   'guide/steps.md',
   'guide/stopping.md',
+  'guide/tasks.md',
   'guide/testing.md',
   'guide/throttling.md',
   'guide/time-limits.md',
@@ -175,9 +176,13 @@ t.teardown(async () => {
 });
 const environment = { PATH: `${bin}${delimiter}${process.env['PATH']}`, HOME: folder, TASKD_SERVER: server.listen };
 
-t.test('the example in TypeScript compiles', async (t) => {
-  writeFileSync(join(folder, 'types.mts'), /^```ts\n(.*?)^```/ms.exec(read('guide/types.md'))![1]!);
-  t.equal(typeCheck(folder, ['types.mts']), '');
+t.test('the examples in TypeScript compile', async (t) => {
+  const typed = Array.from(read('guide/types.md').matchAll(/^```ts\n(.*?)^```/gms), ([, code]) => code!);
+  const files = [...typed, examplesOf(read('guide/tasks.md'))[0]!.code].map((code, index) => {
+    writeFileSync(join(folder, `types-${index}.mts`), code);
+    return `types-${index}.mts`;
+  });
+  t.equal(typeCheck(folder, files), '');
 });
 
 // The pages use different apps, topics and services, and spend much of their time waiting.

@@ -12,6 +12,6 @@ export async function runReadmeExample(t: Test, project: string, options: Server
   const app = new Program('app.mjs', script, [], {});
   t.teardown(() => app.stop('SIGKILL'));
   const result = await app.waitFor('the run ended', (line) => (line.startsWith('taskd warning') ? undefined : line));
-  t.equal(result, 'SUCCEEDED welcome, Ada');
+  t.equal(result, 'welcome, Ada');
   return app;
 }
