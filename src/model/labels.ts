@@ -31,10 +31,23 @@ export function checkedLabels(labels: unknown): taskd.Label.$Properties[] {
   return list;
 }
 
+/** Returns the labels of both lists. Those in `own` win. The result may have too many. @internal */
+export function mergedLabels(inherited: LabelList, own: LabelList): taskd.Label.$Properties[] {
+  return [...inherited.filter(({ name }) => labelValue(own, name!) === undefined), ...own].sort(byName);
+}
+
+/** Returns why a run can't add `own` to the labels of its job or dead letter, or ''. @internal */
+export function addedLabelsProblem(inherited: LabelList, own: LabelList, source: 'job' | 'dead letter'): string {
+  const { length } = mergedLabels(inherited, own);
+  if (length <= labelsMax) return labelsProblem(own);
+  const count = `the run would have ${length} labels with the ${inherited.length} of its ${source}`;
+  return `${count}; at most ${labelsMax} are allowed: give it fewer of its own`;
+}
+
 /** Returns the labels of a child: its caller's, overridden by its own. Throws INVALID if they are too many. @internal */
 export function childLabels(inherited: LabelList, own: LabelList): taskd.Label.$Properties[] {
-  const all = [...inherited.filter(({ name }) => !own.some((each) => each.name === name)), ...own];
-  if (all.length <= labelsMax) return all.sort(byName);
+  const all = mergedLabels(inherited, own);
+  if (all.length <= labelsMax) return all;
   const count = `the child would have ${all.length} labels with the ${inherited.length} of its caller`;
   throw invalid(`${count}; at most ${labelsMax} are allowed: give it fewer of its own`);
 }

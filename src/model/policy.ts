@@ -120,6 +120,7 @@ const overlap: Codec = {
     choice(submissionOverlap.choices).encode(value, name);
     return jobSettings['overlap']!.encode(value, name);
   },
+  decode: (field) => jobSettings['overlap']!.decode!(field),
 };
 const submissionSettings = { ...runSettings, overlap };
 const limitSettings = { concurrency: runSettings['concurrency']!, rate };
@@ -148,11 +149,12 @@ function encoded(options: object, settings: Readonly<Record<string, Codec>>): ob
 
 /** Returns the settings in `message` that don't have their defaults. */
 function decoded(message: object | null | undefined, settings: Readonly<Record<string, Codec>>): object {
-  const given = Object.entries(settings).map(
-    ([name, setting]) => [name, setting, Reflect.get(message ?? {}, name)] as const,
-  );
-  const changed = given.filter(([, , field]) => isSet(field));
-  return Object.fromEntries(changed.map(([name, setting, field]) => [name, setting.decode?.(field as never) ?? field]));
+  const options: Record<string, unknown> = {};
+  for (const name in settings) {
+    const field: unknown = message && Reflect.get(message, name);
+    if (isSet(field)) options[name] = settings[name]!.decode?.(field as never) ?? field;
+  }
+  return options;
 }
 
 function refuse(problem: string): void {
@@ -185,6 +187,12 @@ export function jobPolicyFor(options: JobPolicy<unknown>, cron: string, name: st
 /** @internal */
 export function policyIn(view: taskd.JobView): RunPolicy & JobPolicy {
   return { ...decoded(view.policy, runSettings), ...decoded(view.jobPolicy, jobSettings) };
+}
+
+/** Returns the settings in the policy of a run, with the `overlap` of its submission. @internal */
+export function runPolicyIn(policy: taskd.RunPolicy.$Properties): RunPolicy {
+  // The `parts` of a map count its items.
+  return decoded(policy.map ? { ...policy, parts: 0 } : policy, submissionSettings);
 }
 
 /** Returns only the job's `RunPolicy` and `JobPolicy` properties. */

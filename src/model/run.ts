@@ -6,6 +6,7 @@ import { usesIn } from './budgets.js';
 import { type PayloadCodec, resultValue } from './payload.js';
 import { formatRunId } from './run-id.js';
 import { byInput, linksOf, type RunLinks } from './run-links.js';
+import { type RunSettings, settingsIn } from './run-settings.js';
 import type { Costs } from './setting-catalogue.js';
 import type { RunId } from './tasks.js';
 
@@ -109,9 +110,19 @@ export interface Run extends RunLinks {
   readonly ordered?: true;
   /** The budgets that the run uses, with its costs. Absent if there are none. */
   readonly uses?: Costs | undefined;
+  /**
+   * All settings of the run that don't have their defaults. Absent if there are none, or if the run is erased. Of a run
+   * that release 0.3.0 or older reports or has put into the history, only the settings among the other fields are known.
+   */
+  readonly settings?: RunSettings;
+  /**
+   * The latest value that the processor has passed to `context.progress`, from 0 to 1, whatever the limits of the log. It
+   * stays through retries and after the end. Absent until the first one, and while a scheduler of 0.3.0 or older runs.
+   */
+  readonly progress?: number;
   /** The number of values and discards in the output, in all attempts. Absent if there are none. */
   readonly outputCount?: number;
-  /** Set if the run was erased. It then has no arguments, result, error, key, labels, steps, log or output. */
+  /** Set if the run was erased. It then has no arguments, result, error, key, labels, settings, steps, log or output. */
   readonly isErased?: true;
   /** A message for the user. Set if `arguments` or `result` is empty or cut, because it is no longer stored. */
   readonly warning?: string;
@@ -183,6 +194,7 @@ export const isFinal = (state: taskd.RunState): boolean => finalStates.has(state
 
 /** @internal */
 export function runOf(view: taskd.RunView): Run {
+  const settings = settingsIn(view);
   return {
     id: formatRunId(view.shard, view.run),
     app: view.app,
@@ -213,6 +225,8 @@ export function runOf(view: taskd.RunView): Run {
     ...(view.links?.originals?.some((run) => run !== view.replayOf)
       ? { originals: view.links.originals.map((run) => formatRunId(view.shard, run)) }
       : undefined),
+    ...(settings && { settings }),
+    ...(view.progress == null ? undefined : { progress: view.progress }),
     ...(view.outputCount ? { outputCount: view.outputCount } : undefined),
     ...(view.hasSupersededCaller ? { hasSupersededCaller: true as const } : undefined),
     ...(view.isErased ? { isErased: true as const } : undefined),

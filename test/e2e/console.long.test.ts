@@ -7,7 +7,7 @@ import type { Browser, Page, Route } from 'playwright-core';
 import { browserMissing, startBrowser } from '../../scripts/browser.js';
 import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
@@ -332,7 +332,8 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
   t.strictSame((await held).request().postDataJSON(), { arguments: null });
   const retry = { attemptsMax: 2, delaysMs: [7] };
-  const single = await client.runs.submit('mail', { processor: 'absent', retry, timeoutMs: 500, priority: 4 });
+  const settings = { timeoutMs: 500, priority: 4, key: 'k', concurrency: 2, tags: ['gpu'], startWithinMs: 60_000 };
+  const single = await client.runs.submit('mail', { processor: 'absent', retry, ...settings, idempotencyKey: 'once' });
   await client.runs.cancel(single.id);
   await page.evaluate(`location.hash = '#/runs/${single.id}'`);
   await shown(page, single.id);
@@ -346,10 +347,39 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
   t.strictSame((await submitted).postDataJSON(), {
     processor: 'absent',
     ...retry,
-    timeoutMs: 500,
-    priority: 4,
+    ...settings,
     byHand: true,
   });
+}
+
+async function editAndReplay(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
+  let charges = 0;
+  async function checkout(mail: unknown, { step, progress }: TaskContext): Promise<void> {
+    await step('charge', () => void charges++);
+    progress(0.5);
+    if (!String(mail).includes('@')) throw new NonRetryable('not an address');
+  }
+  const worker = new Worker({ servers: cluster.admin, app: 'till', processors: { checkout } });
+  t.teardown(() => worker.drain());
+  await worker.on('failed', () => {}).start();
+  const settings = { labels: { tenant: 'acme' }, workerZone: 'north', idempotencyKey: 'order-17' };
+  const { id } = await client.runs.submit('till', { processor: 'checkout', arguments: 'ada.example.com', ...settings });
+  await client.runs.result(id);
+  const page = await openPage(t, cluster);
+  await page.evaluate(`location.hash = '#/runs/${id}'`);
+  for (const fact of [/^north$/, /^order-17/, /^50 %$/]) await shown(page, fact);
+  t.equal(await button(page, 'Run again').count(), 0, 'a new run would charge again');
+  await button(page, 'Edit and replay').click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Arguments').fill('ada@example.com');
+  await dialog.getByLabel('Labels').fill('fixed=mail');
+  await dialog.getByRole('button', { name: 'Replay' }).click();
+  await shown(page, 'The label tenant cannot be removed');
+  await dialog.getByLabel('Labels').fill('fixed=mail\ntenant=acme');
+  await dialog.getByRole('button', { name: 'Replay' }).click();
+  await shown(page, /^Succeeded$/);
+  t.equal(charges, 1);
+  t.match((await client.runs.list('till'))[0], { labels: { fixed: 'mail', tenant: 'acme' } });
 }
 
 async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
@@ -402,6 +432,7 @@ t.test('the console', async (t) => {
   await t.test('ended runs are found by each filter', (t) => searchHistory(t, cluster, client));
   await t.test('hostile text harms no page, export or terminal', (t) => showHostileText(t, cluster, client));
   await t.test('Run again keeps the arguments, and a waiting run has no duration', (t) => runAgain(t, cluster, client));
+  await t.test('Edit and replay keeps the finished steps', (t) => editAndReplay(t, cluster, client));
   await t.test('charts count runs and lead to them', async (t) =>
     useCharts(t, await openPage(t, cluster), client, cluster.admin),
   );

@@ -68,7 +68,8 @@ type Action =
   | { readonly signal: string; readonly value?: unknown; readonly idempotencyKey?: string }
   | { readonly cancel: true }
   | { readonly deploy: Code }
-  | { readonly replay: true; readonly fromStep?: string }
+  /** With `code`, the replay gets new arguments, which have this code. */
+  | { readonly replay: true; readonly fromStep?: string; readonly code?: Code }
   /** Replays, purges or cancels the child of this call. */
   | { readonly child: string; readonly is: 'replayed' | 'purged' | 'cancelled' }
   | { readonly killWorker: true };

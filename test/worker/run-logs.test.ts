@@ -1,7 +1,9 @@
 import { ErrorCode, TaskdError } from '../../src/base/errors.js';
-import { logFloodSendBytes, logSendBytesMax, logSendMs } from '../../src/model/run-log-limits.js';
+import { logFloodSendBytes, logLinesPerSecondMax, logSendBytesMax, logSendMs } from '../../src/model/run-log-limits.js';
 import type { taskd } from '../../src/net/wire/generated/messages.js';
-import { lineBytes } from '../../src/worker/attempts/attempt-log.js';
+import type { Attempt } from '../../src/worker/attempts/attempt.js';
+import { type LogLine, lineBytes } from '../../src/worker/attempts/attempt-log.js';
+import { HostLog } from '../../src/worker/processors/host-log.js';
 import type { RunContext } from '../../src/worker/processors/processor.js';
 import t from '../support/tap.js';
 import { dispatch, type FakeOwner, rig } from './worker-rig.js';
@@ -92,4 +94,28 @@ t.test('an attempt that exceeds a limit sends small parts, and the rest when it 
   finish();
   await clock.settle();
   t.equal(sentLines(owner).length, 1_100);
+});
+
+t.test('the latest progress is sent again if its write has failed', async (t) => {
+  const { clock, owner } = await rig({ work: (_: unknown, { progress }) => new Promise(() => progress(0.5)) });
+  owner.storeError = new TaskdError(ErrorCode.BUSY, 'too many');
+  owner.session.push({ dispatches: [dispatch(101)] });
+  await clock.settle();
+  await clock.advance(logSendMs);
+  owner.storeError = undefined;
+  await clock.advance(10 * logSendMs);
+  t.match(sentLines(owner), [{ progress: 0.5 }, { cut: 1 }, { progress: 0.5 }]);
+  t.match(owner.session.named('worker.storeRunLogs').at(-1), { parts: [{ progress: 0.5 }] });
+});
+
+t.test("a processor's own thread passes on few lines of a flood of progress, but the last one", async (t) => {
+  const { clock } = await rig({ work() {} });
+  const sent: LogLine[] = [];
+  const log = new HostLog(clock, (_, lines) => sent.push(...lines));
+  const attempt = { run: 100, attempt: 1, token: 101 } as Attempt;
+  log.begin(attempt);
+  for (let row = 1; row <= 9_000; row++) log.write(attempt, { progress: row / 10_000, text: 'x'.repeat(500) });
+  await clock.advance(logSendMs);
+  t.equal(sent.length, logLinesPerSecondMax + 1);
+  t.match(sent.at(-1), { progress: 0.9, text: /has 500 characters/ });
 });

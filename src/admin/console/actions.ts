@@ -1,6 +1,6 @@
 import { pathOf, send } from './api.js';
-import type { Job, Run, Submission } from './generated/api.js';
-import { attempt, notify } from './notices.js';
+import type { Job, Labels, Run } from './generated/api.js';
+import { notify } from './notices.js';
 import { may } from './rights.js';
 import { canCancel, isActive, isDeadLetter } from './run-states.js';
 import { reasonsIn } from './run-tree.js';
@@ -99,7 +99,7 @@ export const replayRun: Action<Run> = {
   name: 'replay',
   isAllowed: maySubmit,
   applies: isDeadLetter,
-  perform: ({ id }) => send<{ id: string }>('POST', pathOf(['runs', id, 'replay'])),
+  perform: ({ id }) => replayWith(id),
 };
 
 export const purgeRun: Action<Run> = {
@@ -152,21 +152,24 @@ export async function performAll<T>(
   return true;
 }
 
-export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'priority' | 'key' | 'ordered' | 'uses' | 'labels'> &
-  Pick<Submission, 'attemptsMax' | 'delaysMs' | 'timeoutMs'>;
+export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'labels' | 'settings'>;
 
-/**
- * Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. If the
- * request fails, shows the error and resolves with undefined.
- */
-export async function startRun(
-  { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority, key, ordered, uses, labels }: Startable,
-  given: { arguments?: unknown; labels?: unknown },
-): Promise<string | undefined> {
+/** The fields of a request that starts a run. */
+export interface Given {
+  arguments?: unknown;
+  labels?: Labels | null;
+}
+
+/** Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. */
+export async function startRun({ app, job, processor, settings = {} }: Startable, given: Given): Promise<string> {
+  // With the idempotency key, the submission would be a duplicate of the earlier run.
+  const { idempotencyKey: _key, idempotencyMs: _keyMs, ...copied } = settings;
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
-  const body =
-    job === null
-      ? { processor, attemptsMax, delaysMs, timeoutMs, priority, key, ordered, uses, labels, byHand: true, ...given }
-      : given;
-  return (await attempt(() => send<{ id: string }>('POST', path, body)))?.id;
+  const body = job === null ? { processor, ...copied, byHand: true, ...given } : given;
+  return (await send<{ id: string }>('POST', path, body)).id;
+}
+
+/** Replays a dead letter. Resolves with the new run's id. */
+export async function replayWith(id: string, given?: Given): Promise<string> {
+  return (await send<{ id: string }>('POST', pathOf(['runs', id, 'replay']), given)).id;
 }

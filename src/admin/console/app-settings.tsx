@@ -10,7 +10,7 @@ import { useLoaded } from './loading.js';
 import { attempt, notify } from './notices.js';
 import { Pauses } from './pauses.js';
 import { may } from './rights.js';
-import { Pair } from './run.js';
+import { Pair } from './run-facts.js';
 import { SettingField } from './setting-field.js';
 import { fieldsOf, parseField } from './settings.js';
 import { text } from './texts.js';

@@ -1,10 +1,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { get, pathOf, send } from './api.js';
+import { ArgumentsField } from './arguments-field.js';
 import { Dialog, FormEnd } from './dialog.js';
 import type { FirePage, Job } from './generated/api.js';
 import { notify } from './notices.js';
 import { count } from './quantities.js';
+import { SettingField } from './setting-field.js';
+import { parseArguments, parseField } from './settings.js';
 import { text } from './texts.js';
 import { localTimeText, parseLocalTime, Time } from './times.js';
 
@@ -18,6 +21,8 @@ const minuteAt = (ms: number): string => localTimeText(new Date(ms).toISOString(
 export function BackfillDialog({ of: { app, name }, onClose }: { of: Job; onClose: () => void }): VNode {
   const [period, setPeriod] = useState({ from: minuteAt(Date.now() - dayMs), to: minuteAt(Date.now()) });
   const [fires, setFires] = useState<readonly string[]>();
+  const [given, setGiven] = useState('');
+  const [labels, setLabels] = useState('');
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const jobPath = ['apps', app, 'jobs', name];
@@ -29,7 +34,12 @@ export function BackfillDialog({ of: { app, name }, onClose }: { of: Job; onClos
     setFires(page.fires.filter((fire) => Date.parse(fire) <= Date.now()));
   };
   const backfill = async (): Promise<void> => {
-    const { runs } = await send<{ runs: unknown[] }>('POST', pathOf([...jobPath, 'backfill']), times());
+    const body = {
+      ...times(),
+      ...(given.trim() !== '' && { arguments: parseArguments(given) }),
+      ...(labels.trim() !== '' && { labels: parseField('labels', labels) }),
+    };
+    const { runs } = await send<{ runs: unknown[] }>('POST', pathOf([...jobPath, 'backfill']), body);
     notify(text('done', text('backfill'), runs.length));
     onClose();
   };
@@ -60,6 +70,14 @@ export function BackfillDialog({ of: { app, name }, onClose }: { of: Job; onClos
             </label>
           ))}
         </fieldset>
+        <details>
+          <summary>{text('ownValues')}</summary>
+          <div class="stack">
+            <p class="quiet">{text('ownValuesNote')}</p>
+            <ArgumentsField value={given} rows={4} onChange={setGiven} />
+            <SettingField name="labels" value={labels} onChange={setLabels} />
+          </div>
+        </details>
         {fires && (
           <p role="status">
             <strong>{text('firesInPeriod', count(fires.length))}</strong>{' '}

@@ -8,7 +8,7 @@ import { ActionButton, Answer, List } from './list.js';
 import { useLoaded } from './loading.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
-import { Pair } from './run.js';
+import { Pair } from './run-facts.js';
 import { text } from './texts.js';
 import { Time } from './times.js';
 

@@ -1,12 +1,12 @@
 import type { ComponentChildren, VNode } from 'preact';
-import type { Job, SkipReason } from './generated/api.js';
+import type { Job, Run, SkipReason } from './generated/api.js';
 import { List } from './list.js';
 import { plainText } from './plain-text.js';
 import { count } from './quantities.js';
-import { Pair } from './run.js';
+import { Pair } from './run-facts.js';
 import { fieldsOf, groups, type SettingName, settings } from './settings.js';
 import { type TextKey, text } from './texts.js';
-import { Time } from './times.js';
+import { durationText, Time } from './times.js';
 
 const reasons: Readonly<Record<SkipReason, TextKey>> = {
   overlap: 'skipOverlap',
@@ -16,8 +16,33 @@ const reasons: Readonly<Record<SkipReason, TextKey>> = {
 };
 const optionalNames: readonly SettingName[] = ['afterWithinMs', ...groups.flatMap(({ names }) => names)];
 
+/** The page of a run shows these settings in other places. */
+const placedNames: readonly string[] = ['labels', 'key', 'ordered', 'uses', 'priority'];
+
 /** Renders the optional settings that a job uses, as entries of a `<dl>`. */
 export function Policies({ of: job }: { of: Job }): VNode {
+  return <Settings of={job} names={optionalNames} />;
+}
+
+/** Like `Policies`, for a run. */
+export function RunPolicies({ of: run }: { of: Run }): VNode {
+  const { idempotencyKey, idempotencyMs, overlap, ...shared } = run.settings ?? {};
+  const names = Object.keys(shared).filter((name) => name in settings && !placedNames.includes(name));
+  return (
+    <>
+      <Settings of={shared} names={names as SettingName[]} />
+      {overlap !== undefined && <Pair title={text('overlap')}>{overlap}</Pair>}
+      {idempotencyKey !== undefined && (
+        <Pair title={text('idempotencyKey')}>
+          {plainText(idempotencyKey)}
+          {Boolean(idempotencyMs) && <span class="quiet"> {text('keyKeptFor', durationText(idempotencyMs!))}</span>}
+        </Pair>
+      )}
+    </>
+  );
+}
+
+function Settings({ of: job, names }: { of: Partial<Job>; names: readonly SettingName[] }): VNode {
   const fields = fieldsOf(job);
   const shown = (name: SettingName): ComponentChildren => {
     const { kind, choices } = settings[name];
@@ -28,7 +53,7 @@ export function Policies({ of: job }: { of: Job }): VNode {
   };
   return (
     <>
-      {optionalNames
+      {names
         .filter((name) => fields[name] !== '')
         .map((name) => (
           <Pair key={name} title={text(settings[name].title)}>

@@ -1,16 +1,15 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { type Startable, startRun } from './actions.js';
+import { type Given, replayWith, type Startable, startRun } from './actions.js';
 import { get, pathOf } from './api.js';
 import { argumentsText } from './arguments.js';
 import { ArgumentsField } from './arguments-field.js';
 import { Dialog, FormEnd } from './dialog.js';
-import type { Job } from './generated/api.js';
+import type { Job, Labels, Run } from './generated/api.js';
 import { attempt } from './notices.js';
 import { goIfStillHere } from './router.js';
-import { Labels } from './run-facts.js';
 import { SettingField } from './setting-field.js';
-import { fieldsOf, parseArguments, parseField } from './settings.js';
+import { addedLabels, labelsField, parseArguments, parseField } from './settings.js';
 import { text } from './texts.js';
 
 type Arguments = Pick<Job, 'arguments' | 'argumentsBase64' | 'argumentsArtifact'>;
@@ -23,51 +22,65 @@ function isSame(a: Arguments, b: Arguments): boolean {
   return textOf(a) === textOf(b) && a.argumentsBase64 === b.argumentsBase64;
 }
 
+/** False if the arguments are no longer stored, were not loaded from their artifact, are truncated, or are not JSON. */
+export function hasEditableArguments(run: Run): boolean {
+  if (run.isErased || ((run.warning ?? run.argumentsArtifact) !== undefined && run.arguments === null)) return false;
+  return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null);
+}
+
 interface RunDialogProps {
   /** What to start. `job` is null for a one-off run. For "Run again", `id` is the original run's id. */
   readonly of: Startable & Arguments & { id?: string };
   readonly onClose: () => void;
 }
 
-/** Asks for the arguments of one run, starts it, and opens its page. */
+/** Asks for the arguments and labels of one run, starts it, and opens its page. */
 export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   const [stored, setStored] = useState<Arguments>(of);
   const before = textOf(stored);
   const [given, setGiven] = useState(before);
-  const storedLabels = fieldsOf(of.labels === undefined ? {} : { labels: of.labels }).labels;
+  const storedLabels = labelsField(of.labels);
   const [labels, setLabels] = useState(storedLabels);
   const [problem, setProblem] = useState('');
   const [isStarting, setStarting] = useState(false);
   const go = goIfStillHere();
-  /** Checks that the job still has the arguments in the dialog. If not, shows its new ones. */
-  const isCurrent = async (): Promise<boolean> => {
-    const job = await attempt(() => get<Job>(pathOf(['apps', of.app, 'jobs', of.job!])));
-    if (job === undefined) return false;
-    if (isSame(job, stored)) return true;
+  /** Starts nothing, and shows the job's new arguments, if it would use these although the dialog has older ones. */
+  const runJob = async ({ labels: edited, ...changed }: Given): Promise<string | undefined> => {
+    // "Run again" copies the labels of its run. Otherwise only edited labels are sent.
+    const wanted = edited ?? (of.id === undefined ? undefined : of.labels);
+    if ('arguments' in changed && wanted === undefined) return startRun(of, changed);
+    const job = await get<Job>(pathOf(['apps', of.app, 'jobs', of.job!]));
+    if ('arguments' in changed || isSame(job, stored)) {
+      const own = Object.entries(wanted ?? {}).filter(([name, value]) => job.labels?.[name] !== value);
+      return startRun(of, { ...changed, ...(own.length > 0 && { labels: Object.fromEntries(own) }) });
+    }
     setStored(job);
     setGiven(textOf(job));
     setProblem(text('argumentsChanged'));
-    return false;
+    return undefined;
   };
   const start = async (event: Event): Promise<void> => {
     event.preventDefault();
     setProblem('');
     // For a job, send empty input as null. Omitting `arguments` would make the job use its stored arguments.
     const none = of.job === null ? undefined : null;
-    let changed: { arguments?: unknown; labels?: unknown } = {};
+    let changed: Given = {};
     try {
       // Send the arguments, unless they are the job's stored arguments and the user hasn't edited them. The server
       // already has those, and they might not be JSON. For "Run again", always send the arguments: they come from the
       // original run, and can differ from the job's.
       if (given !== before || of.job === null || of.id !== undefined)
         changed = { arguments: given.trim() === '' ? none : parseArguments(given) };
-      if (labels !== storedLabels) changed.labels = parseField('labels', labels);
+      if (labels !== storedLabels) {
+        const isOfJob = of.job !== null && of.id === undefined;
+        changed.labels = ((isOfJob ? addedLabels(labels, of.labels) : parseField('labels', labels)) ?? {}) as Labels;
+      }
     } catch (error) {
       setProblem((error as Error).message);
       return;
     }
     setStarting(true);
-    const id = 'arguments' in changed || (await isCurrent()) ? await startRun(of, changed) : undefined;
+    const id = await attempt(() => (of.job === null ? startRun(of, changed) : runJob(changed)));
     setStarting(false);
     if (id === undefined) return;
     onClose();
@@ -80,12 +93,49 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
         {before === '' && stored.argumentsArtifact !== undefined && (
           <p class="quiet digest">{text('keepArtifact', stored.argumentsArtifact)}</p>
         )}
-        {of.job === null && <SettingField name="labels" value={labels} onChange={setLabels} />}
-        {of.job !== null && of.id === undefined && of.labels !== undefined && <Labels of={of} />}
+        <SettingField name="labels" value={labels} onChange={setLabels} />
         <p class="quiet">{text(of.job === null ? 'runAgainNote' : 'runOnceNote')}</p>
         <FormEnd problem={problem} onClose={onClose}>
           <button type="submit" class="main" disabled={isStarting}>
             {text('runNow')}
+          </button>
+        </FormEnd>
+      </form>
+    </Dialog>
+  );
+}
+
+/** Asks for a dead letter's new arguments and labels, replays it, and opens the page of the replay. */
+export function ReplayDialog({ of: run, onClose }: { of: Run; onClose: () => void }): VNode {
+  const [given, setGiven] = useState(textOf(run));
+  const [labels, setLabels] = useState(labelsField(run.labels));
+  const [problem, setProblem] = useState('');
+  const [isStarting, setStarting] = useState(false);
+  const go = goIfStillHere();
+  const replay = async (): Promise<void> => {
+    const added = labels === labelsField(run.labels) ? undefined : addedLabels(labels, run.labels);
+    const changed: Given = added === undefined ? {} : { labels: added };
+    if (given !== textOf(run)) changed.arguments = given.trim() === '' ? null : parseArguments(given);
+    const id = await replayWith(run.id, changed);
+    onClose();
+    go(['runs', id]);
+  };
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setProblem('');
+    setStarting(true);
+    await replay().catch((error: Error) => setProblem(error.message));
+    setStarting(false);
+  };
+  return (
+    <Dialog title={text('editReplay')} onClose={onClose}>
+      <form class="stack" onSubmit={submit}>
+        {hasEditableArguments(run) && <ArgumentsField value={given} rows={8} onChange={setGiven} />}
+        <SettingField name="labels" value={labels} onChange={setLabels} />
+        <p class="quiet">{text('editReplayNote')}</p>
+        <FormEnd problem={problem} onClose={onClose}>
+          <button type="submit" class="main" disabled={isStarting}>
+            {text('replay')}
           </button>
         </FormEnd>
       </form>

@@ -1,5 +1,5 @@
 /** How lists and pages show the state, the duration and the labels of a run. */
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import type { Run } from './generated/api.js';
 import { plainText } from './plain-text.js';
 import { linkTo } from './router.js';
@@ -54,5 +54,14 @@ export function LabelText({ of }: { of: string }): VNode {
       <span class="quiet">{name}=</span>
       {value}
     </span>
+  );
+}
+
+export function Pair({ title, children }: { title: string; children: ComponentChildren }): VNode {
+  return (
+    <div>
+      <dt>{title}</dt>
+      <dd>{children}</dd>
+    </div>
   );
 }

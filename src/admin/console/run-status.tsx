@@ -1,8 +1,7 @@
 /** The top of a run's page: what the run waits for, or why it has failed, and the action that helps. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Reason } from '../../base/reason.js';
-import { delayCodes, endRun, purgeRun, retryNow } from './actions.js';
-import { pathOf, send } from './api.js';
+import { delayCodes, endRun, purgeRun, replayWith, retryNow } from './actions.js';
 import type { TimelineStep } from './generated/api.js';
 import { ActionButton } from './list.js';
 import { attempt } from './notices.js';
@@ -22,6 +21,8 @@ interface StatusProps {
   readonly flow: Flow | undefined;
   /** Opens the dialog for a signal to the run or to one of its children. */
   readonly onSignal: (id: string) => void;
+  /** Opens the dialog "Edit and replay". */
+  readonly onEdit: () => void;
   readonly onChanged: () => void;
 }
 
@@ -29,7 +30,7 @@ export const waitsForSignal = ({ waitReason }: KnownRun): boolean =>
   reasonsIn(waitReason).some(({ code }) => code === 'signal');
 
 export function RunStatus(props: StatusProps): VNode | null {
-  const { run, onChanged } = props;
+  const { run, onEdit, onChanged } = props;
   const go = goIfStillHere();
   if (run.isErased) return <Panel colour="neutral" title={text('erased')} words={text('erasedNote')} />;
   const colour = stateColours[run.state];
@@ -44,13 +45,16 @@ export function RunStatus(props: StatusProps): VNode | null {
   if (isOver(run)) {
     if (error === '' && colour !== 'dead') return null;
     const replay = async (): Promise<void> => {
-      const made = await attempt(() => send<{ id: string }>('POST', pathOf(['runs', run.id, 'replay'])));
-      if (made !== undefined) go(['runs', made.id]);
+      const id = await attempt(() => replayWith(run.id));
+      if (id !== undefined) go(['runs', id]);
     };
     const actions = isDeadLetter(run) && may('submit', run.app) && (
       <>
         <button type="button" class="main" onClick={replay}>
           {text('replay')}
+        </button>
+        <button type="button" onClick={onEdit}>
+          {text('editReplay')}
         </button>
         <ActionButton action={purgeRun} row={run} name={run.id} onDone={onChanged} />
       </>

@@ -1,8 +1,9 @@
-import type { ComponentChildren, VNode } from 'preact';
+import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { cancelRun, eraseRun } from './actions.js';
 import { get, pathOf } from './api.js';
 import type { Run, Timeline } from './generated/api.js';
+import { RunPolicies } from './job-policies.js';
 import { jsonText } from './json.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
@@ -11,8 +12,8 @@ import { firstLine, plainText } from './plain-text.js';
 import { count, size } from './quantities.js';
 import { may } from './rights.js';
 import { linkTo, type Place } from './router.js';
-import { RunDialog } from './run-dialog.js';
-import { Labels, State, Took } from './run-facts.js';
+import { hasEditableArguments, ReplayDialog, RunDialog } from './run-dialog.js';
+import { Labels, Pair, State, Took } from './run-facts.js';
 import { RunLog } from './run-log.js';
 import { RunOutput } from './run-output.js';
 import { markUnlisted } from './run-search.js';
@@ -36,20 +37,17 @@ export function RunPage({ id, place }: { id: string; place: Place }): VNode {
   return <Answer of={loaded} show={(run) => <Details of={run} place={place} reload={loaded.reload} />} />;
 }
 
-/**
- * True if "Run again" is available. It is unavailable in these cases:
- * - The run's arguments are no longer stored, were not loaded from their artifact, are truncated, or are not JSON.
- * - The run is erased, or is a part of another run.
- * - The run has parts, but belongs to no job.
- */
-function canRunAgain(run: Run): boolean {
-  if ((run.warning ?? run.argumentsArtifact) !== undefined && run.arguments === null) return false;
-  if (run.isErased || run.part !== undefined || (run.parts !== undefined && run.job === null)) return false;
-  return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null);
+/** A dead letter has "Edit and replay" instead, because a new run would repeat its finished steps. */
+function canRunAgain(run: KnownRun): boolean {
+  if (isDeadLetter(run) || run.part !== undefined || !hasEditableArguments(run)) return false;
+  if (run.parts === undefined || run.job !== null) return true;
+  // A map lacks its items, and a parent with a summary may show that as its processor.
+  const { parts, broadcast, summary } = run.settings ?? {};
+  return (parts ?? broadcast) !== undefined && summary === undefined;
 }
 
 function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reload: () => void }): VNode {
-  const [isAsking, setAsking] = useState(false);
+  const [dialog, setDialog] = useState<'again' | 'replay'>();
   /** The id of the run for which the dialog of a signal is open. */
   const [signalled, setSignalled] = useState<string>();
   const flow = useFlow(run);
@@ -80,13 +78,19 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
         <span class="gap" />
         <ActionButton action={cancelRun} row={run} name={run.id} onDone={onChanged} />
         {may('submit', run.app) && canRunAgain(run) && (
-          <button type="button" onClick={() => setAsking(true)}>
+          <button type="button" onClick={() => setDialog('again')}>
             {text('runAgain')}
           </button>
         )}
         <ActionButton action={eraseRun} row={run} name={run.id} onDone={onChanged} />
       </header>
-      <RunStatus run={run} flow={flow.value} onSignal={setSignalled} onChanged={onChanged} />
+      <RunStatus
+        run={run}
+        flow={flow.value}
+        onSignal={setSignalled}
+        onEdit={() => setDialog('replay')}
+        onChanged={onChanged}
+      />
       <Facts of={run} throttles={flow.value?.timeline.throttles} />
       {run.parts && <Parts id={run.id} counts={run.parts} isOver={isOver(run)} place={place} />}
       <section class="timeline" aria-label={text('timeline')}>
@@ -101,7 +105,8 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
         <Answer of={flow} show={(value) => <TimelineRows run={run} flow={value} onUnfold={flow.setUnfolded} />} />
       </section>
       {!run.isErased && <Contents of={run} />}
-      {isAsking && <RunDialog of={run} onClose={() => setAsking(false)} />}
+      {dialog === 'again' && <RunDialog of={run} onClose={() => setDialog(undefined)} />}
+      {dialog === 'replay' && <ReplayDialog of={run} onClose={() => setDialog(undefined)} />}
       {signalled !== undefined && signalledFlow && (
         <SignalDialog
           id={signalled}
@@ -144,6 +149,7 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
           {run.lost > 0 && <span class="quiet"> {text('lostWorkers', run.lost)}</span>}
         </Pair>
       )}
+      {run.progress !== undefined && <Pair title={text('progress')}>{Math.floor(run.progress * 100)} %</Pair>}
       {throttles && (
         <Pair title={text('throttled')}>
           <span title={firstLine(throttles.error)}>{text('throttledTimes', count(throttles.count))}</span>{' '}
@@ -162,6 +168,7 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
         </Pair>
       )}
       <Links of={run} />
+      <RunPolicies of={run} />
     </dl>
   );
 }
@@ -229,15 +236,6 @@ function Links({ of: { app, key, ordered, uses, fire, part, caller, after } }: {
         </Pair>
       )}
     </>
-  );
-}
-
-export function Pair({ title, children }: { title: string; children: ComponentChildren }): VNode {
-  return (
-    <div>
-      <dt>{title}</dt>
-      <dd>{children}</dd>
-    </div>
   );
 }
 

@@ -295,6 +295,20 @@ export function changedNames(fields: Fields, before: Fields): SettingName[] {
   return settingNames.filter((name) => fields[name] !== before[name]);
 }
 
+/**
+ * Returns the labels in a field that differ from those of a job or a dead letter, or undefined if none does. Throws if the
+ * text is invalid, or lacks one of `inherited`, which the new run gets anyway.
+ */
+export function addedLabels(given: string, inherited: Labels = {}): Labels | undefined {
+  const all = (parseField('labels', given) ?? {}) as Labels;
+  const removed = Object.keys(inherited).find((name) => !Object.hasOwn(all, name));
+  if (removed !== undefined) throw new Error(text('labelStays', removed));
+  const added = Object.entries(all).filter(([name, value]) => inherited[name] !== value);
+  return added.length === 0 ? undefined : Object.fromEntries(added);
+}
+
+export const labelsField = (all: Labels = {}): string => labels.format(all as never);
+
 /** Builds a request body from only the fields that differ from `before`, so that other settings stay unchanged. */
 export function changedSettings(fields: Fields, before: Fields): Record<string, unknown> {
   const changed = changedNames(fields, before);

@@ -56,6 +56,9 @@ function shapeOf<T>(settings: readonly NamedSetting[]): Shape<T> {
 export const runPolicy: Shape<RunPolicy> = shapeOf<RunPolicy>(settingsOf('RunPolicy'));
 export const jobPolicy: Shape<JobPolicyJson> = shapeOf<JobPolicyJson>(inGroupOrder(settingsOf('JobPolicy')));
 
+/** The policy of a run in an answer. Each field is omitted if it has its default value. */
+export const runPolicyAnswer: z.ZodRawShape = z.object(runPolicy).partial().shape;
+
 /** Makes each setting optional and nullable, for requests. */
 export function nullable<T>(shape: Shape<T>): { [K in keyof T]-?: z.ZodOptional<z.ZodNullable<Shape<T>[K]>> } {
   const fields = Object.entries<z.ZodType>(shape).map(([name, schema]) => [

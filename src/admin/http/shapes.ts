@@ -4,7 +4,7 @@ import { z } from 'zod';
 import type { Debounce } from '../../model/debounce.js';
 import type { RunPolicy } from '../../model/policy.js';
 import { runStates } from '../../model/run.js';
-import { submissionOverlap } from '../../model/setting-catalogue.js';
+import { type Labels, submissionOverlap } from '../../model/setting-catalogue.js';
 import { stepKinds, stepStates } from '../operations/steps.js';
 import { instant } from './instant-shape.js';
 import { namedEnum, namedObject } from './named-shapes.js';
@@ -19,6 +19,7 @@ import {
   partCounts,
   partOf,
   runPolicy,
+  runPolicyAnswer,
 } from './policy-shapes.js';
 
 /** Long-poll limit. Browsers and proxies often abort requests that take longer than a minute. */
@@ -92,11 +93,13 @@ export interface SubmissionBody extends OneOffBody {
   readonly delayMs?: number | undefined;
 }
 
+const runOverlap = namedEnum('RunOverlap', submissionOverlap.choices).optional().describe(submissionOverlap.httpHelp!);
+
 const submissionShape = namedObject('Submission', {
   ...oneOffShape,
   runAt: instant.optional().describe('Earliest start. Default: now'),
   delayMs: z.int().optional().describe('Delay before the start, instead of runAt'),
-  overlap: namedEnum('RunOverlap', submissionOverlap.choices).optional().describe(submissionOverlap.httpHelp!),
+  overlap: runOverlap,
   debounce: namedObject('Debounce', {
     key: text.describe('Each processor of the app has its own keys'),
     delayMs: z.int().describe('The run is due when the key has had no submission for this long'),
@@ -184,6 +187,22 @@ export const jobChange: z.ZodType<JobChangeBody> = namedObject('JobChange', {
   ...jobShape,
 });
 
+/** What a request may change about a run that it starts from a job or a dead letter. */
+export interface StartBody {
+  readonly arguments?: unknown;
+  readonly labels?: Labels | null | undefined;
+}
+
+export function startShape(source: 'job' | 'dead letter'): {
+  arguments: z.ZodOptional<z.ZodUnknown>;
+  labels: z.ZodOptional<z.ZodNullable<z.ZodType<Labels>>>;
+} {
+  return {
+    arguments: z.unknown().optional().describe(`Overrides the ${source}'s arguments; null means none`),
+    labels: labels.nullish().describe(`Added to the ${source}'s labels. If both have a name, this value wins`),
+  };
+}
+
 export const newRun: z.ZodType = namedObject('NewRun', { id: text.describe('Id of the new run, such as 3:1742') });
 
 export const duplicateState: z.ZodType = runState
@@ -206,6 +225,15 @@ const reason = z.looseObject({ code: text }).meta({
   description: 'The other properties are the fields of the code. If a code is unknown, show the text that came with it',
 });
 
+const runSettings = namedObject('RunSettings', {
+  ...{ attemptsMax: count.optional(), delaysMs: z.array(count).optional() },
+  ...{ timeoutMs: count.optional(), priority: count.optional() },
+  ...runPolicyAnswer,
+  overlap: runOverlap,
+  idempotencyKey: text.optional(),
+  idempotencyMs: count.optional().describe('Absent if the run no longer holds its idempotency key'),
+});
+
 export const run: z.ZodObject = namedObject('Run', {
   ...{ id: text, app: text, job: text.nullable(), processor: text, state: runState },
   ...{ attempt: count, attemptsMax: count, priority: count },
@@ -226,6 +254,10 @@ export const run: z.ZodObject = namedObject('Run', {
   ordered: z.boolean().optional().describe("Set if the run keeps its place in its key's order"),
   uses: costs.optional().describe('The budgets that the run uses, with its cost in each'),
   labels: labels.optional(),
+  settings: runSettings
+    .optional()
+    .describe('All settings that do not have their defaults, as in a submission. Absent if there are none'),
+  progress: z.number().optional().describe('The latest progress that the processor has reported, 0 to 1'),
   outputCount: count.optional().describe('The number of values and discards in the output, if there are any'),
   isErased: z.boolean().optional().describe('Set if the arguments, result, error, steps, log and labels were erased'),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),

@@ -1,7 +1,8 @@
 import type { Retry } from '../../model/job-definition.js';
+import type { Labels } from '../../model/labels.js';
 import { jsonText } from '../../text/json.js';
 import { RawJson } from '../../text/raw-json.js';
-import type { WorkBody } from './shapes.js';
+import type { StartBody, WorkBody } from './shapes.js';
 
 type Present<T> = { [K in keyof T]?: NonNullable<T[K]> };
 
@@ -29,4 +30,9 @@ export function workOf<B extends WorkBody>({ arguments: given, attemptsMax, dela
     ...(given == null ? {} : { arguments: jsonBytes(given) }),
     ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
+}
+
+/** Like `workOf`, for a run of a job or a replay. There, null arguments differ from absent ones. */
+export function startOf({ arguments: given, labels }: StartBody = {}): { arguments?: Uint8Array; labels?: Labels } {
+  return { ...workOf({ arguments: given, labels }), ...(given === null && { arguments: new Uint8Array(0) }) };
 }

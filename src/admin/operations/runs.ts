@@ -40,6 +40,8 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.ordered ? { ordered: true } : {}),
     ...(run.uses === undefined ? {} : { uses: run.uses }),
     ...(run.labels === undefined ? {} : { labels: run.labels }),
+    ...(run.settings === undefined ? {} : { settings: run.settings }),
+    ...(run.progress === undefined ? {} : { progress: run.progress }),
     ...(run.outputCount === undefined ? {} : { outputCount: run.outputCount }),
     ...(run.isErased ? { isErased: true } : {}),
     ...(run.fireMs === undefined ? {} : { fire: isoInstant(run.fireMs) }),

@@ -3,17 +3,32 @@ import { checkOptions, type OptionNames } from '../../base/options.js';
 import { inEnglish } from '../../base/reason-sentences.js';
 import { needing } from '../../link/needed-right.js';
 import type { Schedulers } from '../../link/schedulers.js';
+import type { Labels } from '../../model/labels.js';
+import type { Payload } from '../../model/payload.js';
+import { replayRulesTasks } from '../../model/replay-rules.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
-import { checkedTraceparent } from '../../model/trace-option.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
+import { needsArtifact } from '../artifacts/large-payloads.js';
 import { type FailureFilter, type Failures, failuresOf } from './failures.js';
 import type { RunFilter, Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
+import { startFields } from './start-fields.js';
 
 /** The options of `dead.replay`. */
 export interface DeadReplayOptions {
+  /**
+   * Replace the dead letter's arguments. Finished steps keep their results, and all steps their idempotency keys. A dead
+   * child that is called again gets the arguments and labels of the new call, unless it has parts. The run keeps its
+   * other settings, such as its `key`, even if a task has computed them from the old arguments.
+   *
+   * For a map, these are the arguments of its summary. The call rejects with INVALID for a map without a summary, for a
+   * run that `parts` or `broadcast` has split, and for the parts of such a run.
+   */
+  readonly arguments?: Payload;
+  /** Added to the dead letter's labels. If both have a name, this value wins. At most 8 together. */
+  readonly labels?: Labels | undefined;
   /**
    * The name of a step. That step and all steps that began after it are done again, with new idempotency keys. Default:
    * the replay keeps all finished steps.
@@ -23,9 +38,14 @@ export interface DeadReplayOptions {
   readonly traceparent?: string | undefined;
 }
 
-const replayNames: OptionNames<DeadReplayOptions> = { fromStep: true, traceparent: true };
+const replayNames: OptionNames<DeadReplayOptions> = {
+  arguments: true,
+  labels: true,
+  fromStep: true,
+  traceparent: true,
+};
 
-type RunReader = Pick<Runs, 'get' | 'find' | 'list' | 'stepId'>;
+type RunReader = Pick<Runs, 'get' | 'find' | 'list' | 'stepId' | 'sources'>;
 
 /**
  * Manages runs that have exhausted their attempts (dead letters). Their state is DEAD, or TIMED_OUT if the last attempt
@@ -72,8 +92,10 @@ export class DeadLetters {
   }
 
   /**
-   * Creates a new run with the dead letter's arguments and removes the dead letter from the list. Resolves once the new
-   * run exists. Rejects with CONFLICT if the run is not a dead letter, if another client replayed it first, or if an
+   * Creates a new run with the dead letter's settings and finished steps, and removes the dead letter from the list.
+   * Resolves once the new run exists.
+   *
+   * Rejects with CONFLICT if the run is not a dead letter, if another client replayed it first, or if an
    * unfinished run has its idempotency key. Otherwise the new run takes over that key.
    *
    * With `debounce` or `overlap: 'cancel-previous'`, it rejects with CONFLICT and the hint 'superseded' if the key has a
@@ -88,9 +110,11 @@ export class DeadLetters {
   async replay(id: string, options: DeadReplayOptions = {}): Promise<{ readonly id: string }> {
     const { shard, run } = parseRunId(id);
     // As a callback of `map` or `forEach`, this method gets an index instead of options.
-    if (typeof options !== 'number') checkOptions(options, 'dead.replay', replayNames);
+    if (typeof options !== 'number')
+      checkOptions(options, 'dead.replay', replayNames, { args: 'did you mean arguments?' });
     const { fromStep: name } = options;
-    const traceparent = checkedTraceparent(options.traceparent) || null;
+    const { codec, payloads } = this.#runs.sources;
+    const given = startFields(options, codec);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
       const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
@@ -98,7 +122,13 @@ export class DeadLetters {
         throw new TaskdError(ErrorCode.CONFLICT, inEnglish({ code: 'supersededAbove' }), { hint: 'superseded' });
       const app = await this.#schedulers.app(letter.app, { deadline });
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
-      const value = taskd.RunReplay.encode({ run, fromStep, traceparent }).finish();
+      if (given.arguments !== null || given.labels.length > 0) {
+        // An extra shard can get new rules later than the home shard.
+        const target = shard === app.shard ? app : (await this.#schedulers.locateIn(app.name, shard, { deadline })).app;
+        await this.#schedulers.awaitRules(target, replayRulesTasks, 'a replay with arguments or labels', deadline);
+      }
+      const fields = needsArtifact(given) ? await payloads.stored(app, given, deadline) : given;
+      const value = taskd.RunReplay.encode({ ...fields, run, fromStep }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value, deadline);
       return { stored, app };
     }, deadline);

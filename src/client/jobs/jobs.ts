@@ -8,12 +8,12 @@ import { type App, appFields, type Schedulers, type Stored } from '../../link/sc
 import { checkTasks, type DeclaredTask, jobOfTask } from '../../model/declared-task.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
+import type { Labels } from '../../model/labels.js';
 import { needsOf, rulesFor } from '../../model/needed-rules.js';
-import { encodePayload, type PayloadCodec } from '../../model/payload.js';
-import { replayRulesDialects, replayRulesPolicies } from '../../model/replay-rules.js';
+import type { PayloadCodec } from '../../model/payload.js';
+import { replayRulesDialects, replayRulesPolicies, replayRulesTasks } from '../../model/replay-rules.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
-import { checkedTraceparent } from '../../model/trace-option.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../../net/wire/methods.js';
 import { pageSize } from '../../runtime/paging.js';
@@ -24,6 +24,7 @@ import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
 import { type Synced, type SyncOptions, type SyncTarget, syncJobs } from './job-sync.js';
 import type { ShardLog } from './shard-log.js';
+import { type StartFields, startFields } from './start-fields.js';
 
 type FiresOptions = { readonly forBackfill?: boolean; readonly deadline?: Deadline | undefined };
 
@@ -39,10 +40,12 @@ interface ListOptions extends AbortOptions {
   readonly limit?: number;
 }
 
-/** The options of `jobs.run`. `A` is the type of the processor's arguments. */
+/** The options of `jobs.run` and `jobs.backfill`. `A` is the type of the processor's arguments. */
 interface RunOptions<A> {
   /** Arguments for this run, instead of the job's own. */
   readonly arguments?: A;
+  /** Added to the job's labels. If both have a name, this value wins. At most 8 together. */
+  readonly labels?: Labels | undefined;
   /** As in `runs.submit`. */
   readonly traceparent?: string | undefined;
 }
@@ -63,10 +66,13 @@ export interface Period {
 
 /** Maximum number of runs that one call of `backfill` creates. */
 const backfillMax = 10_000;
+/** Each record of a backfill has the arguments, and all records are sent at once. */
+const backfillBytesMax = 32 * 1024 * 1024;
 
 const periodNames: OptionNames<Period> = { fromMs: true, toMs: true };
 const listNames: OptionNames<ListOptions> = { after: true, limit: true, signal: true };
-const runNames: OptionNames<RunOptions<unknown>> = { arguments: true, traceparent: true };
+const runNames: OptionNames<RunOptions<unknown>> = { arguments: true, labels: true, traceparent: true };
+const runRemedies = { args: 'did you mean arguments?' };
 
 /**
  * Manages the jobs of an app. Each change resolves once the scheduler has applied it, so a later `get` shows it. Calls
@@ -233,23 +239,15 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     options: RunOptions<T[ProcessorName<T>]['args']> = {},
   ): Promise<{ readonly id: string }> {
     checkName(name, 'the job');
-    checkOptions(options, 'jobs.run', runNames, { args: 'did you mean arguments?' });
-    const traceparent = checkedTraceparent(options.traceparent) || null;
-    const given =
-      options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments', this.#codec);
+    checkOptions(options, 'jobs.run', runNames, runRemedies);
+    const given = startFields(options, this.#codec);
     const deadline = this.#schedulers.changeDeadline();
-    const { shard, stored, jobsTopicId } = await this.#schedulers.changeApp(
-      appName,
-      { verb: 'submit', deadline },
-      async (app) => {
-        await this.#schedulers.requireRules(app, replayRulesDialects, 'jobs.run', deadline);
-        const record = { appId: app.appId, name, arguments: given, traceparent };
-        const value = taskd.JobRun.encode(
-          needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record,
-        ).finish();
-        return { ...app, stored: await this.#log.append(app, taskd.RecordType.JOB_RUN, value, deadline) };
-      },
-    );
+    const { app, stored } = await this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {
+      await this.#schedulers.requireRules(app, replayRulesDialects, 'jobs.run', deadline);
+      const value = taskd.JobRun.encode(await this.#jobRun(app, name, given, deadline)).finish();
+      return { app, stored: await this.#log.append(app, taskd.RecordType.JOB_RUN, value, deadline) };
+    });
+    const { shard, jobsTopicId } = app;
     const run = stored.offset;
     let view: taskd.RunView;
     try {
@@ -259,10 +257,20 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       ).run as taskd.RunView;
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      // This call rejects with the scheduler's reason, if it has refused the labels.
+      if (given.labels.length > 0) await this.#log.applied(app, `the run of job ${name}`, stored, deadline);
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no job ${name} in app ${appName}`);
     }
     if (view.state === taskd.RunState.REFUSED) throw new TaskdError(ErrorCode.CONFLICT, view.error);
     return { id: formatRunId(shard, run) };
+  }
+
+  /** Uploads large arguments. Rejects if the shard would ignore the labels. */
+  async #jobRun(app: App, name: string, given: StartFields, deadline: Deadline): Promise<taskd.JobRun.$Properties> {
+    if (given.labels.length > 0)
+      await this.#schedulers.awaitRules(app, replayRulesTasks, "giving labels to a job's run", deadline);
+    const record = { ...given, appId: app.appId, name };
+    return needsArtifact(record) ? this.#payloads.stored(app, record, deadline) : record;
   }
 
   /**
@@ -325,7 +333,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Creates a run for each past time of the job's schedule in the period, even if the job already ran at that time.
    * Times that the schedule has yet to reach are left out. If a time has an unfinished run, the result names that run,
-   * and no second one is created. So repeating the call doesn't duplicate unfinished runs.
+   * and no second one is created. So repeating the call doesn't duplicate unfinished runs. Only the new runs get the
+   * `arguments` and `labels`.
    *
    * The runs execute one at a time, oldest first, and the job's regular runs take precedence. They don't count for the
    * job's `overlap`: up to 1,000 fires that a backfill holds up create runs that wait, even with 'skip'.
@@ -336,20 +345,25 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     appName: string,
     name: string,
     period: Period,
-    options: { readonly traceparent?: string | undefined } = {},
+    options: RunOptions<T[ProcessorName<T>]['args']> = {},
   ): Promise<{ readonly id: string; readonly fireMs: number }[]> {
-    checkOptions(options, 'jobs.backfill', { traceparent: true });
-    const traceparent = checkedTraceparent(options.traceparent) || null;
+    checkOptions(options, 'jobs.backfill', runNames, runRemedies);
+    const given = startFields(options, this.#codec);
     const deadline = this.#schedulers.changeDeadline();
     const fires = await needing('submit', this.backfillFires(appName, name, period, deadline));
     return this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {
       await this.#schedulers.awaitRules(app, replayRulesPolicies, 'jobs.backfill', deadline);
+      const record = await this.#jobRun(app, name, given, deadline);
+      if (fires.length * (record.arguments?.length ?? 0) > backfillBytesMax) {
+        const problem = `the arguments of the ${fires.length} runs have more than ${backfillBytesMax} bytes together`;
+        throw new TaskdError(ErrorCode.TOO_LARGE, `${problem}: give a shorter period`);
+      }
       const stored = await Promise.all(
         fires.map((fireMs) =>
           this.#log.append(
             app,
             taskd.RecordType.JOB_RUN,
-            taskd.JobRun.encode({ appId: app.appId, name, fireMs, traceparent }).finish(),
+            taskd.JobRun.encode({ ...record, fireMs }).finish(),
             deadline,
           ),
         ),

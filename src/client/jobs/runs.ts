@@ -186,6 +186,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     this.#steps = new RunSteps(this.#sources, log);
   }
 
+  /** For `DeadLetters`, which encodes and uploads new arguments. @internal */
+  get sources(): Pick<RunSources, 'codec' | 'payloads'> {
+    return this.#sources;
+  }
+
   #submitterTo(log: ShardLog): Submitter {
     const { clock, schedulers, payloads, folders } = this.#sources;
     return new Submitter(clock, schedulers, log, payloads, folders, this.#results, this.#turns);
@@ -511,7 +516,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Yields what happens to a run until it ends, through retries, waits of steps, and outages of the servers:
    * - `state`: the current state, and then each change of the state or the attempt. A state that is over before the
    *   client has asked again can be skipped.
-   * - `progress` and `log`: each line of the run's log, from its first one.
+   * - `progress` and `log`: each line of the run's log, from its first one. Beyond the log's limits, some values of
+   *   the progress are skipped, but not the latest.
    * - `output`: each value that the processor has emitted, from the first one, or from the one behind the cursor `after`.
    * - `end`: always the last event. It has the run as `result` returns it.
    *

@@ -5,6 +5,8 @@ export type LogLine = taskd.RunLogLine.$Properties;
 
 /** Bytes added to the size of each line, so that empty lines count toward the limits too. */
 const lineOverhead = 16;
+/** Maximum size of the text of a progress line that is sent beyond the limits. */
+const heldTextBytesMax = 256;
 const tooManyBytes = `an attempt may log at most ${logAttemptBytesMax} bytes`;
 const tooManyLines = `an attempt may log at most ${logLinesPerSecondMax} lines per second`;
 
@@ -23,6 +25,9 @@ export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text 
  *
  * The most recently cut lines are kept as the *tail*, and older ones are dropped. If the attempt ends in the CUTTING
  * state, the tail is sent despite the limits, because the end of a log usually explains a failure.
+ *
+ * A progress line that exceeds a limit is not cut, but *held*. The next progress line replaces it. Otherwise it is sent
+ * once no other line waits, so each send exceeds the limits by at most one short line.
  */
 export class AttemptLog {
   readonly run: number;
@@ -40,7 +45,12 @@ export class AttemptLog {
   isFlooding = false;
   /** Set this after writing lines that were copied from another log. See `AdoptedLease.log_position`. */
   position: number | undefined;
+  /** True from a progress line until `takeProgress`. */
+  hasNewProgress = false;
   #lines: LogLine[] = [];
+  /** The latest progress line. */
+  #progress: LogLine | undefined;
+  #held: LogLine | undefined;
   #bytesLeft = logAttemptBytesMax;
   #second = 0;
   #linesInSecond = 0;
@@ -58,15 +68,16 @@ export class AttemptLog {
   }
 
   get isEmpty(): boolean {
-    return this.#lines.length === 0;
+    return this.#lines.length === 0 && this.#held === undefined;
   }
 
   /** Adds a line. `hasRoom` is false if the worker has no memory for the line, which is then cut. */
   add(line: LogLine, hasRoom = true): void {
     const bytes = lineBytes(line);
     const reason = this.#refusal(line, bytes, hasRoom);
+    if (line.progress != null) this.#noteProgress(line, reason !== undefined);
     if (reason !== undefined) {
-      this.#cut(line, bytes, reason);
+      if (line.progress == null) this.#cut(line, bytes, reason);
       return;
     }
     if (this.#cutCount > 0) this.#noteCut(this.#cutCount, line.timeMs ?? 0);
@@ -84,7 +95,7 @@ export class AttemptLog {
   }
 
   /** Removes and returns the next lines, up to `bytesMax` bytes in total. */
-  take(bytesMax: number): LogLine[] {
+  take(bytesMax: number, withHeld = true): LogLine[] {
     let bytes = 0;
     let count = 0;
     for (const line of this.#lines) {
@@ -94,7 +105,19 @@ export class AttemptLog {
       count++;
     }
     this.waitingBytes -= bytes;
-    return this.#lines.splice(0, count);
+    const taken = this.#lines.splice(0, count);
+    const held = withHeld && this.#lines.length === 0 ? this.#held : undefined;
+    if (held === undefined || bytes + lineBytes(held) > bytesMax) return taken;
+    this.#hold(undefined);
+    return [...taken, held];
+  }
+
+  /** Returns the `RunLogPart.progress` of a part with these lines. It overtakes the lines that still wait. */
+  takeProgress(lines: readonly LogLine[]): number | undefined {
+    const isNeeded =
+      this.hasNewProgress || (this.#progress !== undefined && lines.some(({ progress }) => progress != null));
+    this.hasNewProgress = false;
+    return isNeeded ? this.#progress!.progress! : undefined;
   }
 
   /**
@@ -106,6 +129,18 @@ export class AttemptLog {
     const note = cutLine(count, lines.at(-1)?.timeMs ?? 0, reason, 'may be');
     this.#lines.unshift(note);
     this.waitingBytes += lineBytes(note);
+    if (this.#progress !== undefined && lines.includes(this.#progress)) this.#noteProgress(this.#progress, true);
+  }
+
+  #noteProgress(line: LogLine, isHeld: boolean): void {
+    this.#progress = isHeld ? { ...line, text: shortened(line.text ?? '', heldTextBytesMax) } : line;
+    this.hasNewProgress = true;
+    this.#hold(isHeld ? this.#progress : undefined);
+  }
+
+  #hold(line: LogLine | undefined): void {
+    this.waitingBytes += (line ? lineBytes(line) : 0) - (this.#held ? lineBytes(this.#held) : 0);
+    this.#held = line;
   }
 
   #refusal({ cut, timeMs = 0 }: LogLine, bytes: number, hasRoom: boolean): string | undefined {
@@ -175,15 +210,15 @@ export function eachLine(message: LogLine, take: (line: LogLine) => void): void 
     const found = text.indexOf('\n', at);
     const end = found < 0 ? text.length : found;
     const line = text.slice(at, end > at && text[end - 1] === '\r' ? end - 1 : end);
-    take({ ...message, text: shortened(line) });
+    take({ ...message, text: shortened(line, logLineBytesMax) });
     at = end + 1;
   }
 }
 
-function shortened(line: string): string {
-  if (line.length * 3 <= logLineBytesMax || Buffer.byteLength(line) <= logLineBytesMax) return line;
+function shortened(line: string, bytesMax: number): string {
+  if (line.length * 3 <= bytesMax || Buffer.byteLength(line) <= bytesMax) return line;
   const note = `… (the line has ${line.length} characters)`;
-  const start = Buffer.from(line.slice(0, logLineBytesMax)).subarray(0, logLineBytesMax - Buffer.byteLength(note));
+  const start = Buffer.from(line.slice(0, bytesMax)).subarray(0, bytesMax - Buffer.byteLength(note));
   // Drop the last character if truncation split it.
   return start.toString().replace(/\ufffd+$/, '') + note;
 }

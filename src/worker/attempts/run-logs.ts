@@ -169,16 +169,21 @@ export class RunLogs implements LogSink {
         if (log.isFlooding) break;
       }
       if (log.isEmpty) this.#waiting.delete(log);
-      else if (!log.isAnnounced) sent.push({ log, lines: [], more: true });
+      else if (!log.isAnnounced || (log.hasNewProgress && sent.at(-1)?.log !== log))
+        sent.push({ log, lines: [], more: true });
       log.isAnnounced = !log.isEmpty;
     }
     if (sent.length === 0) return;
     this.#waitingBytes -= bytes;
     this.#periodBytes += bytes;
     this.#unconfirmedBytes += bytes;
-    const parts = sent.map(({ log: { run, attempt, position }, lines, more }) =>
-      more || position === undefined ? { run, attempt, lines, more } : { run, attempt, lines, more, position },
-    );
+    const parts = sent.map(({ log, lines, more }) => {
+      const part: taskd.RunLogPart.$Properties = { run: log.run, attempt: log.attempt, lines, more };
+      const progress = log.takeProgress(lines);
+      if (progress !== undefined) part.progress = progress;
+      if (!more && log.position !== undefined) part.position = log.position;
+      return part;
+    });
     store({ shard, parts })
       .catch(() => this.#lost(sent))
       .finally(() => {

@@ -1,6 +1,6 @@
-import { logLineBytesMax } from '../../model/run-log-limits.js';
+import { logLineBytesMax, logSendMs } from '../../model/run-log-limits.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Attempt, LogSink } from '../attempts/attempt.js';
 import { AttemptLog, eachLine, type LogLine } from '../attempts/attempt-log.js';
 
@@ -33,12 +33,16 @@ export class OutputLines {
 /**
  * The log of the current attempt in a processor's own thread or process. Sends the lines to the worker's main thread.
  * Applies the size and rate limits first (see `AttemptLog`), so that a flood of lines doesn't reach that thread. Sends
- * each line immediately, because a CPU-bound processor may never yield to the event loop.
+ * each line immediately, because a CPU-bound processor may never yield to the event loop. Of the progress beyond the
+ * limits, it sends one line per millisecond at once, and the last one by a timer.
  */
 export class HostLog implements LogSink {
   readonly #clock: Clock;
   readonly #send: (leaseToken: number, lines: readonly LogLine[]) => void;
   #attempt: Attempt | undefined;
+  /** The millisecond of the latest progress line. */
+  #progressMs = 0;
+  #timer: Timer | undefined;
   readonly output: OutputLines = new OutputLines((line) => this.#attempt?.log(line));
 
   constructor(clock: Clock, send: (leaseToken: number, lines: readonly LogLine[]) => void) {
@@ -65,11 +69,17 @@ export class HostLog implements LogSink {
     if (attempt !== this.#attempt) return;
     line.timeMs = this.#clock.wallMs();
     eachLine(line, (each) => attempt.lines!.add(each));
-    this.#flush(attempt);
+    const progressMs = line.progress == null ? this.#progressMs : Math.floor(line.timeMs);
+    this.#flush(attempt, progressMs !== this.#progressMs);
+    this.#progressMs = progressMs;
   }
 
-  #flush({ lines, token }: Attempt): void {
-    const taken = lines!.take(Number.POSITIVE_INFINITY);
-    if (taken.length > 0) this.#send(token, taken);
+  #flush(attempt: Attempt, withHeld = true): void {
+    const taken = attempt.lines!.take(Number.POSITIVE_INFINITY, withHeld);
+    if (taken.length > 0) this.#send(attempt.token, taken);
+    if (attempt.lines!.isEmpty) {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    } else this.#timer ??= this.#clock.timer(logSendMs, () => this.#flush(attempt));
   }
 }

@@ -186,7 +186,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
-    'hasSupersededCaller', 'outputCount', 'outputLeases',
+    'hasSupersededCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey', 'idempotencyMs', 'progress',
   ]);
 });
 

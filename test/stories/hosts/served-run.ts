@@ -98,8 +98,9 @@ export class ServedRun {
       const { signal, value = signal, idempotencyKey } = event;
       await runs.signal(this.#firstId, signal, value, idempotencyKey === undefined ? {} : { idempotencyKey });
     } else if ('replay' in event) {
-      const { fromStep } = event;
-      this.#id = (await dead.replay(this.#id, fromStep === undefined ? {} : { fromStep })).id;
+      const { fromStep, code } = event;
+      const script = code && JSON.parse(Buffer.from((await runs.get(this.#id)).arguments).toString());
+      this.#id = (await dead.replay(this.#id, { fromStep, ...(code && { arguments: { ...script, code } }) })).id;
     } else if ('child' in event) {
       const id = await this.#childOf(event.child);
       if (event.is === 'replayed') await dead.replay(id);

@@ -46,6 +46,12 @@ export const replays: readonly Story[] = [
     },
   },
   {
+    name: 'a replay with new arguments keeps finished steps and their keys',
+    code: [{ step: 'charge' }, { step: 'receipt', fails: 'always' }],
+    events: [{ hour: 1, replay: true, code: [{ step: 'charge' }, { step: 'receipt', returns: 'sent' }] }],
+    expect: { state: 'SUCCEEDED', did: ['charge', 'receipt', 'receipt'], keys: { receipt: 1 }, result: 'sent' },
+  },
+  {
     name: 'a replay keeps a failure after which another step began',
     code: checkout,
     events: [{ hour: 1, replay: true }],

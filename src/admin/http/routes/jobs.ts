@@ -9,8 +9,8 @@ import { planCron } from '../../../timer/cron-plan.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
-import { cronDialect, type JobChangeBody, job, jobChange, jobDefinition, newRun } from '../shapes.js';
-import { jsonBytes, workOf } from '../work-body.js';
+import { cronDialect, type JobChangeBody, job, jobChange, jobDefinition, newRun, startShape } from '../shapes.js';
+import { jsonBytes, startOf, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
 /** A page ends early at about this size of arguments, because building it blocks the server's event loop. */
@@ -141,16 +141,11 @@ export const jobRoutes: readonly Route[] = [
     path: `${jobPath}/run`,
     id: 'runJob',
     summary: 'Run a job now, in addition to its schedule.',
-    body: namedObject('RunJobRequest', {
-      arguments: z.unknown().optional().describe("Overrides the job's arguments; null means none"),
-    }).optional(),
+    body: namedObject('RunJobRequest', startShape('job')).optional(),
     status: 201,
     answer: newRun,
     handle: ({ client, path, body, traceparent }) =>
-      client.jobs.run(path['app']!, path['job']!, {
-        ...(body?.arguments === null ? { arguments: new Uint8Array(0) } : workOf({ arguments: body?.arguments })),
-        traceparent,
-      }),
+      client.jobs.run(path['app']!, path['job']!, { ...startOf(body), traceparent }),
   }),
   route({
     method: 'GET',
@@ -175,14 +170,14 @@ export const jobRoutes: readonly Route[] = [
     id: 'backfillJob',
     summary:
       "Create a run for each past time of a job's schedule in a period, unless it has an unfinished one. More than 10,000 are refused.",
-    body: namedObject('BackfillRequest', periodShape),
+    body: namedObject('BackfillRequest', { ...periodShape, ...startShape('job') }),
     status: 201,
     answer: namedObject('BackfillResult', {
       runs: z.array(namedObject('BackfilledRun', { id: z.string(), fire: z.iso.datetime() })),
     }),
     handle: async ({ client, path, body, traceparent }) => {
       const period = { fromMs: Date.parse(body.from), toMs: Date.parse(body.to) };
-      const runs = await client.jobs.backfill(path['app']!, path['job']!, period, { traceparent });
+      const runs = await client.jobs.backfill(path['app']!, path['job']!, period, { ...startOf(body), traceparent });
       return { runs: runs.map(({ id, fireMs }) => ({ id, fire: isoOf(fireMs) })) };
     },
   }),

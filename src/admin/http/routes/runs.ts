@@ -15,12 +15,14 @@ import {
   newRun,
   run,
   singleSubmission,
+  startShape,
   submission,
   submitted,
   waitMs,
 } from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
+import { startOf } from '../work-body.js';
 
 const pageMax = 1_000;
 /** Maximum number of runs in one request. */
@@ -60,6 +62,7 @@ const outcome = namedObject('SubmitOutcome', {
 const replayBody = z.preprocess(
   (body) => (body === null || body === '' || (Array.isArray(body) && body.length === 0) ? undefined : body),
   namedObject('ReplayRequest', {
+    ...startShape('dead letter'),
     fromStep: z.string().optional().describe('Run this step and all later ones again. Default: keep finished steps'),
   }).optional(),
 );
@@ -185,7 +188,7 @@ export const runRoutes: readonly Route[] = [
     status: 201,
     answer: newRun,
     handle: async ({ client, path, body, traceparent }) =>
-      client.dead.replay(path['id']!, { fromStep: body?.fromStep, traceparent }),
+      client.dead.replay(path['id']!, { ...startOf(body), fromStep: body?.fromStep, traceparent }),
   }),
   route({
     method: 'POST',

@@ -7,6 +7,7 @@ import type { Selection } from '../../../client/jobs/bulk.js';
 import { olderReason } from '../../../model/older-reasons.js';
 import { deadStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
+import { parseArguments } from '../../../text/json.js';
 import { counted, parseCount, parseRunId } from '../../../text/quantities.js';
 import { ExitCode, exitCodeOf } from '../../exit-codes.js';
 import { appName } from '../new-names.js';
@@ -33,8 +34,9 @@ import {
   showDeadRecord,
 } from './dead-records.js';
 import { addFailures } from './failures.js';
-import { parseStates, runColumns, runFields } from './runs.js';
+import { argumentsHelp, parseStates, runColumns, runFields } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
+import { type StartFlags, startOptions } from './setting-flags.js';
 
 interface ListFlags extends DeadFlags {
   readonly limit: number;
@@ -42,7 +44,7 @@ interface ListFlags extends DeadFlags {
 }
 
 /** The flags of `replay` and `purge`. */
-interface ChangeFlags extends DeadFlags, RunFilterFlags, BulkFlags {
+interface ChangeFlags extends DeadFlags, RunFilterFlags, BulkFlags, StartFlags {
   readonly all?: string;
   readonly fromStep?: string;
 }
@@ -106,7 +108,11 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
       }),
     );
 
-  addChange(dlq, 'replay')
+  const replay = addChange(dlq, 'replay');
+  replay.options.find(({ long }) => long === '--label')!.description =
+    "with an id: a label for the new run, in addition to the dead letter's; with --all: only runs with this label; may be repeated";
+  replay
+    .option('--args <json>', `with an id: new ${argumentsHelp}`, parseArguments)
     .option('--per-second <n>', 'maximum number of dead letters per second', parseCount(1, 100_000), 100)
     .option('--from-step <name>', 'run this step and all later ones again; by default, finished steps are kept')
     .option('--dry-run', 'only show which dead letters would be replayed')
@@ -119,6 +125,7 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
 Examples:
   taskctl dlq replay 3:1742
   taskctl dlq replay 3:1742 --from-step charge
+  taskctl dlq replay 3:1742 --args '{"to":"ada@example.com"}' --label fixed=address
   taskctl dlq replay --all mail
   taskctl dlq replay --all mail --job digest --since "2h ago"
   taskctl dlq replay --all mail --failure 9f2c41d07be3
@@ -127,7 +134,10 @@ Examples:
     )
     .action(async (id: string | undefined, flags: ChangeFlags, command: Command) => {
       const { all, fromStep } = flags;
-      const group = checkTarget(command, id, flags);
+      const isOneRun = id !== undefined && !isDeadRecordId(id);
+      const { label: _, ...unlabelled } = flags;
+      const group = checkTarget(command, id, isOneRun ? unlabelled : flags);
+      if (flags.args !== undefined && !isOneRun) command.error('error: --args needs the id of one run, such as 3:1742');
       if (fromStep !== undefined && (group !== undefined || (id !== undefined && isDeadRecordId(id)))) {
         command.error('error: --from-step is for runs; the records of a consumer group have no steps');
       }
@@ -251,16 +261,14 @@ async function checkReplayable({ client }: CommandContext, id: string): Promise<
  * Skipping a superseded dead letter is no failure, because a newer run has its work.
  * `Selection.apply` is not used, because it doesn't return the new runs.
  */
-async function replayRuns(
-  session: CommandContext,
-  ids: readonly string[],
-  { all, fromStep, perSecond = 100 }: ChangeFlags,
-): Promise<ExitCode> {
+async function replayRuns(session: CommandContext, ids: readonly string[], flags: ChangeFlags): Promise<ExitCode> {
+  const { all, fromStep, perSecond = 100 } = flags;
   const { client, output } = session;
   const signal = all === undefined ? undefined : stopSignal(session);
   const print = progressPrinter(output, replaying);
   const replayed: { readonly run: string; readonly replayOf: string }[] = [];
-  const given = fromStep === undefined ? {} : { fromStep };
+  // With --all, --label is a filter.
+  const given = { ...(all === undefined && startOptions(flags)), ...(fromStep !== undefined && { fromStep }) };
   let exitCode: ExitCode = ExitCode.OK;
   let secondEndsMs = 0;
   try {

@@ -4,10 +4,13 @@ import { needing } from '../../../link/needed-right.js';
 import { periodMsMax } from '../../../model/setting-catalogue.js';
 import { type JobTime, jobInstant, jobTimeHelp, parseJobTime } from '../../../text/instants.js';
 import { fireText } from '../../../text/job-views.js';
+import { parseArguments } from '../../../text/json.js';
 import { counted, parseCount } from '../../../text/quantities.js';
 import { isoInstant, shownInstant } from '../../../text/shown-instants.js';
 import { jobNames } from '../new-names.js';
+import { argumentsHelp } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
+import { labelOption, type StartFlags, startOptions } from './setting-flags.js';
 
 interface FiresFlags {
   readonly from?: JobTime;
@@ -15,7 +18,7 @@ interface FiresFlags {
   readonly limit?: number;
 }
 
-interface BackfillFlags {
+interface BackfillFlags extends StartFlags {
   readonly from: JobTime;
   readonly to: JobTime;
   readonly dryRun?: true;
@@ -60,6 +63,8 @@ ${jobTimeHelp}`,
       'the end of the period, inclusive; a date means the start of that day',
       parseJobTime,
     )
+    .option('--args <json>', `${argumentsHelp} (default: those of the job)`, parseArguments)
+    .addOption(labelOption("a label for these runs, in addition to the job's"))
     .option('--dry-run', 'only list the times')
     .addHelpText(
       'after',
@@ -82,7 +87,7 @@ ${jobTimeHelp}`,
         if (to > nowMs) output.note('the period ends in the future: those fires are left to the schedule');
         if (flags.dryRun) return showFires(session, fires, job.zone);
         output.list(
-          await client.jobs.backfill(job.app, job.name, period),
+          await client.jobs.backfill(job.app, job.name, period, startOptions(flags)),
           [
             ['RUN', ({ id }) => id],
             ['FIRE', ({ fireMs }) => fireText(fireMs, job.zone, nowMs)],

@@ -12,6 +12,7 @@ import { addJobGraph } from './job-graph.js';
 import { addJobPut } from './job-put.js';
 import { argumentsHelp, showSubmitted } from './runs.js';
 import type { WithSession } from './session.js';
+import { labelOption, type StartFlags, startOptions } from './setting-flags.js';
 
 interface SelectFlags extends BulkFlags {
   readonly name?: string;
@@ -36,12 +37,12 @@ export function addJobs(program: Command, withSession: WithSession): void {
       "run a job now, in addition to its schedule; refused if the job's overlap setting allows no further run",
     )
     .option('--args <json>', `${argumentsHelp} (default: those of the job)`, parseArguments)
+    .addOption(labelOption("a label for this run, in addition to the job's"))
     .option('--wait [duration]', 'wait until the run has ended, at most this long (default: 60s)', parseDuration)
     .addHelpText('after', '\nExamples:\n  taskctl jobs run mail digest\n  taskctl jobs run reports nightly --wait 10m')
-    .action((app: string, name: string, flags: { readonly args?: Uint8Array; readonly wait?: number | true }) =>
+    .action((app: string, name: string, flags: StartFlags & { readonly wait?: number | true }) =>
       withSession(async (session) => {
-        const options = flags.args === undefined ? {} : { arguments: flags.args };
-        const run = await session.client.jobs.run(...(await jobNames(session.client, app, name)), options);
+        const run = await session.client.jobs.run(...(await jobNames(session.client, app, name)), startOptions(flags));
         return showSubmitted(session, run, flags.wait);
       }),
     );

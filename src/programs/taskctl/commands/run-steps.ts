@@ -12,13 +12,13 @@ import { distance, pastDistance } from '../../../text/shown-instants.js';
 import { appName, processorName } from '../new-names.js';
 import { runIdArgument } from './runs.js';
 import type { WithSession } from './session.js';
+import { labelOption, type StartFlags, startOptions } from './setting-flags.js';
 
-interface SignalFlags {
+interface SignalFlags extends StartFlags {
   readonly app?: string;
   readonly idempotencyKey?: string;
   readonly signalKey?: string;
   readonly submit?: string;
-  readonly args?: Uint8Array;
 }
 
 /** Maximum number of signal names in the note on a run's inbox. */
@@ -67,6 +67,7 @@ Examples:
     .option('--signal-key <key>', 'of several signals to a run with this key, only the first takes effect', parseKey)
     .option('--submit <processor>', 'if no run has the --idempotency-key, first submit one for this processor')
     .option('--args <json>', 'with --submit: the arguments of the run, as JSON or @FILE', parseArguments)
+    .addOption(labelOption('with --submit: a label of the run'))
     .addHelpText(
       'after',
       `
@@ -79,7 +80,8 @@ Examples:
 If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
     )
     .action(() => {
-      const { app, idempotencyKey, signalKey, submit, args } = signal.opts<SignalFlags>();
+      const flags = signal.opts<SignalFlags>();
+      const { app, idempotencyKey, signalKey, submit } = flags;
       const [name, text, ...surplus] = signal.args.slice(app === undefined ? 1 : 0);
       if ((app === undefined) !== (idempotencyKey === undefined) || name === undefined || surplus.length > 0) {
         return signal.error('error: give either ID NAME [VALUE], or --app, --idempotency-key and NAME [VALUE]');
@@ -88,7 +90,8 @@ If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
       if (id === undefined && /^\d+:\d+$/.test(name)) {
         return signal.error('error: give either the id of a run, or --app and --idempotency-key');
       }
-      if (args !== undefined && submit === undefined) return signal.error('error: --args needs --submit');
+      for (const flag of ['args', 'label'] as const)
+        if (flags[flag] !== undefined && submit === undefined) return signal.error(`error: --${flag} needs --submit`);
       if (submit !== undefined && id !== undefined) {
         return signal.error('error: --submit needs --app and --idempotency-key instead of an id');
       }
@@ -98,7 +101,7 @@ If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
         const processor = submit === undefined ? undefined : await processorName(client, app!, submit);
         await client.runs.signal(target, name, value, {
           idempotencyKey: signalKey,
-          submit: processor === undefined ? undefined : { processor, arguments: args },
+          submit: processor === undefined ? undefined : { processor, ...startOptions(flags) },
         });
         const doubt = doubtAbout(name, value !== undefined);
         if (doubt !== undefined) output.note(`the signal's name ${JSON.stringify(name)} ${doubt}`);

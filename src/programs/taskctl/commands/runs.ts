@@ -9,7 +9,7 @@ import { runStates } from '../../../model/run.js';
 import { submissionOverlap } from '../../../model/setting-catalogue.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseInstant } from '../../../text/instants.js';
-import { clientOptions, labelsText, parseKey, settingNames } from '../../../text/job-settings.js';
+import { clientOptions, labelsText, parseKey, settingNames, shownSettings } from '../../../text/job-settings.js';
 import { parseArguments, payloadValue } from '../../../text/json.js';
 import type { Column } from '../../../text/output.js';
 import { duration, parseCount, parseDuration, parseDurationTo, parseRunId } from '../../../text/quantities.js';
@@ -347,7 +347,10 @@ export function runColumns(nowMs: number, runs: readonly Run[]): Column<Run>[] {
 
 /** A run in text output. */
 export function runFields(run: Run, nowMs: number): Record<string, unknown> {
-  const { part, parts } = run;
+  const { part, parts, progress } = run;
+  // These three have a form of their own below.
+  const { attemptsMax: _attempts, delaysMs: _delays, timeoutMs: _timeout, ...others } = run.settings ?? {};
+  const settings = shownSettings(others, nowMs);
   const past = (ms: number): string => (ms === 0 ? '' : `${isoInstant(ms)} (${pastDistance(ms, nowMs)})`);
   return {
     ...runJson(run),
@@ -375,7 +378,9 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     ended: past(run.endedMs),
     fire: run.fireMs === undefined ? '' : shownInstant(run.fireMs, nowMs),
     part: part && `index ${part.index} of ${part.total} parts of run ${part.parent}`,
-    parts: parts && `${parts.total}: ${parts.succeeded} succeeded, ${parts.failed} failed`,
+    ...{ settings: '', ...settings },
+    progress: progress === undefined ? '' : `${Math.floor(progress * 100)} %`,
+    parts: parts ? `${parts.total}: ${parts.succeeded} succeeded, ${parts.failed} failed` : settings['parts'],
     after: Object.entries(run.after ?? {})
       .map(([job, id]) => `${job} (run ${id})`)
       .join(', '),

@@ -1,7 +1,8 @@
 /** Creates command-line flags from the table in job-settings.ts, and converts their values to client options. */
 import { type Command, Option } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
-import { clientOptions, jobSettings, optionName } from '../../../text/job-settings.js';
+import type { Labels } from '../../../model/labels.js';
+import { clientOptions, jobSettings, optionName, parseLabel } from '../../../text/job-settings.js';
 import { orNone } from '../../../text/typed-text.js';
 import { gathering } from '../../flag-rules.js';
 
@@ -32,6 +33,20 @@ export function addSettingFlags(
     command.addOption(option.helpGroup(heading));
   }
   return command;
+}
+
+/** The flags `--args` and `--label` of a command that starts runs, other than `runs submit`. */
+export interface StartFlags {
+  readonly args?: Uint8Array;
+  readonly label?: Labels;
+}
+
+export function labelOption(help: string): Option {
+  return new Option('--label <name=value>', `${help}; may be repeated`).argParser(gathering(parseLabel));
+}
+
+export function startOptions({ args, label }: StartFlags): { arguments?: Uint8Array; labels?: Labels } {
+  return { ...(args && { arguments: args }), ...(label && { labels: label }) };
 }
 
 /** Like `clientOptions`, but converts the flag value `none` to null. */

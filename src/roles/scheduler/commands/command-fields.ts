@@ -74,6 +74,11 @@ export function dialectFor(put: taskd.JobPut.$Properties, job: JobSnapshot | und
 /** Throws INVALID or TOO_LARGE. */
 export function checkedJobRun(given: taskd.JobRun.$Properties): taskd.JobRun.$Properties {
   checkName(given.name, 'the job');
+  return checkedStart(given);
+}
+
+/** Checks the fields that a JobRun and a RunReplay share. Replay checks the labels. Throws INVALID or TOO_LARGE. */
+export function checkedStart<T extends taskd.JobRun.$Properties | taskd.RunReplay.$Properties>(given: T): T {
   checkedTraceparent(given.traceparent ?? '');
   const argumentsArtifact = checkedArtifact(given);
   // Replay ignores the artifact unless `arguments` is present.

@@ -15,6 +15,7 @@ import {
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesSteps,
+  replayRulesTasks,
   replayRulesTiming,
 } from '../../../model/replay-rules.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
@@ -32,7 +33,7 @@ import { checkAccepted, type QueryService, refusalOf } from '../queries/query-se
 import { CommandCheck } from '../rights.js';
 import type { ProduceCall, SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
-import { checkedJobRun, checkedPut, checkedSignal, checkedSubmit, dialectFor } from './command-fields.js';
+import { checkedJobRun, checkedPut, checkedSignal, checkedStart, checkedSubmit, dialectFor } from './command-fields.js';
 import { InnerCall } from './inner-call.js';
 
 const { RecordType, RunState } = taskd;
@@ -112,6 +113,8 @@ export class CommandService {
     if (request.submit?.debounce != null) checkRules(driver, replayRulesTiming, 'debounced runs');
     const needs = needsOf(request.submit ?? request.putJob ?? {}).sort((a, b) => a.rules - b.rules);
     for (const { rules, scheduler } of needs) checkRules(driver, rules, scheduler);
+    if (request.runJob?.labels?.length) checkRules(driver, replayRulesTasks, "labels for one of a job's runs");
+    if (request.replay != null) checkRules(driver, replayRulesTasks, 'replays with options');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
     // This append may pass no broker's admission.
     this.checkRoom(driver, [record]);
@@ -207,8 +210,12 @@ export class CommandService {
           taskd.RunCancel.encode({ run, isSecond }).finish(),
         );
       }
-      case 'replayRun':
-        return forRun(request.replayRun!, RecordType.RUN_REPLAY, (run) => taskd.RunReplay.encode({ run }).finish());
+      case 'replayRun': {
+        const replay = checkedStart(request.replay ?? {});
+        return forRun(request.replayRun!, RecordType.RUN_REPLAY, (run) =>
+          taskd.RunReplay.encode({ ...replay, run }).finish(),
+        );
+      }
       case 'signal': {
         const signal = checkedSignal(request.signal!);
         return forRun(request.signalledRun, RecordType.RUN_SIGNAL, (run) =>

@@ -15,6 +15,7 @@ import {
   replayRulesRequests,
   replayRulesResumptions,
   replayRulesSteps,
+  replayRulesTasks,
   replayRulesTeam,
   replayRulesTiming,
   replayRulesTogether,
@@ -101,6 +102,7 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.STEP_DUE, byOwner],
   [RecordType.RUN_WOKEN, byOwner, replayRulesResumptions],
   [RecordType.RUN_OUTPUT, byOwner, replayRulesBudgets],
+  [RecordType.RUNS_PROGRESSED, byOwner, replayRulesTasks],
   [RecordType.CALL_TAKEN, byOwner, replayRulesSteps],
   [RecordType.CALL_ANSWERED, byOwner, replayRulesSteps],
   [RecordType.CALL_DROPPED, byOwner, replayRulesSteps],
@@ -321,6 +323,11 @@ export class Replayer {
       case RecordType.RUN_OUTPUT: {
         const message = tryDecode(taskd.RunOutput, value);
         return message !== undefined && state.outputs.stored(message);
+      }
+      case RecordType.RUNS_PROGRESSED: {
+        const message = this.#decision(taskd.RunsProgressed, value);
+        if (message !== undefined) state.progress.reported(message);
+        return message !== undefined;
       }
       case RecordType.RUN_HURRY: {
         const message = this.#command(taskd.RunHurry, value, offset);

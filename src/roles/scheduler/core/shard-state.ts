@@ -43,6 +43,7 @@ import { type RunSpec, runSpec } from './runs/retry-policy.js';
 import { RunLines } from './runs/run-lines.js';
 import { RunList } from './runs/run-list.js';
 import { RunOutputs } from './runs/run-outputs.js';
+import { RunProgress } from './runs/run-progress.js';
 import { RunStats } from './runs/run-stats.js';
 import { RunTable } from './runs/run-table.js';
 import { RunWaits } from './runs/run-waits.js';
@@ -212,6 +213,7 @@ export class ShardState {
   readonly traces: Traces = new Traces(this.runs);
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
   readonly outputs: RunOutputs = new RunOutputs(this);
+  readonly progress: RunProgress = new RunProgress(this.runs);
   readonly logClock: LogClock = new LogClock();
   /** True on a test server, from before its first run. No other server ever replays its log. */
   skipsTime = false;

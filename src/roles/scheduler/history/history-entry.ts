@@ -1,6 +1,5 @@
 import { digestsIn } from '../../../base/digest.js';
 import { historyPayloadBytesMax } from '../../../model/history-limits.js';
-import type { OutputLease } from '../../../model/output-ledger.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes } from '../core/hot-records.js';
@@ -29,8 +28,8 @@ export function historyEntry(
   const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
   const digests = digestsIfCut(given) + digestsIfCut(result);
   const links = run.links == null ? noBytes : taskd.RunLinks.encode(run.links).finish();
-  const output = run.outputLeases === undefined ? noBytes : outputFields(run.outputLeases);
-  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + links.length + output.length;
+  const rare = rareFields(run);
+  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + links.length + rare.length;
   fields.begin((31 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
@@ -59,7 +58,7 @@ export function historyEntry(
   fields.bytes(0xca, links);
   fields.number(0xd8, run.stops);
   if (run.isErased) fields.number(0xe8, 1);
-  if (output.length > 0) fields.encoded(output);
+  if (rare.length > 0) fields.encoded(rare);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);
@@ -69,8 +68,17 @@ export function historyEntry(
   return fields.finish();
 }
 
-function outputFields(leases: readonly OutputLease[]): Uint8Array {
-  return taskd.RunView.encode({ outputCount: outputCount(leases), outputLeases: [...leases] }).finish();
+/** Encodes the fields of `RunView` that a plain run doesn't have. */
+function rareFields({ outputLeases, policy, idempotencyKey, idempotencyMs, progress }: RunSnapshot): Uint8Array {
+  if ((outputLeases ?? policy ?? idempotencyKey ?? progress) === undefined) return noBytes;
+  return taskd.RunView.encode({
+    policy: policy ?? null,
+    idempotencyKey: idempotencyKey ?? null,
+    idempotencyMs: idempotencyMs ?? null,
+    progress: progress ?? null,
+    outputCount: outputCount(outputLeases) || null,
+    outputLeases: [...(outputLeases ?? [])],
+  }).finish();
 }
 
 /**

@@ -3,11 +3,12 @@
  *
  * All lines of a run are in one of the topic's partitions, in order. A read scans that partition by time, from a minute
  * before the run's start to a minute after its end. The cost of a read therefore depends on how much all runs logged to
- * that partition in that period.
+ * that partition in that period. So the latest progress of a run also goes to its shard's log, as a RunsProgressed.
  */
 
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { poolBytes } from '../../../base/pool-sizes.js';
+import { replayRulesTasks } from '../../../model/replay-rules.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
 import {
@@ -47,6 +48,9 @@ type LoggedRun = Pick<RunSnapshot, 'run' | 'attempt' | 'lost' | 'stops' | 'creat
   readonly outputLeases?: RunSnapshot['outputLeases'];
 };
 
+/** About the size of a `RunProgress`. */
+const progressBytes = 32;
+
 /** A `RunLogPart` of a run. */
 interface EncodedPart {
   readonly run: number;
@@ -85,14 +89,17 @@ export class RunLogs {
     call: ServerCall<taskd.IStoreRunLogsResponse>,
   ): void {
     const records: EncodedPart[] = [];
+    const progress: taskd.RunProgress.$Properties[] = [];
     let bytes = 0;
     for (const part of parts as taskd.RunLogPart[]) {
       const run = driver.core.views.run(part.run);
       if (run === undefined || run.isErased) continue;
       checkMayWork(this.#apps.nameOf(run.appId), call.peer);
       this.#noteMore(driver.shard, part);
+      const done = progressIn(part);
+      if (done !== undefined && !isFinal(run.state)) progress.push({ run: part.run, attempt: part.attempt, done });
       if (part.lines.length === 0) continue;
-      part.output = null;
+      part.output = part.progress = null;
       const value = taskd.RunLogPart.encode(part).finish();
       if (value.length > 2 * logPartBytesMax) {
         const message = `a part has ${value.length} bytes of lines; at most ${2 * logPartBytesMax} are allowed`;
@@ -101,21 +108,35 @@ export class RunLogs {
       bytes += value.length;
       records.push({ run: part.run, value });
     }
+    bytes += progress.length * progressBytes;
     if (this.#storingBytes + bytes > this.#storingBytesMax) {
       throw busy('too many log lines are being stored', 1_000);
     }
     this.#storingBytes += bytes;
-    this.append(driver, records)
+    Promise.all([this.#appendProgress(driver, progress), this.append(driver, records)])
       .then(
-        () => {
+        ([progressAt]) => {
           for (const part of parts as taskd.RunLogPart[]) if (part.position > 0) driver.core.logStored(part);
-          call.reply({});
+          // After a takeover the record is void. The call then fails, and the worker sends its progress again.
+          if (progressAt === undefined) call.reply({});
+          else this.#queries.whenApplied(driver, progressAt, call, () => call.reply({}));
         },
         (error: unknown) => call.fail(error),
       )
       .finally(() => {
         this.#storingBytes -= bytes;
       });
+  }
+
+  /** Appends at once, so that the record comes before the attempt's report. Resolves with its offset, if there is one. */
+  async #appendProgress(driver: ShardDriver, runs: taskd.RunProgress.$Properties[]): Promise<number | undefined> {
+    const { core, log } = driver;
+    if (runs.length === 0 || core.rules < replayRulesTasks) return undefined;
+    if (!core.isActive) throw driver.notOwner();
+    // The last room on a full disk is for reports.
+    if (log.pressure !== undefined && log.pressure.roomBytes <= log.pressure.keptBytes) return undefined;
+    const value = taskd.RunsProgressed.encode({ epoch: core.epoch, runs }).finish();
+    return (await log.append([{ type: taskd.RecordType.RUNS_PROGRESSED, value }], BatchClass.OWNER))[0];
   }
 
   /** Adds a line of the scheduler's own. If that fails, the server's log gets it. */
@@ -250,6 +271,12 @@ export class RunLogs {
     });
     return this.#topic;
   }
+}
+
+function progressIn({ progress, lines }: taskd.RunLogPart): number | undefined {
+  return (
+    progress ?? lines.findLast(({ source }) => source === taskd.LogSource.LOG_SOURCE_PROGRESS)?.progress ?? undefined
+  );
 }
 
 export function keyOf(shard: number, run: number): Uint8Array {

@@ -2,8 +2,8 @@
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { awaitedRunsMax, metaBytesMax } from '../../../base/limits.js';
-import { listsLength } from '../../../model/labels.js';
 import { isFinal } from '../../../model/run.js';
+import { settingsLength } from '../../../model/run-settings.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -110,7 +110,7 @@ function answerOf(
   runs.forEach((run, i) => {
     const cause = causes[i];
     const view = cause && !run.isReplay ? endedRunView(shard, apps.nameOf(run.appId), run, cause) : undefined;
-    if (view !== undefined) bytes += view.result!.length + 3 * (view.error!.length + listsLength(run.links));
+    if (view !== undefined) bytes += view.result!.length + 3 * (view.error!.length + settingsLength(view));
     if (view === undefined || bytes > outcomeBytesMax) declined.push(run.run);
     else ended.push(view);
   });

@@ -1,9 +1,9 @@
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
 import type { Sliced } from '../../../base/sliced.js';
-import { listsLength } from '../../../model/labels.js';
 import { endedParts, isFinal } from '../../../model/run.js';
 import { formatRunId, restoreGapMin } from '../../../model/run-id.js';
+import { settingsLength } from '../../../model/run-settings.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -21,7 +21,7 @@ import { jobView, listedRunView, runOutcome, wholeRunView } from './run-view.js'
 const pageMax = 1_000;
 /** Limit on the results and errors in one page of parts, so that the page fits into the meta section of a frame. */
 const pageOutcomeBytesMax = metaBytesMax / 2;
-/** Limit on the total length of the errors and labels in one page of runs, so that the page fits into a frame. */
+/** Limit on the total length of the errors and settings in one page of runs, so that the page fits into a frame. */
 const pageTextLengthMax = 128 * 1024;
 
 /**
@@ -154,7 +154,7 @@ export class QueryService {
       const reply = (views: taskd.IRunView[]): void => {
         let length = 0;
         const page = views.filter(
-          ({ error, links }) => (length += (error?.length ?? 0) + listsLength(links)) <= pageTextLengthMax,
+          (view) => (length += (view.error?.length ?? 0) + settingsLength(view)) <= pageTextLengthMax,
         );
         const next = page.length < views.length ? page.at(-1)!.run! : (nextBefore ?? null);
         call.reply({ runs: page, nextBefore: next, extraShards: this.extraShards(request.appId) });

@@ -41,6 +41,10 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     timeoutMs: run.timeoutMs,
     delaysMs: [...run.delaysMs],
     links: run.links,
+    policy: run.policy ?? null,
+    idempotencyKey: run.idempotencyKey ?? null,
+    idempotencyMs: run.idempotencyMs ?? null,
+    progress: run.progress ?? null,
     isErased: run.isErased || null,
     outputCount: outputCount(run.outputLeases) || null,
   };
@@ -99,7 +103,7 @@ export interface RunDetails {
 }
 
 type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &
-  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplaced' | 'isOverlapped' | 'isErased'>>;
+  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplay' | 'isReplaced' | 'isOverlapped' | 'isErased'>>;
 
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -119,7 +123,10 @@ export function runDetails(
   const details = runOutcome(run, cause);
   if (origin?.type === taskd.RecordType.CALL_TAKEN)
     details.replayOf = taskd.CallTaken.decode(origin.value!).earlier!.run!;
-  else if (origin?.value !== undefined) details.replayOf = taskd.RunReplay.decode(origin.value).run;
+  else if (origin?.value !== undefined && origin.type !== taskd.RecordType.RUN_SUBMIT)
+    details.replayOf = taskd.RunReplay.decode(origin.value).run;
+  // A record with values is dropped after an erasure, and a repair replaces a lost one by a RunSubmit.
+  else if (run.isReplay) details.replayOf = run.links?.originals?.at(-1) ?? null;
   if (source !== undefined) Object.assign(details, argumentsOf(source));
   return details;
 }

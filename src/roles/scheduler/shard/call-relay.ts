@@ -17,7 +17,12 @@
 import { loggedText } from '../../../base/logged-error.js';
 import { isBreak, type Sliced } from '../../../base/sliced.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
-import { replayRulesErasure, replayRulesSteps, replayRulesTogether } from '../../../model/replay-rules.js';
+import {
+  replayRulesErasure,
+  replayRulesSteps,
+  replayRulesTasks,
+  replayRulesTogether,
+} from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { runSlices } from '../../../runtime/slices.js';
@@ -270,6 +275,11 @@ export class CallRelay {
       if (newer !== undefined) throw new Error(`a child has ${newer.name}, and waits until all schedulers know that`);
       const origin = from.core.calls.originOf(call.run, from.core.calls.nameOf(call), from === to ? -1 : id.shard)!;
       const earlier = to.core.calls.earlierChild(call.appId, origin) ?? null;
+      if (earlier !== null && from.core.calls.isCorrected(call.run)) {
+        if (own.core.rules < replayRulesTasks)
+          throw new Error('a child has new arguments, and waits until all schedulers know that');
+        earlier.isCorrected = true;
+      }
       // The record is void if the earlier child changes first, so compare again.
       if (earlier !== null) this.#queue(childShard, id.shard, link);
       const taken = { epoch, call: id, caller: { ...caller, ...origin, shard: id.shard }, callerAppId, child, earlier };

@@ -86,6 +86,25 @@ class Shard extends Harness {
   }
 }
 
+t.test('a checkpoint has the progress, and needs the record with the new arguments of a replay', async (t) => {
+  const h = new Shard();
+  const dead = h.client(encode.submit({}));
+  h.fail();
+  const run = h.client(record(RecordType.RUN_REPLAY, taskd.RunReplay.encode({ run: dead, arguments: bytes })));
+  for (const [attempt, done] of [
+    [1, 0.25],
+    [0, 0.5],
+    [1, Number.NaN],
+  ] as const)
+    h.own(
+      RecordType.RUNS_PROGRESSED,
+      taskd.RunsProgressed.encode({ epoch: h.core.epoch, runs: [{ run, attempt, done }] }),
+    );
+  const loaded = h.loaded();
+  t.match(loaded.views.run(run), { progress: 0.25, argumentsAt: run });
+  t.ok(loaded.checkpoints.needed([]).includes(run));
+});
+
 const policy = { key: secret, concurrency: 5, rate: { count: 5, perMs: 3_600_000 }, startWithinMs: 3_600_000, labels };
 const keyed = { arguments: bytes, idempotencyKey: secret, idempotencyMs: 3_600_000, policy };
 
@@ -110,6 +129,13 @@ const stories: Record<string, (h: Shard) => number[]> = {
     const replay = h.client(encode.replay(run));
     h.fail();
     return [run, replay];
+  },
+  'a replay with new arguments and labels': (h) => {
+    const run = h.client(encode.submit({}));
+    h.fail('no');
+    const replay = h.client(record(RecordType.RUN_REPLAY, taskd.RunReplay.encode({ run, arguments: bytes, labels })));
+    h.finish();
+    return [replay];
   },
   'a caller and its child': (h) => {
     const run = h.client(encode.submit(keyed));

@@ -2,7 +2,7 @@
 import { mentions, no, type Operation, omits, type Rows, sends, type Values } from '../row.js';
 import type { Stage } from '../stage.js';
 import { budget, dailyJob } from './hooks.js';
-import { args, earlier, later, notInPython, pagesItself, traceparent } from './samples.js';
+import { args, earlier, labels, later, notInPython, pagesItself, traceparent } from './samples.js';
 import { jobSettings } from './settings.js';
 
 /** Creates what the settings refer to. */
@@ -92,7 +92,7 @@ export const jobOperations: readonly Operation[] = [
     library: ({ jobs }, options, { app, job }) => jobs.run(app, job, options),
     taskctl: 'jobs run {app} {job}',
     python: 'run_job {app} {job}',
-    rows: { arguments: args, traceparent },
+    rows: { arguments: args, labels, traceparent },
   },
   {
     id: 'restoreJob',
@@ -156,9 +156,15 @@ export const jobOperations: readonly Operation[] = [
     id: 'backfillJob',
     ...period,
     beforeEach: dailyJob,
-    library: ({ jobs }, { traceparent, ...times }, { app, job }) => jobs.backfill(app, job, times, { traceparent }),
+    library: ({ jobs }, { fromMs, toMs, ...options }, { app, job }) =>
+      jobs.backfill(app, job, { fromMs, toMs }, options),
     taskctl: 'jobs backfill {app} {job}',
-    rows: { ...periodRows, traceparent: { ...traceparent, at: 'JobRun.traceparent' } },
+    rows: {
+      ...periodRows,
+      arguments: { ...args, at: 'JobRun.arguments' },
+      labels: { ...labels, at: 'JobRun.labels' },
+      traceparent: { ...traceparent, at: 'JobRun.traceparent' },
+    },
   },
   {
     id: 'previewFires',

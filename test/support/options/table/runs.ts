@@ -1,7 +1,7 @@
 /** The operations that submit runs, or work on one run. */
 import { except, mentions, no, type Operation, omits, type Row, within } from '../row.js';
 import { budget, deadRun, succeededRun, waitingRun } from './hooks.js';
-import { args, notInPython, pagesItself, payload, traceparent } from './samples.js';
+import { args, labels, notInPython, pagesItself, payload, traceparent } from './samples.js';
 import { runSettings } from './settings.js';
 
 const debounced = { with: { 'debounce.key': 'k', 'debounce.delayMs': 60_000 }, python: no('it has no debouncing') };
@@ -95,9 +95,10 @@ export const runOperations: readonly Operation[] = [
     python: 'signal {runKey}',
     rows: {
       ...signal,
-      ...within('submit', runSettings, { taskctl: no('it submits only a processor with its arguments') }),
+      ...within('submit', runSettings, { taskctl: no('it submits only a processor with its arguments and labels') }),
       'submit.processor': { value: 'other', taskctl: 'submit' },
       'submit.arguments': args,
+      'submit.labels': runSettings['labels']!,
       'submit.idempotencyKey': { value: 'another', refusal: /idempotencyKey/, taskctl: no('it has one key') },
     },
   },
@@ -148,7 +149,7 @@ export const runOperations: readonly Operation[] = [
     library: ({ dead }, options, { id }) => dead.replay(id, options),
     taskctl: 'dlq replay {id}',
     python: notInPython,
-    rows: { fromStep: { value: 'ship', as: /^[1-9]/ }, traceparent },
+    rows: { fromStep: { value: 'ship', as: /^[1-9]/ }, arguments: args, labels, traceparent },
   },
   {
     id: 'replayRuns',

@@ -15,6 +15,7 @@ import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { removedJobsIn } from '../erasure/removed-jobs.js';
 import { noBytes, tryDecode } from '../hot-records.js';
 import type { Job } from '../jobs/job-table.js';
+import { isCorrecting } from '../runs/corrections.js';
 import type { ShardState } from '../shard-state.js';
 import type { NewEntry } from './audit-trail.js';
 
@@ -265,6 +266,14 @@ function onRun(state: ShardState, run: number, action: AuditAction, after: Value
   return () => [{ action, ...about, before, after }];
 }
 
+/** New arguments get an entry about the new run, so that they are erased and expire with that run. */
+function replayed(state: ShardState, message: taskd.RunReplay, { offset }: StoredRecord): Changes | undefined {
+  const replay = onRun(state, message.run, 'run.replay', { newRun: offset });
+  if (replay === undefined || message.arguments == null || !isCorrecting(state, message)) return replay;
+  const start = started(state, offset, 'run.start', payloadValue(message.arguments));
+  return () => [...replay(), ...start()];
+}
+
 function cancelled(state: ShardState, { run, isSecond }: taskd.RunCancel): Changes | undefined {
   const row = state.runs.find(run);
   if (row === 0 || (stateOf(state, run) === 'cancelling' && !isSecond)) return undefined;
@@ -321,12 +330,7 @@ const watchers: ReadonlyMap<number, Watcher> = new Map([
   [RecordType.RUN_CANCEL, watcher<taskd.RunCancel>(taskd.RunCancel, cancelled)],
   [RecordType.RUN_HURRY, watcher<taskd.RunHurry>(taskd.RunHurry, hurried)],
   [RecordType.RUN_SIGNAL, watcher<taskd.RunSignal>(taskd.RunSignal, signalled)],
-  [
-    RecordType.RUN_REPLAY,
-    watcher<taskd.RunReplay>(taskd.RunReplay, (state, { run }, { offset }) =>
-      onRun(state, run, 'run.replay', { newRun: offset }),
-    ),
-  ],
+  [RecordType.RUN_REPLAY, watcher<taskd.RunReplay>(taskd.RunReplay, replayed)],
   [
     RecordType.RUN_DISCARD,
     watcher<taskd.RunDiscard>(taskd.RunDiscard, (state, { run }) => onRun(state, run, 'run.purge', null)),

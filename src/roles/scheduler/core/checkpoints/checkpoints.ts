@@ -81,6 +81,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     runKeys: runKeySection(state),
     attempts: state.pastAttempts,
     outputs: state.outputs,
+    progress: state.progress,
     traces: state.traces,
     problems: problemSection(state),
     requestIds: state.requests,

@@ -30,6 +30,10 @@ export function erasedSnapshot(whole: RunSnapshot): RunSnapshot {
     argumentsAt: -1,
     waitReason: undefined,
     outputLeases: undefined,
+    policy: undefined,
+    idempotencyKey: undefined,
+    idempotencyMs: undefined,
+    progress: undefined,
     lacksItems: false,
   };
 }

@@ -16,6 +16,7 @@ import type { StoredRecord } from '../../../../storage/batch/record.js';
 import type { App } from '../dispatch/ready-queue.js';
 import { noBytes, tryDecode } from '../hot-records.js';
 import type { Success } from '../jobs/success.js';
+import { isCorrecting } from '../runs/corrections.js';
 import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { newestFirst } from '../runs/saved-runs.js';
@@ -119,16 +120,25 @@ export class Eraser {
     return true;
   }
 
-  /** Call this for a void record. A late submission, report, step or signal of an erased run has values to sweep too. */
+  /** Call this for a void record. A late submission, report, step, signal or correction of an erased run must be swept too. */
   voided({ type, value = noBytes, offset }: StoredRecord, appendMs: number): void {
-    const { erasures, duplicates } = this.#state;
+    const { erasures } = this.#state;
     if (erasures.lastAt < 0) return;
-    const codec = codecsWithValues.get(type);
-    // A void submission that is no duplicate, such as a late item of a map, counts as a run that the shard doesn't have.
-    const run =
-      type === RecordType.RUN_SUBMIT ? (duplicates.find(offset) ?? offset) : codec && tryDecode(codec, value)?.run;
+    const run = this.#ownerOfValues(type, value, offset);
     // A run that the shard has forgotten may be erased too.
     if (run !== undefined && !this.#state.hasValuesOf(run)) erasures.sweepLater(offset, appendMs);
+  }
+
+  /** The run to which the values of a void record belong. Undefined if it has none. */
+  #ownerOfValues(type: number, value: Uint8Array, offset: number): number | undefined {
+    // A void submission that is no duplicate, such as a late item of a map, counts as a run that the shard doesn't have.
+    if (type === RecordType.RUN_SUBMIT) return this.#state.duplicates.find(offset) ?? offset;
+    if (type === RecordType.RUN_REPLAY) {
+      const replay = tryDecode(taskd.RunReplay, value);
+      return replay !== undefined && isCorrecting(this.#state, replay) ? replay.run : undefined;
+    }
+    const codec = codecsWithValues.get(type);
+    return codec && tryDecode(codec, value)?.run;
   }
 
   /** Refuses the record at `offset` and returns false if too much work is left from earlier erasures. */

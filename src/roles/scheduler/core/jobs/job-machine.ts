@@ -9,6 +9,7 @@
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
+import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../model/labels.js';
 import { replayRulesFirst, replayRulesJobChanges, replayRulesTasks } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
@@ -160,7 +161,7 @@ export class JobMachine {
 
   /**
    * JobRun: creates a run with the given id. If the job has too many runs (see `overlaps`), the new run's state is
-   * REFUSED. Returns false if the job doesn't exist, or if a backfill creates no run.
+   * REFUSED. Returns false if the job doesn't exist, if the labels are refused, or if a backfill creates no run.
    */
   runRequested(message: taskd.JobRun, id: number, appendMs: number): boolean {
     const job = this.#state.jobs.find(message.appId, message.name);
@@ -170,8 +171,20 @@ export class JobMachine {
     if (isAhead && this.#state.rules >= replayRulesJobChanges) {
       return this.#state.refuse(id, ErrorCode.INVALID, aheadProblem);
     }
+    if (this.#state.rules < replayRulesTasks) message.labels = [];
+    const problem = message.labels.length === 0 ? '' : this.#labelsProblem(job, message.labels);
+    if (problem !== '') return this.#state.refuse(id, ErrorCode.INVALID, problem);
     const isOverlapping = message.fireMs == null ? overlaps(this.#state, job) : job.liveCount >= liveRunsMax;
     return this.#creator.requested(job, id, message, jobRunProblem(message, isOverlapping), appendMs);
+  }
+
+  #labelsProblem({ appId, put }: Job, own: LabelList): string {
+    const { budgets, queues } = this.#state;
+    const inherited = put!.policy?.labels ?? [];
+    return (
+      addedLabelsProblem(inherited, own, 'job') ||
+      budgets.problem(queues.app(appId), put!.policy?.uses, mergedLabels(inherited, own))
+    );
   }
 
   /** RunScheduled: consumes the planned fire and creates a run with the given id. */

@@ -50,6 +50,11 @@ export interface RunSnapshot {
   readonly causeAt: number;
   readonly waitReason: OwnReason | undefined;
   readonly links: taskd.RunLinks.$Properties | null;
+  /** The next four fields are as in `RunView`. */
+  readonly policy?: taskd.RunPolicy.$Properties | undefined;
+  readonly idempotencyKey?: string | undefined;
+  readonly idempotencyMs?: number | undefined;
+  readonly progress?: number | undefined;
   /** True for a map that waits for items to be submitted. */
   readonly lacksItems: boolean;
   /** The leases that have added output, oldest first. Absent if there is none. */

@@ -590,13 +590,14 @@ export class Views {
   }
 
   #run(row: number): RunSnapshot {
-    const { runs, queues, specs, jobs, workers } = this.#state;
+    const { runs, queues, specs, jobs, workers, relations } = this.#state;
     const queue = queues.of(row);
     const worker = runs.worker.get(row);
     const isLive = runs.isLive(row);
     const isErased = runs.isErased(row);
-    const related = this.#state.relations.linksWithAncestors(runs, row);
-    const uses = runs.policyOf(row)?.uses;
+    const related = relations.linksWithAncestors(runs, row);
+    const policy = runs.policyOf(row);
+    const uses = policy?.uses;
     const links = uses?.length ? { ...related, uses } : related;
     const { attemptsMax, delaysMs, timeoutMs } = specs.at(runs.spec.get(row));
     const run: RunSnapshot = {
@@ -626,8 +627,12 @@ export class Views {
       causeAt: runs.cause.get(row),
       waitReason: isLive && !isErased ? this.#waitReason(row) : undefined,
       links,
+      policy,
+      idempotencyKey: relations.keys.get(row),
+      idempotencyMs: relations.keys.periodMs(row, runs.id.get(row), runs.created.get(row)),
+      progress: this.#state.progress.of(row),
       outputLeases: this.#state.outputs.leasesOf(row),
-      lacksItems: isLive && (this.#state.relations.groups.get(row)?.missing ?? 0) > 0,
+      lacksItems: isLive && (relations.groups.get(row)?.missing ?? 0) > 0,
     };
     return isErased ? erasedSnapshot(run) : run;
   }

@@ -130,7 +130,16 @@ export function childIn({ type, value = noBytes }: StoredRecord): taskd.RunSubmi
   return (holder?.child as taskd.RunSubmit | null | undefined) ?? undefined;
 }
 
-/** Returns the arguments in a RunSubmit, JobPut or JobRun, or in a record that created a child. Others have none. */
+const codecsWithArguments = new Map<
+  number,
+  { decode(value: Uint8Array): taskd.JobPut | taskd.JobRun | taskd.RunReplay }
+>([
+  [taskd.RecordType.JOB_PUT, taskd.JobPut],
+  [taskd.RecordType.JOB_RUN, taskd.JobRun],
+  [taskd.RecordType.RUN_REPLAY, taskd.RunReplay],
+]);
+
+/** Returns the arguments in a RunSubmit, JobPut, JobRun or RunReplay, or in a record that created a child. */
 export function argumentsOf(record: StoredRecord): RunArguments {
   const { type, value = noBytes } = record;
   if (type === taskd.RecordType.RUN_SUBMIT) {
@@ -138,12 +147,8 @@ export function argumentsOf(record: StoredRecord): RunArguments {
     const { start, end } = submit.arguments;
     return { arguments: value.subarray(start, end), argumentsArtifact: digestIn(value, submit.artifact) };
   }
-  const message =
-    type === taskd.RecordType.JOB_PUT
-      ? tryDecode(taskd.JobPut, value)
-      : type === taskd.RecordType.JOB_RUN
-        ? tryDecode(taskd.JobRun, value)
-        : childIn(record);
+  const codec = codecsWithArguments.get(type);
+  const message = codec === undefined ? childIn(record) : tryDecode(codec, value);
   // A run that was created by a malformed record never starts, so its arguments aren't needed.
   if (message === undefined) return noArguments;
   const argumentsArtifact = message.argumentsArtifact.slice(0, digestTextLength);

@@ -59,6 +59,14 @@ export class IdempotencyStore {
     return slot === undefined ? undefined : this.table.text(slot);
   }
 
+  /** For how long after its creation the run in `row` holds its key. Undefined if it has none, or has lost it. */
+  periodMs(row: number, run: number, createdMs: number): number | undefined {
+    const slot = this.#slotByRow.get(row);
+    return slot === undefined || this.run.get(slot) !== run
+      ? undefined
+      : Math.max(0, this.untilMs.get(slot) - createdMs);
+  }
+
   /** The run must have no key yet. */
   set(row: number, appId: number, key: string): void {
     this.#slotByRow.set(row, this.table.intern(this.scopeOf(appId), key));

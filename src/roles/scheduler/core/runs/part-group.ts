@@ -40,7 +40,7 @@ export interface Part {
   formerRow: number;
   /** For an item of a map: the offset of the record with its arguments. Otherwise -1. */
   argumentsAt: number;
-  readonly needsArtifacts: boolean;
+  needsArtifacts: boolean;
 }
 
 export class PartGroup {
@@ -217,6 +217,12 @@ export class RunRelations {
   isPartReplayed(runs: RunTable, row: number): boolean {
     if (runs.hasFlag(row, Flag.IS_REPLAY)) return true;
     return runs.hasFlag(runs.find(this.parts.get(row)!.group.parent), Flag.IS_REPLAY);
+  }
+
+  /** False if the record that has created the run as a replay has only ids, or if the run is no replay. */
+  mayHaveOwnValues(runs: RunTable, row: number): boolean {
+    // Each replay with a correction has originals.
+    return runs.hasFlag(row, Flag.IS_REPLAY) && (this.callers.has(row) || this.originals.has(row));
   }
 
   /** Call this when a run is removed from memory. */

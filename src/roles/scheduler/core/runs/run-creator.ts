@@ -2,7 +2,7 @@ import { digestsIn } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { inEnglish } from '../../../../base/reason-sentences.js';
-import { byName, labelValue } from '../../../../model/labels.js';
+import { byName, labelValue, mergedLabels } from '../../../../model/labels.js';
 import { hasParts } from '../../../../model/policy-rules.js';
 import {
   replayRulesBackfills,
@@ -22,6 +22,7 @@ import { latestInputs } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
 import { handOver } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
+import { type Correction, correctionOf } from './corrections.js';
 import { scopeOf } from './debounces.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
@@ -259,8 +260,8 @@ export class RunCreator {
   }
 
   /**
-   * JobRun: creates a run as if the job had fired. Arguments in the message replace the job's. If `problem` is not
-   * empty, the run ends at once as REFUSED.
+   * JobRun: creates a run as if the job had fired. Arguments in the message replace the job's, and labels are added
+   * to the job's. If `problem` is not empty, the run ends at once as REFUSED.
    */
   requested(job: Job, id: number, message: taskd.JobRun, problem: string, appendMs: number): boolean {
     const { runs, queues, hasArtifacts } = this.#state;
@@ -272,6 +273,7 @@ export class RunCreator {
     queues.at(job.queue).app.submittedTotal++;
     this.#state.continueTrace(id, message.traceparent);
     if (hasArguments) runs.setArgumentsAt(row, id);
+    if (message.labels.length > 0) runs.terms.setLabels(row, mergedLabels(runs.terms.labelsOf(row), message.labels));
     runs.due.set(row, appendMs);
     if (problem !== '') {
       this.#machine.end(row, RunState.REFUSED, id, appendMs);
@@ -284,34 +286,37 @@ export class RunCreator {
   }
 
   /** RunReplay: creates the new run `id` from the dead letter `run`. Each dead letter can be replayed only once. */
-  replayed(id: number, { run, fromStep, traceparent }: taskd.RunReplay, appendMs: number): boolean {
+  replayed(id: number, message: taskd.RunReplay, appendMs: number): boolean {
+    const { run, fromStep, traceparent } = message;
     const { runs, verdicts, journals, hasSteps } = this.#state;
     const dead = runs.find(run);
     if (dead === 0 || !runs.isDeadLetter(dead)) return false;
+    const refuse = (code: ErrorCode, problem: string): false => {
+      verdicts.set(id, { accepted: false, code, message: problem });
+      return false;
+    };
     const journal = journals.of(dead);
     const step = fromStep == null || journal === undefined ? undefined : stepWith(journal, fromStep);
     if (hasSteps && fromStep != null && step === undefined) {
-      const message = `the dead letter has no step with the id ${fromStep}: list its steps, and choose one of them`;
-      verdicts.set(id, { accepted: false, code: ErrorCode.NOT_FOUND, message });
-      return false;
+      const problem = `the dead letter has no step with the id ${fromStep}: list its steps, and choose one of them`;
+      return refuse(ErrorCode.NOT_FOUND, problem);
     }
     const conflict = this.#state.recencies.conflict(dead);
     if (conflict !== undefined) {
-      const message = inEnglish(conflict);
-      verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message, hint: 'superseded' });
+      verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message: inEnglish(conflict), hint: 'superseded' });
       return false;
     }
+    const correction = correctionOf(this.#state, dead, message);
+    if (typeof correction === 'string') return refuse(ErrorCode.INVALID, correction);
     const { budgets, queues, jobs } = this.#state;
     // The replay takes its budgets from a job that is in force.
     const followsJob = runs.job.get(dead) !== 0 && jobs.at(runs.job.get(dead)).isInForce;
-    const misfit = followsJob ? '' : budgets.problem(queues.of(dead).app, runs.policyOf(dead)?.uses, dead);
-    if (misfit !== '') {
-      verdicts.set(id, { accepted: false, code: ErrorCode.INVALID, message: misfit });
-      return false;
-    }
+    const labels = correction?.labels ?? dead;
+    const misfit = followsJob ? '' : budgets.problem(queues.of(dead).app, runs.policyOf(dead)?.uses, labels);
+    if (misfit !== '') return refuse(ErrorCode.INVALID, misfit);
     const key = this.#takenKey(dead);
     if (key === undefined && !isFireTaken(this.#state, dead)) {
-      this.#replay(dead, id, appendMs, step);
+      this.#replay(dead, id, appendMs, correction, step);
       this.#state.continueTrace(id, traceparent);
       return true;
     }
@@ -319,15 +324,14 @@ export class RunCreator {
       key === undefined
         ? 'an unfinished run of the job is for the same fire as this dead letter'
         : `an unfinished run has the idempotency key ${JSON.stringify(key)} of this dead letter`;
-    const message = `${problem}: let that run do the work and purge the dead letter, or cancel that run and replay again`;
-    verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message });
-    return false;
+    const remedy = 'let that run do the work and purge the dead letter, or cancel that run and replay again';
+    return refuse(ErrorCode.CONFLICT, `${problem}: ${remedy}`);
   }
 
   /** Replays a child for the call that adopts it. Returns false if another run has its idempotency key. */
-  childReplayed(id: number, child: number, appendMs: number): boolean {
+  childReplayed(id: number, child: number, appendMs: number, correction?: Correction): boolean {
     if (this.#takenKey(child) !== undefined) return false;
-    this.#replay(child, id, appendMs);
+    this.#replay(child, id, appendMs, correction);
     return true;
   }
 
@@ -357,11 +361,12 @@ export class RunCreator {
     return holder === undefined || holder === group?.parent ? undefined : key;
   }
 
-  #replay(dead: number, id: number, appendMs: number, fromStep?: number): void {
+  #replay(dead: number, id: number, appendMs: number, correction?: Correction, fromStep?: number): void {
     const { runs, queues, jobs, relations } = this.#state;
     const { app } = queues.of(dead);
     queues.retain(runs.queue.get(dead));
     const row = this.#createLike(dead, id, runs.queue.get(dead), appendMs);
+    if (correction !== undefined) this.#correct(row, relations.parts.get(dead), correction);
     runs.setFlag(row, Flag.IS_REPLAY);
     this.#state.recencies.replayed(dead, row);
     runs.setTrait(row, runs.traits.get(dead) & (Trait.CONCURRENT | Trait.PART));
@@ -370,7 +375,7 @@ export class RunCreator {
     if (caller !== undefined) relations.setCaller(runs, row, caller);
     const part = relations.parts.get(dead);
     const group = relations.groups.get(dead);
-    if (group !== undefined || this.#state.journals.hasEntries(dead) || relations.originals.has(dead)) {
+    if (correction || group !== undefined || this.#state.journals.hasEntries(dead) || relations.originals.has(dead)) {
       addOriginal(this.#state, row, dead, runs.id.get(dead));
     }
     if (part !== undefined) {
@@ -407,6 +412,22 @@ export class RunCreator {
     if (runs.job.get(row) === 0) this.#state.lines.join(row);
     this.#state.deadlines.begin(row, appendMs, 'log');
     this.#waiting.startSoon(row, appendMs);
+  }
+
+  /** The new replay in `row` must not be in any list. `part` is set if it is a part. */
+  #correct(row: number, part: Part | undefined, { arguments: form, labels }: Correction): void {
+    const { runs, queues } = this.#state;
+    runs.terms.setLabels(row, labels);
+    if (form === undefined) return;
+    const id = runs.id.get(row);
+    const { app, processor, route, index } = queues.of(row);
+    runs.setArgumentsAt(row, id);
+    runs.queue.set(row, queues.internName(app.id, processor, form === 'artifact', route));
+    queues.release(index);
+    if (part === undefined) return;
+    // A replay of the map creates the item again.
+    part.argumentsAt = id;
+    part.needsArtifacts = form === 'artifact';
   }
 
   /** RunSplit: creates the `PartGroup` of a parent run. */

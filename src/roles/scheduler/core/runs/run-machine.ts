@@ -713,6 +713,8 @@ export class RunMachine {
     const { records } = erasures.entry(queues.of(row).app.id, offset, appendMs);
     const journal = journals.edit(row);
     if (runs.arguments.get(row) !== 0) records.push(runs.argumentsAt(row));
+    // A debounced submission may have replaced the arguments that a replay was given.
+    if (this.#state.rules >= replayRulesTasks && relations.mayHaveOwnValues(runs, row)) records.push(runs.id.get(row));
     if (runs.cause.get(row) >= 0) records.push(runs.cause.get(row));
     journal?.addRecords(records);
     this.windDowns.beginOpen(journal);
@@ -720,6 +722,7 @@ export class RunMachine {
     runs.arguments.set(row, 0);
     journals.remove(row);
     this.#state.outputs.evict(row);
+    this.#state.progress.evict(row);
     pastAttempts.evict(row);
     relations.erase(row);
     this.#state.recencies.release(row);
@@ -895,6 +898,7 @@ export class RunMachine {
     this.#state.journals.remove(row);
     this.#state.pastAttempts.evict(row);
     this.#state.outputs.evict(row);
+    this.#state.progress.evict(row);
     runs.remove(row);
   }
 }

@@ -256,8 +256,7 @@ function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly 
 /** Adds the offsets of the records that a run refers to. */
 function addRecords(state: ShardState, row: number, offsets: NumberList): void {
   const { runs, journals } = state;
-  // The record that has created a replay has only ids, unless it is a call.
-  if (runs.hasFlag(row, Flag.IS_REPLAY) && !(runs.isErased(row) && state.relations.callers.has(row))) {
+  if (runs.hasFlag(row, Flag.IS_REPLAY) && !(runs.isErased(row) && state.relations.mayHaveOwnValues(runs, row))) {
     offsets.push(runs.id.get(row));
   }
   if (runs.isErased(row) && !runs.isLive(row)) return;

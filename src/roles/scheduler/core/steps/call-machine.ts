@@ -1,6 +1,8 @@
 import { replayRulesBudgets, replayRulesTiming, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { callDepthMax, childCancelled } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { noBytes } from '../hot-records.js';
+import { correctionOf } from '../runs/corrections.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import { callerConflict } from '../runs/run-lines.js';
 import type { RunMachine } from '../runs/run-machine.js';
@@ -72,7 +74,7 @@ export class CallMachine {
   /** Gives a call the run of an earlier call. Returns false if that run has changed since the owner looked. */
   #adopt(
     guest: Guest,
-    { run, state, cause, isSuperseded }: taskd.EarlierChild,
+    { run, state, cause, isSuperseded, isCorrected }: taskd.EarlierChild,
     caller: taskd.Caller,
     child: taskd.RunSubmit.$Properties,
     appendMs: number,
@@ -99,10 +101,15 @@ export class CallMachine {
     }
     if (runs.isLive(row)) return refuse(heldUp);
     if (recencies.isSuperseded(row)) return refuse(superseded);
+    const given = { ...child, arguments: child.arguments ?? noBytes, labels: child.policy?.labels ?? [] };
+    const checked = isCorrected ? correctionOf(this.#state, row, given) : undefined;
+    // A child that can't be corrected, such as one with parts, is replayed as it was.
+    const correction = typeof checked === 'string' ? undefined : checked;
+    const { uses } = runs.policyOf(row) ?? {};
     const misfit =
-      rules >= replayRulesTogether ? budgets.problem(queues.of(row).app, runs.policyOf(row)?.uses, row) : '';
+      rules >= replayRulesTogether ? budgets.problem(queues.of(row).app, uses, correction?.labels ?? row) : '';
     if (misfit !== '') return refuse(misfit);
-    if (!this.#creator.childReplayed(id, row, appendMs)) return refuse(heldUp);
+    if (!this.#creator.childReplayed(id, row, appendMs, correction)) return refuse(heldUp);
     calls.addGuest(guest);
     relations.setCaller(runs, runs.find(id), caller);
     this.#state.continueTrace(id, child.traceparent ?? '');

@@ -184,6 +184,13 @@ export class Calls {
     return { originRun: hash.readUIntBE(0, 6), originMs: hash.readUIntBE(6, 6) + 1 };
   }
 
+  /** True if the run is a replay that was given arguments of its own. */
+  isCorrected(run: number): boolean {
+    const { runs } = this.#state;
+    const row = runs.find(run);
+    return runs.hasFlag(row, Flag.IS_REPLAY) && runs.arguments.get(row) !== 0 && runs.argumentsAt(row) === run;
+  }
+
   /** Returns the run of this shard that a call with this origin should adopt, if any. Only for the owner's decisions. */
   earlierChild(appId: number, { originRun, originMs }: Origin): taskd.EarlierChild.$Properties | undefined {
     const { runs, queues, relations } = this.#state;

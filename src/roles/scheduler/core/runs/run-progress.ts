@@ -1,0 +1,52 @@
+import { isBreak } from '../../../../base/sliced.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Section } from '../checkpoints/section.js';
+import { OptionalColumn } from './columns.js';
+import type { RunTable } from './run-table.js';
+
+/** The latest progress of each run that has reported any. The texts are only in the runs' logs. */
+export class RunProgress implements Section<taskd.RunProgress.$Properties> {
+  readonly #runs: RunTable;
+  readonly #done = new OptionalColumn();
+  #isUsed = false;
+
+  constructor(runs: RunTable) {
+    this.#runs = runs;
+  }
+
+  of(row: number): number | undefined {
+    return this.#done.get(row);
+  }
+
+  /** RunsProgressed. An ended run keeps its value, so that the shard and the history show the same. */
+  reported({ runs: reports }: taskd.RunsProgressed): void {
+    const runs = this.#runs;
+    for (const { run, attempt, done } of reports as taskd.RunProgress[]) {
+      const row = runs.find(run);
+      const isCurrent = row !== 0 && runs.isLive(row) && attempt > runs.attempts.get(row);
+      if (isCurrent && done >= 0 && done <= 1) this.#set(row, done);
+    }
+  }
+
+  evict(row: number): void {
+    this.#done.delete(row);
+  }
+
+  *saved(rows: Uint32Array): Generator<taskd.RunProgress.$Properties | undefined> {
+    if (!this.#isUsed) return;
+    for (let i = 0; i < rows.length; i++) {
+      const done = this.of(rows[i]!);
+      if (done !== undefined) yield { run: this.#runs.id.get(rows[i]!), done };
+      else if (isBreak(i)) yield;
+    }
+  }
+
+  restore({ run, done }: taskd.RunProgress): void {
+    this.#set(this.#runs.find(run), done);
+  }
+
+  #set(row: number, done: number): void {
+    this.#isUsed = true;
+    this.#done.set(row, done);
+  }
+}
