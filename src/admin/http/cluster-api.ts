@@ -60,7 +60,7 @@ export function clusterApi(
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
-    createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0 }) => {
+    createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0, defaults = [] }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
       link.loadPayload = loadingStandIns(link.loadPayload, pools);
       return new StandInDriver(runtime, link, {
@@ -71,6 +71,7 @@ export function clusterApi(
         lookahead: worker.lookahead,
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         batches: worker.batches,
+        defaults,
         slots,
         ...placement,
         prefetch,

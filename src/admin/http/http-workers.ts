@@ -1,16 +1,20 @@
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../base/limits.js';
+import { checkInteger } from '../../base/option-values.js';
 import { shown } from '../../base/options.js';
 import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
-import { checkName } from '../../model/job-definition.js';
+import { checkName, checkRetry, timeoutMsMax } from '../../model/job-definition.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter } from '../../runtime/waiting.js';
+import type { WorkerProfile } from '../../worker/owner-session.js';
 import type { Placement } from '../../worker/placement.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpWorker, type StepUse } from './http-worker.js';
 import { HttpProblem } from './problems.js';
+import type { WorkBody } from './shapes.js';
+import { workOf } from './work-body.js';
 
 /** What a slot counts in the pool `httpWorkers`. */
 const slotBytes = 4 * 1024;
@@ -32,6 +36,7 @@ export interface HttpWorkerProfile extends StepUse {
   readonly slots: number;
   /** The batch processors, by name. */
   readonly batches?: Readonly<Record<string, BatchSettings>> | undefined;
+  readonly defaults?: WorkerProfile['defaults'] | undefined;
   readonly placement: Placement;
   /** The worker is lost if it sends no request for this long. */
   readonly silentMsMax?: number | undefined;
@@ -205,6 +210,20 @@ function checkedBatches({ batches = {}, processors, slots }: HttpWorkerProfile):
     }
   }
   return new Map(Object.entries(batches));
+}
+
+/** Converts the field `defaults` of a login. Throws INVALID. */
+export function checkedDefaults(
+  defaults: Readonly<Record<string, WorkBody>>,
+  processors: readonly string[],
+): WorkerProfile['defaults'] {
+  return Object.entries(defaults).map(([processor, settings]) => {
+    const what = `processor ${shown(processor)}`;
+    if (!processors.includes(processor)) throw invalid(`"defaults" names the ${what}: add it to "processors"`);
+    const { retry, timeoutMs = 0 } = workOf(settings);
+    checkInteger(timeoutMs, `${what}: defaults.timeoutMs`, 0, timeoutMsMax);
+    return { processor, retry: checkRetry(retry, `${what}: defaults`), timeoutMs };
+  });
 }
 
 function gone(id: string): HttpProblem {

@@ -12,6 +12,7 @@ import { erasureRoutes } from './routes/erasure.js';
 import { failureRoutes } from './routes/failures.js';
 import { groupRoutes } from './routes/groups.js';
 import { jobGraphRoutes } from './routes/job-graph.js';
+import { jobSyncRoutes } from './routes/job-sync.js';
 import { jobRoutes } from './routes/jobs.js';
 import { nameServerRoutes } from './routes/name-servers.js';
 import { partRoutes } from './routes/parts.js';
@@ -30,7 +31,7 @@ import { workerRoutes } from './routes/workers.js';
 
 /** The operations by their OpenAPI tag. A generated client has a class or a module for each tag. */
 export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
-  Jobs: [...jobRoutes, ...jobGraphRoutes],
+  Jobs: [...jobRoutes, ...jobSyncRoutes, ...jobGraphRoutes],
   Runs: [
     ...runRoutes,
     ...failureRoutes,

@@ -362,6 +362,12 @@ t.test('alarms are answered as described', async (t) => {
   await call('testReceiver', { receiver: 'chat' });
 });
 
+t.test('a sync of jobs is answered as described', async (t) => {
+  const body = { jobs: { nightly: { processor: 'add', cron: '0 3 * * *' } }, set: 'web', prune: true };
+  t.match((await call('syncJobs', { app: 'synced' }, body)).body, { created: ['nightly'] });
+  await call('deleteApp', { app: 'synced' });
+});
+
 t.test('the audit trail is answered as described', async (t) => {
   const place = { app: 'shop', job: 'audited' };
   const { version } = (await call('putJob', place, { processor: 'add', priority: 3 })).body;

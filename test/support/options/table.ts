@@ -10,6 +10,7 @@ import type { Operation } from './row.js';
 import { appOperations } from './table/apps.js';
 import { bulkOperations } from './table/bulk.js';
 import { clusterOperations } from './table/cluster.js';
+import { jobSyncOperations } from './table/job-sync.js';
 import { jobOperations } from './table/jobs.js';
 import { runOperations } from './table/runs.js';
 import { searchOperations } from './table/searches.js';
@@ -21,6 +22,7 @@ export const table: readonly Operation[] = [
   ...searchOperations,
   ...bulkOperations,
   ...jobOperations,
+  ...jobSyncOperations,
   ...runOperations,
   ...topicOperations,
   ...clusterOperations,

@@ -11,7 +11,7 @@ import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpRun } from '../http-worker.js';
-import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
+import { checkedDefaults, runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
 import { costs, partCounts, partOf, labels as runLabels } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
@@ -42,6 +42,10 @@ const takenRun = namedObject('TakenRun', {
   arguments: z.unknown().describe('A JSON value. Non-JSON text is sent as a string, binary data as { "base64": … }'),
   job: z.string().nullable(),
   attempt: z.int().min(1),
+  attemptsMax: z
+    .int()
+    .optional()
+    .describe('How many attempts the run may use. Absent if the scheduler is 0.3.0 or older'),
   created: instant.describe('When the run was created. Unlike "due", it is the same in each attempt'),
   due: instant,
   deadline: instant.describe('When the attempt times out; null if it has no time limit'),
@@ -132,11 +136,13 @@ function takenJson({
   batch,
 }: HttpRun): z.infer<typeof takenRun> {
   const { runId, job, attempt, dueMs, deadline, traceparent, key, labels = {}, fireMs, part, parts, caller } = context;
+  const { attemptsMax } = AttemptContext.attemptOf(context);
   return {
     ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
     ...{ app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
+    ...(attemptsMax > 0 && { attemptsMax }),
     ...(Object.keys(labels).length > 0 && { labels }),
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, after: afterJson(context) }),
@@ -234,6 +240,17 @@ export const workerRoutes: readonly Route[] = [
         )
         .optional()
         .describe('The processors that take their runs in batches, by name. Report each run as usual'),
+      defaults: z
+        .record(
+          z.string(),
+          namedObject('ProcessorDefaults', {
+            attemptsMax: z.int().nullish().describe('For runs that have the default of 14 attempts'),
+            delaysMs: z.array(z.int()).nullish().describe('For runs that have the default delays'),
+            timeoutMs: z.int().nullish().describe('For runs without a time limit'),
+          }),
+        )
+        .optional()
+        .describe('Settings by processor. A run takes those that it lacks before its first attempt, however it began'),
       name: z.string().default('http').describe("Prefix for the worker's id, such as the name of its machine"),
       tags: z.array(z.string()).nullish().describe('Runs with "tags" go only to workers that have all of them'),
       zone: z.string().optional().describe('Runs with this "workerZone" prefer this worker'),
@@ -278,9 +295,10 @@ export const workerRoutes: readonly Route[] = [
         .describe('With "resumes": the runs that the worker keeps. The others have ended'),
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
     }),
-    handle: async ({ workers, token, path, body: { tags, zone, weight, ...profile } }) => {
+    handle: async ({ workers, token, path, body: { tags, zone, weight, defaults: given, ...profile } }) => {
       const placement = placementOf(definedFields({ tags: tags ?? undefined, zone, weight }), profile.slots);
-      const { id, running } = await workers.open(token, { app: path['app']!, ...profile, placement });
+      const defaults = given && checkedDefaults(given, profile.processors);
+      const { id, running } = await workers.open(token, { app: path['app']!, ...profile, placement, defaults });
       return { id, silentMsMax: profile.silentMsMax ?? silentMsMax, ...(profile.resumes && { running }) };
     },
   }),

@@ -59,6 +59,10 @@ export const workerOperations: readonly Operation[] = [
       processors: { value: ['mail', 'print'] },
       slots: { value: 7 },
       batches: { value: { p: { size: 5, waitMs: 60 } }, as: [{ processor: 'p', size: 5, waitMs: 60 }] },
+      defaults: {
+        value: { p: { attemptsMax: 2, delaysMs: [70], timeoutMs: 800 } },
+        as: [{ processor: 'p', retry: { attemptsMax: 2, delaysMs: [70] }, timeoutMs: 800 }],
+      },
       name: { value: 'laptop', at: 'workerId', as: /^laptop-/ },
       tags: { value: ['gpu', 'ssd'] },
       zone: { value: 'north' },

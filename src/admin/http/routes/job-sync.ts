@@ -1,0 +1,67 @@
+import { z } from 'zod';
+import { invalid, isTaskdError, TaskdError } from '../../../base/errors.js';
+import { jobEndMs } from '../../../base/option-values.js';
+import { shown } from '../../../base/options.js';
+import { type JobDefinition, jobPut } from '../../../model/job-definition.js';
+import { namedObject } from '../named-shapes.js';
+import { type Route, route } from '../route.js';
+import { type JobBody, jobDefinition } from '../shapes.js';
+import { workOf } from '../work-body.js';
+
+const names = z.array(z.string());
+
+/** The fields of a job that the sync sets itself, and what to do instead of sending them. */
+const reserved = {
+  set: 'give it beside "jobs"',
+  paused: 'pause the job with PATCH, because a sync keeps each pause',
+  expectedVersion: 'leave it out, because a sync compares the versions itself',
+} as const;
+
+/** Throws INVALID or TOO_LARGE, with the job's name. */
+function checkedDefinition(name: string, body: JobBody): JobDefinition {
+  const { processor, start, end, ...rest } = body;
+  try {
+    for (const [field, remedy] of Object.entries(reserved)) {
+      if (body[field as keyof typeof reserved] != null) throw invalid(`it has the field ${field}: ${remedy}`);
+    }
+    const startMs = start == null ? start : Date.parse(start);
+    const endMs = end == null ? end : jobEndMs(Date.parse(end));
+    const definition = { ...workOf({ ...rest, startMs, endMs }), processor };
+    jobPut(0, name, definition);
+    return definition;
+  } catch (error) {
+    throw isTaskdError(error) ? new TaskdError(error.code, `job ${shown(name)}: ${error.message}`) : error;
+  }
+}
+
+export const jobSyncRoutes: readonly Route[] = [
+  route({
+    method: 'PUT',
+    path: '/apps/{app}/jobs',
+    id: 'syncJobs',
+    summary: 'Store the jobs that a program declares, if they differ. Other jobs and pauses stay as they are.',
+    body: namedObject('JobSyncRequest', {
+      jobs: z
+        .record(z.string(), jobDefinition)
+        .describe(
+          'The jobs by name, without "set", "paused" and "expectedVersion". At most 1 MiB, with their arguments',
+        ),
+      set: z
+        .string()
+        .optional()
+        .describe(
+          'A name for these jobs, which each of them stores. The request fails with 409 if one has another set',
+        ),
+      prune: z
+        .boolean()
+        .optional()
+        .describe('True: also removes the other jobs of "set", and cancels their waiting runs'),
+    }),
+    status: 200,
+    answer: namedObject('SyncedJobs', { created: names, changed: names, unchanged: names, removed: names }),
+    handle: async ({ client, path, body: { jobs, ...options } }) => {
+      const definitions = Object.entries(jobs).map(([name, job]) => [name, checkedDefinition(name, job)] as const);
+      return client.jobs.syncDefinitions(path['app']!, new Map(definitions), options);
+    },
+  }),
+];

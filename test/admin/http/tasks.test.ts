@@ -1,0 +1,75 @@
+/** What tasks in other languages need: defaults in a login, and the sync of jobs. */
+import { openHttpServer } from '../../support/http-server.js';
+import t from '../../support/tap.js';
+
+const { ask } = await openHttpServer(t);
+const post = async (path: string, body: object) => (await ask('POST', path, { body })).body;
+const sync = (app: string, body: unknown) => ask('PUT', `/apps/${app}/jobs`, { body });
+const namesIn = async (app: string) =>
+  (await ask('GET', `/apps/${app}/jobs`)).body.jobs?.map(({ name }: { name: string }) => name) ?? [];
+
+t.test("a run takes the login's defaults that it lacks", async (t) => {
+  const defaults = { p: { attemptsMax: 1, delaysMs: null, timeoutMs: 60_000 } };
+  const { id: worker } = await post('/apps/pay/workers', { processors: ['p', 'q'], defaults });
+  const cases = [
+    [{ processor: 'p' }, { attemptsMax: 1, deadline: /Z$/ }, 'DEAD'],
+    [{ processor: 'p', attemptsMax: 3, delaysMs: [600_000] }, { attemptsMax: 3, deadline: /Z$/ }, 'RETRY_WAIT'],
+    [{ processor: 'q', delaysMs: [600_000] }, { attemptsMax: 14, deadline: null }, 'RETRY_WAIT'],
+  ] as const;
+  for (const [submission, taken, state] of cases) {
+    const { id } = await post('/apps/pay/runs', submission);
+    const [run] = (await post(`/workers/${worker}/take`, {})).runs;
+    t.match(run, { id, ...taken });
+    await post(`/workers/${worker}/reports`, { leaseToken: run.leaseToken, error: 'no' });
+    t.match((await ask('GET', `/runs/${id}`)).body, { state, attemptsMax: taken.attemptsMax });
+  }
+});
+
+t.test('bad defaults are refused by name', async (t) => {
+  const cases = [
+    [{ q: {} }, /"defaults" names the processor "q"/],
+    [{ p: { attemptsMax: 0 } }, /processor "p": defaults.attemptsMax/],
+    [{ p: { delaysMs: [-1] } }, /processor "p": defaults.delaysMs/],
+    [{ p: { timeoutMs: -1 } }, /processor "p": defaults.timeoutMs/],
+    [{ p: { attempts: 1 } }, /no field attempts/],
+  ] as const;
+  for (const [defaults, message] of cases) {
+    t.match(await post('/apps/pay/workers', { processors: ['p'], defaults }), { error: { code: 'INVALID', message } });
+  }
+});
+
+t.test('a sync stores what differs, keeps a pause, and prunes only its set', async (t) => {
+  const nightly = { processor: 'p', cron: '0 3 * * *', attemptsMax: 2, end: '2099-01-01T00:00:00Z', zone: null };
+  const hourly = { processor: 'p', everyMs: 3_600_000, start: '2098-01-01T00:00:00Z' };
+  const none = { created: [], changed: [], unchanged: [], removed: [] };
+  await ask('PUT', '/apps/shop/jobs/manual', { body: { processor: 'p' } });
+  const both = { jobs: { nightly, hourly }, set: 'web', prune: true };
+  t.strictSame((await sync('shop', both)).body, { ...none, created: ['nightly', 'hourly'] });
+  await ask('PATCH', '/apps/shop/jobs/nightly', { body: { paused: true } });
+  t.strictSame((await sync('shop', both)).body, { ...none, unchanged: ['nightly', 'hourly'] });
+  const one = JSON.stringify({ ...both, jobs: { nightly: { ...nightly, arguments: 'ID' } } });
+  const large = one.replace('"ID"', '{"id":12345678901234567890}');
+  t.strictSame((await sync('shop', large)).body, { ...none, changed: ['nightly'], removed: ['hourly'] });
+  t.strictSame((await sync('shop', large)).body, { ...none, unchanged: ['nightly'] });
+  const { body, text } = await ask('GET', '/apps/shop/jobs/nightly');
+  t.match(body, { paused: true, attemptsMax: 2, set: 'web' });
+  t.match(text, /12345678901234567890/);
+  t.same(await namesIn('shop'), ['manual', 'nightly']);
+  t.match(await sync('shop', { jobs: { nightly }, set: 'other' }), { status: 409 });
+});
+
+t.test('a bad sync stores nothing', async (t) => {
+  const good = { processor: 'p' };
+  const cases = [
+    [{ jobs: { good, bad: { ...good, priority: 10 } } }, /job "bad": priority/],
+    [{ jobs: { good, bad: { ...good, paused: true } } }, /job "bad": it has the field paused/],
+    [{ jobs: { good, bad: { ...good, set: 'web' } } }, /job "bad": it has the field set/],
+    [{ jobs: { good, bad: { ...good, expectedVersion: 0 } } }, /job "bad": it has the field expectedVersion/],
+    [{ jobs: { good, bad: { ...good, crn: '' } } }, /no field crn/],
+    [{ jobs: { good }, prune: true }, /give its name too/],
+    [{ set: 'web', prune: true }, /jobs is missing/],
+  ] as const;
+  for (const [body, message] of cases)
+    t.match(await sync('empty', body), { status: 400, body: { error: { message } } });
+  t.same(await namesIn('empty'), []);
+});
