@@ -1,4 +1,4 @@
-"""A checkout as one processor: reserve, charge, wait for the warehouse's webhook, then ship or refund.
+"""A checkout as one task: reserve, charge, wait for the warehouse's webhook, then ship or refund.
 
 pip install ./clients/python
 python examples/checkout.py           # starts a worker, and buys twice
@@ -22,7 +22,7 @@ def request(what: str, idempotency_key: str) -> dict[str, str]:
     return {"receipt": idempotency_key}
 
 
-@worker.processor
+@worker.task
 def checkout(ctx: taskd.Context, order: str, pack_within_seconds: float) -> str:
     ctx.step("reserve", lambda key: request(f"{order}: reserved", key))
     charge = ctx.step("charge", lambda key: request(f"{order}: charged", key))
@@ -34,29 +34,28 @@ def checkout(ctx: taskd.Context, order: str, pack_within_seconds: float) -> str:
         ctx.step("refund", lambda key: request(f"{order}: refunded {charge['receipt']}", key), cancellable=False)
         ctx.step("release", lambda key: request(f"{order}: released", key), cancellable=False)
         return "not packed in time"
-    return str(ctx.call("ship", "ship", packed))
+    return str(ctx.call("ship", ship, packed))
 
 
-@worker.processor
+@worker.task
 async def ship(ctx: taskd.AsyncContext, box: int) -> str:
     return f"shipped in box {box}"
 
 
-def buy(client: taskd.Client, order: str, pack_within: timedelta) -> str:
+def buy(order: str, pack_within: timedelta) -> str:
     """Submits a checkout. The number of the order is its idempotency key, so the webhook needs no run id."""
-    arguments = {"order": order, "pack_within_seconds": pack_within.total_seconds()}
-    return client.submit("checkout", "checkout", arguments, idempotency_key=order)
+    return checkout.options(idempotency_key=order).submit(order, pack_within.total_seconds())
 
 
 def main() -> None:
     with worker, taskd.Client() as client:
         order = f"order-{time.time_ns()}"
-        packed = buy(client, order, timedelta(days=3))
+        packed = buy(order, timedelta(days=3))
         # What the handler of the webhook does. The signal may come before the run waits for it.
         client.signal(taskd.RunKey("checkout", order), "packed", {"box": 7})
         print(f"run {packed}: {client.result(packed)}")
 
-        forgotten = buy(client, f"{order}-b", timedelta(milliseconds=300))
+        forgotten = buy(f"{order}-b", timedelta(milliseconds=300))
         print(f"run {forgotten}: {client.result(forgotten)}")
 
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Hosts, launcherFor } from '../../scripts/hosts/hosts.js';
@@ -63,7 +63,10 @@ check('the checkout example', results, ['shipped in box 7', 'not packed in time'
 const orders = Array.from({ length: 20 }, (_, number) => number);
 const ids = await Promise.all(
   orders.map(async (order) => {
-    const run = { processor: 'checkout', arguments: { order, pack_within_seconds: order % 2 ? 0.05 : 3_600 } };
+    const run = {
+      processor: 'checkout',
+      arguments: { order: `${order}`, pack_within_seconds: order % 2 ? 0.05 : 3_600 },
+    };
     const { id } = await client.runs.submit('checkout', run);
     if (order % 2 === 0) await client.runs.signal(id, 'packed', { box: order });
     return id;
@@ -80,8 +83,11 @@ for (const during of ['reserved', 'charged', 'refunded']) {
 const last = start([checkout, 'worker'], (line) => requests.push(line));
 
 const [guideWorker, guideClient] = guideExamples();
-const greeter = start(['-c', guideWorker!]);
-check("the guide's examples", await outputOf(['-c', guideClient!]), ['hello you']);
+const [hello, main] = [join(folder, 'hello.py'), join(folder, 'main.py')];
+writeFileSync(hello, guideWorker!);
+writeFileSync(main, guideClient!);
+const greeter = start([hello]);
+check("the guide's examples", await outputOf([main]), ['hello you']);
 const parent = new Worker({
   servers,
   app: 'parents',

@@ -13,6 +13,9 @@ from typing import Any
 
 import taskd
 
+ONLY_FOR_TASKS = ("run", "sync_jobs")
+"""The table has no tasks. test_tasks.py covers these methods."""
+
 
 def revived(fields: dict[str, Any]) -> Any:
     match fields:
@@ -27,7 +30,7 @@ def revived(fields: dict[str, Any]) -> Any:
 
 def methods_of(owner: object, prefix: str = "") -> Iterator[tuple[str, Any]]:
     for name, member in inspect.getmembers(owner):
-        if not name.startswith("_"):
+        if not name.startswith("_") and name not in ONLY_FOR_TASKS:
             yield from [(prefix + name, member)] if callable(member) else methods_of(member, f"{prefix}{name}.")
 
 

@@ -28,3 +28,31 @@ async def use(ctx: taskd.Context) -> None:
     send_mail.options(priority=1).submit(to="ann", cc="bob")  # type: ignore[call-arg]
     send_mail.options(priority="high")  # type: ignore[arg-type]
     await price.asubmit(item=None)  # type: ignore[arg-type]
+
+
+@worker.task(attempts_max=3, labels=lambda item: {"item": item})
+def weigh(ctx: taskd.Context, item: str) -> Decimal:
+    return Decimal(1)
+
+
+@taskd.declare_task("shop", cron="0 3 * * *")
+async def report(ctx: taskd.AsyncContext, days: int = 1) -> bytes:
+    raise NotImplementedError
+
+
+@worker.attach(report)
+async def write_report(ctx: taskd.AsyncContext, days: int) -> bytes:
+    return b""
+
+
+async def use_tasks(client: taskd.Client, async_client: taskd.AsyncClient) -> None:
+    assert_type(weigh.options(priority=1).run("tea"), Decimal)
+    assert_type(await write_report.arun(days=2), bytes)
+    assert_type(client.run(report), bytes)
+    assert_type(await async_client.run(weigh, {"item": "tea"}), Decimal)
+    client.submit(weigh, {"item": "tea"}, delay=5)
+    client.put_job("shop", "nightly", price)
+    client.sync_jobs("shop", [weigh, report], set="web", prune=True)
+    weigh.run(1)  # type: ignore[arg-type]
+    report.submit(days="2")  # type: ignore[arg-type]
+    worker.task(atempts_max=3)  # type: ignore[call-overload]

@@ -23,6 +23,7 @@ from ._errors import (
     Unavailable,
     WaitTimeout,
 )
+from ._job_sync import Synced
 from ._many_runs import Retention
 from ._middleware import Middleware
 from ._model import Job, RunKey
@@ -31,6 +32,7 @@ from ._processor import Processor
 from ._retry import Retry
 from ._run import Run
 from ._submissions import EndedRunId, Submission, SubmitManyFailed
+from ._task import Task, declare_task
 from ._watch import RunEvent
 from ._worker import Worker
 
@@ -67,9 +69,12 @@ __all__ = [
     "StepFailed",
     "Submission",
     "SubmitManyFailed",
+    "Synced",
+    "Task",
     "TaskdError",
     "Throttled",
     "Unavailable",
     "WaitTimeout",
     "Worker",
+    "declare_task",
 ]

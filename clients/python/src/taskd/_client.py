@@ -5,16 +5,16 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import AsyncIterator, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Coroutine, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 from urllib.parse import quote
 from weakref import WeakValueDictionary
 
 from ._budgets import AsyncBudgets, Budgets
 from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
+from ._job_sync import Synced, sync_request, synced_of
 from ._journal import calling_run_id
 from ._many_runs import (
     BulkAction,
@@ -39,12 +39,12 @@ from ._model import (
     RunOptions,
     fields_of,
     job_of,
-    run_fields_of,
     run_of,
     seconds,
 )
 from ._run import Run
 from ._submissions import ManySubmissions, Submission, body_of, submitted_id
+from ._submittable import Submittable
 from ._watch import RunEvent, watch
 
 if TYPE_CHECKING:
@@ -72,6 +72,17 @@ class Client:
     def budgets(self) -> Budgets:
         return Budgets(self._send)
 
+    @overload
+    def submit(
+        self,
+        task: Submittable[Any],
+        /,
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> str: ...
+    @overload
     def submit(
         self,
         app: str,
@@ -80,19 +91,70 @@ class Client:
         *,
         idempotency_key: str | None = None,
         **options: Unpack[RunOptions],
+    ) -> str: ...
+    def submit(  # type: ignore[misc]
+        self,
+        app: str | Submittable[Any],
+        processor: Any = None,
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
     ) -> str:
         """Returns the id of the new run once it is on disk, or of the run that has the `idempotency_key` already.
+
+        A task takes the place of `app` and `processor`. Its arguments are checked, and `options` replace its settings,
+        except that `labels` and `uses` are added to its own.
 
         With `overlap="skip"`, returns the id of the key's unfinished run, if there is one.
         If the run with the `idempotency_key` has expired, the id is an `EndedRunId`, which has its `state`.
         """
-        return submitted_id(self._send(_submit(app, processor, arguments, idempotency_key, options)))
+        return submitted_id(self._send(_submit(*_submission(app, processor, arguments, idempotency_key, options))))
 
-    def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
+    @overload
+    def run(
+        self,
+        task: Submittable[Coroutine[Any, Any, T]],
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> T: ...
+    @overload
+    def run(
+        self,
+        task: Submittable[T],
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> T: ...
+    def run(
+        self,
+        task: Submittable[Any],
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> Any:
+        """Submits a task, waits for the run's end, and returns its result. Raises `RunFailed`, which has the run.
+
+        `timeout` limits each attempt, as in `submit`. To limit the wait, call `submit` and `result`.
+        """
+        run_id = self.submit(_checked_task(task), arguments, idempotency_key=idempotency_key, **options)
+        return task._result(self.result(run_id))
+
+    @overload
+    def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]: ...
+    @overload
+    def submit_many(self, task: Submittable[Any], arguments: Iterable[Any], /) -> list[str]: ...
+    def submit_many(self, app: str | Submittable[Any], runs: Iterable[Any]) -> list[str]:
         """Submits any number of runs in order, in few requests, and returns their ids.
 
         A bad run doesn't stop the others: `SubmitManyFailed` then has the id or the error of each. If all runs have an
         `idempotency_key`, the call is safe to repeat.
+
+        With a task instead of the app, each item has the arguments of one run.
         """
         many = ManySubmissions(app, runs)
         for request in many.requests():
@@ -148,6 +210,20 @@ class Client:
         """Cancels a run. A second cancel also ends its compensation."""
         return run_of(self._send(Request("POST", path_of("runs", run_id, "cancel"))))
 
+    def replay(
+        self,
+        run_id: str,
+        *,
+        arguments: Any = None,
+        labels: Mapping[str, str] | None = None,
+        from_step: str | None = None,
+    ) -> str:
+        """Starts a dead letter again as a new run, and returns its id. It keeps the finished steps before `from_step`.
+
+        `arguments` replaces those of the dead letter, and `labels` are added to its own.
+        """
+        return str(self._send(_start(path_of("runs", run_id, "replay"), arguments, labels, from_step))["id"])
+
     def search(
         self, *, after: str | None = None, with_values: bool = True, **search: Unpack[RunSearch]
     ) -> Iterator[Run]:
@@ -187,9 +263,22 @@ class Client:
         """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs."""
         self._send(remove_app(app, erase=erase))
 
-    def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
-        """Creates a job, or replaces its definition."""
-        return job_of(self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
+    def put_job(self, app: str, name: str, processor: str | Submittable[Any], **options: Unpack[JobOptions]) -> Job:
+        """Creates a job, or replaces its definition. A decorated processor or a task adds its own options."""
+        return job_of(self._send(_put_job(app, name, processor, options)))
+
+    def sync_jobs(
+        self, app: str, tasks: Iterable[Submittable[Any]], *, set: str | None = None, prune: bool = False
+    ) -> Synced:
+        """Stores a job for each task that has a schedule, under the task's name. Many processes may call it at once.
+
+        A job that is as declared gets no new version, and a paused one stays paused. Any other change to it is undone.
+        Each job stores the name `set`. With `prune`, the jobs of that set that are no longer declared are removed.
+
+        Before anything is stored, raises `InvalidRequest` for a bad task, and `Conflict` for a job of another set. If
+        the scheduler refuses a job, the jobs before it are stored, and none is removed.
+        """
+        return synced_of(self._send(sync_request(app, tasks, set, prune=prune)))
 
     def update_job(self, app: str, name: str, **options: Unpack[JobChange]) -> Job:
         """Changes some settings, such as `paused`. None resets a setting."""
@@ -206,9 +295,9 @@ class Client:
             yield from map(job_of, page["jobs"])
             after = page["next"]
 
-    def run_job(self, app: str, name: str, arguments: Any = None) -> str:
-        """Runs a job now, and returns the run's id. `arguments` replaces those of the job."""
-        return str(self._send(_run_job(app, name, arguments))["id"])
+    def run_job(self, app: str, name: str, arguments: Any = None, *, labels: Mapping[str, str] | None = None) -> str:
+        """Runs a job now, and returns the run's id. `arguments` replaces the job's, and `labels` adds to its own."""
+        return str(self._send(_start(f"{_job_path(app, name)}/run", arguments, labels))["id"])
 
     def delete_job(self, app: str, name: str) -> None:
         self._send(Request("DELETE", _job_path(app, name)))
@@ -246,6 +335,17 @@ class AsyncClient:
     def budgets(self) -> AsyncBudgets:
         return AsyncBudgets(self._send)
 
+    @overload
+    async def submit(
+        self,
+        task: Submittable[Any],
+        /,
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> str: ...
+    @overload
     async def submit(
         self,
         app: str,
@@ -254,15 +354,58 @@ class AsyncClient:
         *,
         idempotency_key: str | None = None,
         **options: Unpack[RunOptions],
+    ) -> str: ...
+    async def submit(  # type: ignore[misc]
+        self,
+        app: str | Submittable[Any],
+        processor: Any = None,
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
     ) -> str:
-        request = _submit(app, processor, arguments, idempotency_key, options)
-        if not (options.get("ordered") or options.get("overlap")):
+        app, run = _submission(app, processor, arguments, idempotency_key, options)
+        request = _submit(app, run)
+        if not (run.get("ordered") or run.get("overlap")):
             return submitted_id(await self._send(request))
         # Requests on separate connections can overtake each other, so those of one key take turns.
-        async with self._turns.setdefault((asyncio.get_running_loop(), app, str(options.get("key"))), asyncio.Lock()):
+        async with self._turns.setdefault((asyncio.get_running_loop(), app, str(run.get("key"))), asyncio.Lock()):
             return submitted_id(await self._send(request))
 
-    async def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]:
+    @overload
+    async def run(
+        self,
+        task: Submittable[Coroutine[Any, Any, T]],
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> T: ...
+    @overload
+    async def run(
+        self,
+        task: Submittable[T],
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> T: ...
+    async def run(
+        self,
+        task: Submittable[Any],
+        arguments: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[RunOptions],
+    ) -> Any:
+        run_id = await self.submit(_checked_task(task), arguments, idempotency_key=idempotency_key, **options)
+        return task._result(await self.result(run_id))
+
+    @overload
+    async def submit_many(self, app: str, runs: Iterable[Submission]) -> list[str]: ...
+    @overload
+    async def submit_many(self, task: Submittable[Any], arguments: Iterable[Any], /) -> list[str]: ...
+    async def submit_many(self, app: str | Submittable[Any], runs: Iterable[Any]) -> list[str]:
         many = ManySubmissions(app, runs)
         for request in many.requests():
             try:
@@ -303,6 +446,16 @@ class AsyncClient:
     async def cancel(self, run_id: str) -> Run:
         return run_of(await self._send(Request("POST", path_of("runs", run_id, "cancel"))))
 
+    async def replay(
+        self,
+        run_id: str,
+        *,
+        arguments: Any = None,
+        labels: Mapping[str, str] | None = None,
+        from_step: str | None = None,
+    ) -> str:
+        return str((await self._send(_start(path_of("runs", run_id, "replay"), arguments, labels, from_step)))["id"])
+
     async def search(
         self, *, after: str | None = None, with_values: bool = True, **search: Unpack[RunSearch]
     ) -> AsyncIterator[Run]:
@@ -335,8 +488,15 @@ class AsyncClient:
     async def remove_app(self, app: str, *, erase: bool = False) -> None:
         await self._send(remove_app(app, erase=erase))
 
-    async def put_job(self, app: str, name: str, processor: str, **options: Unpack[JobOptions]) -> Job:
-        return job_of(await self._send(_write_job("PUT", app, name, {"processor": processor, **options})))
+    async def put_job(
+        self, app: str, name: str, processor: str | Submittable[Any], **options: Unpack[JobOptions]
+    ) -> Job:
+        return job_of(await self._send(_put_job(app, name, processor, options)))
+
+    async def sync_jobs(
+        self, app: str, tasks: Iterable[Submittable[Any]], *, set: str | None = None, prune: bool = False
+    ) -> Synced:
+        return synced_of(await self._send(sync_request(app, tasks, set, prune=prune)))
 
     async def update_job(self, app: str, name: str, **options: Unpack[JobChange]) -> Job:
         return job_of(await self._send(_write_job("PATCH", app, name, options)))
@@ -352,8 +512,10 @@ class AsyncClient:
                 yield job_of(each)
             after = page["next"]
 
-    async def run_job(self, app: str, name: str, arguments: Any = None) -> str:
-        return str((await self._send(_run_job(app, name, arguments)))["id"])
+    async def run_job(
+        self, app: str, name: str, arguments: Any = None, *, labels: Mapping[str, str] | None = None
+    ) -> str:
+        return str((await self._send(_start(f"{_job_path(app, name)}/run", arguments, labels)))["id"])
 
     async def delete_job(self, app: str, name: str) -> None:
         await self._send(Request("DELETE", _job_path(app, name)))
@@ -433,9 +595,38 @@ def _keyed_post(path: str, body: dict[str, Any], key: str | None) -> Request:
     return Request("POST", path, body if key is None else {**body, "idempotencyKey": key}, repeatable=bool(key))
 
 
-def _submit(app: str, processor: str, arguments: Any, key: str | None, options: RunOptions) -> Request:
-    body = {"processor": processor, "arguments": arguments, **run_fields_of(options)}
-    return replace(_keyed_post(path_of("apps", app, "runs"), body, key), is_quota_final=True)
+def _checked_task(task: object) -> Submittable[Any]:
+    if isinstance(task, Submittable):
+        return task
+    raise TypeError(f"run got {task!r} instead of a task: to submit by name, use submit and result")
+
+
+def _submission(
+    app: str | Submittable[Any], processor: Any, arguments: Any, key: str | None, options: RunOptions
+) -> tuple[str, Submission]:
+    """Returns the app and the run, for both forms of `submit`. After a task, `processor` holds the arguments."""
+    given: Any = options if key is None else {**options, "idempotency_key": key}
+    if isinstance(app, Submittable):
+        if processor is not None and arguments is not None:
+            raise TypeError(f"submit got two values after the task {app.name!r}: pass its arguments as one dict")
+        arguments = arguments if processor is None else processor
+        processor, given = app.name, app._run_options(arguments, given)
+        app = app._app
+    elif processor is None or isinstance(processor, Submittable):
+        raise TypeError("submit takes either a task, or an app and the name of a processor")
+    return app, cast("Submission", {"processor": processor, "arguments": arguments, **given})
+
+
+def _submit(app: str, run: Submission) -> Request:
+    is_keyed = bool(run.get("idempotency_key"))
+    return Request("POST", path_of("apps", app, "runs"), body_of(run), repeatable=is_keyed, is_quota_final=True)
+
+
+def _put_job(app: str, name: str, processor: str | Submittable[Any], options: Mapping[str, Any]) -> Request:
+    if isinstance(processor, Submittable):
+        processor._check_app(app, "put_job")
+        return _put_job(app, name, processor.name, processor._job_options(options))
+    return _write_job("PUT", app, name, {"processor": processor, **options})
 
 
 def _signal(run: str | RunKey, name: str, value: Any, key: str | None, submit: Submission | None) -> Request:
@@ -452,5 +643,7 @@ def _list_jobs(app: str, after: str) -> Request:
     return Request("GET", path_of("apps", app, "jobs") + query, repeatable=True)
 
 
-def _run_job(app: str, name: str, arguments: Any) -> Request:
-    return Request("POST", f"{_job_path(app, name)}/run", {} if arguments is None else {"arguments": arguments})
+def _start(path: str, arguments: Any, labels: Mapping[str, str] | None, from_step: str | None = None) -> Request:
+    """Starts a run from a job or a dead letter."""
+    fields = fields_of({"arguments": arguments, "labels": labels, "from_step": from_step})
+    return Request("POST", path, {name: each for name, each in fields.items() if each is not None})

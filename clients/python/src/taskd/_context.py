@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
 
 from ._annotations import result_type
 from ._costs import checked_used, checked_uses
-from ._errors import Interrupted
+from ._errors import Interrupted, InvalidRequest
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
-from ._model import Duration, Json, RunOptions, fields_of, run_fields_of, time_of, with_defaults
+from ._model import Duration, Json, RunOptions, fields_of, run_fields_of, time_of
 from ._payments import correct_batch
 from ._processor import Processor
 from ._retry import Retry, checked_retry
@@ -43,6 +43,10 @@ class _BaseContext:
         """The run's children inherit them."""
         self.attempt: int = self.raw["attempt"]
         """Counted from 1."""
+        self.attempts_max: int = self.raw.get("attemptsMax", 0)
+        """How many attempts the run may use. 0 if the server is 0.3.0 or older."""
+        self.is_last_attempt: bool = 0 < self.attempts_max <= self.attempt
+        """The run becomes a dead letter if this attempt fails. `NonRetryable` and `start_within` can end it earlier."""
         self.fire: datetime | None = time_of(self.raw.get("fire"))
         """The time in the job's schedule that the run is for."""
         self.deadline: datetime | None = time_of(self.raw["deadline"])
@@ -74,7 +78,7 @@ class _BaseContext:
         """Converts a value to `returns`, or else to the return type of the function that has made it."""
         if returns is None and callable(source) and not self._processor.plain_json:
             if isinstance(source, Processor):
-                return source._signature.result_of(value)
+                return source._result(value)
             returns = result_type(source)
             if get_origin(returns) in (Awaitable, Coroutine, asyncio.Future, asyncio.Task):
                 returns = (Any, *get_args(returns))[-1]
@@ -181,7 +185,8 @@ class Context(_BaseContext):
     ) -> Any:
         """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`.
 
-        Give a call that undoes work `cancellable=False`, as for `step`.
+        Give a call that undoes work `cancellable=False`, as for `step`. A task's arguments are checked when the child
+        is submitted, and not when the run resumes.
         """
         child = _call(processor, arguments, app, options)
         value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable))
@@ -284,9 +289,18 @@ def _wait(timeout: Duration | None) -> Json:
     return {} if timeout is None else fields_of({"timeout": timeout})
 
 
-def _call(processor: str | Processor[..., Any], arguments: Any, app: str | None, options: RunOptions) -> Json:
+def _call(
+    processor: str | Processor[..., Any], arguments: Any, app: str | None, options: RunOptions
+) -> Json | Exception:
+    """Returns a task's refusal instead of raising it, because a call that is stored must not depend on the check."""
     if isinstance(processor, Processor):
-        options = with_defaults(processor._options, options)
-        return _call(processor.name, arguments, app or processor._destination.app, options)
+        try:
+            merged = processor._run_options(arguments, options)
+        except Exception as error:
+            return error
+        if "idempotency_key" in merged or merged.get("overlap") == "skip":
+            cause = f"{processor.name!r} has an idempotency key or the overlap 'skip'"
+            return InvalidRequest(f"{cause}, but each call has a child of its own: submit it in a step")
+        return _call(processor.name, arguments, app or processor._app, merged)
     run = {"processor": processor, "arguments": arguments, **run_fields_of(options)}
     return {"run": run if app is None else {**run, "app": app}}

@@ -192,13 +192,15 @@ class Journal:
         self._nested.pop(last.name, None)
         return Try(last.name, last.key, stored.get("tries", 0) + 1, payment, enclosing)
 
-    async def wait(self, kind: str, name: str, fields: Json, *, cancellable: bool = True) -> Any:
-        """Opens a sleep, a wait or a call, and returns its value."""
+    async def wait(self, kind: str, name: str, fields: Json | Exception, *, cancellable: bool = True) -> Any:
+        """Opens a sleep, a wait or a call, and returns its value. An error is raised only if that is not stored."""
         ask = self.ask(kind, name, cancellable, {})
         try:
             stored = await self._claim(ask)
             is_open = not stored or stored["state"] == "waiting"
             if not stored:
+                if isinstance(fields, Exception):
+                    raise fields
                 await self._announce(ask)
                 body = {"name": name, **fields, **self._newer({} if cancellable else {"cancellable": False})}
                 if kind == "waitFor":

@@ -25,21 +25,21 @@ DURATIONS = ("timeout", "start_within", "delay", "every", "after_end", "after_wi
 """The options that the HTTP API takes in milliseconds."""
 
 
-class WorkOptions(TypedDict, total=False):
-    """The settings that runs and jobs share. They are those of the HTTP API, in snake case and without `Ms`."""
+ATTEMPTS_DEFAULT = 14
+
+
+class FixedOptions(TypedDict, total=False):
+    """The settings that runs and jobs share, except those that a task may compute."""
 
     attempts_max: int
     delays: Sequence[Duration] | None
     timeout: Duration | None
     start_within: Duration | None
     priority: int
-    labels: Mapping[str, str] | None
-    key: str | None
     concurrency: int | None
     rate: tuple[int, Duration] | None
     share: int | None
     ordered: bool
-    uses: Mapping[str, int] | None
     strategy: str | None
     tags: Sequence[str]
     worker: str | None
@@ -49,13 +49,23 @@ class WorkOptions(TypedDict, total=False):
     summary: str | None
 
 
+class WorkOptions(FixedOptions, total=False):
+    """The settings that runs and jobs share. They are those of the HTTP API, in snake case and without `Ms`."""
+
+    labels: Mapping[str, str] | None
+    key: str | None
+    uses: Mapping[str, int] | None
+
+
 class RunOptions(WorkOptions, total=False):
     delay: Duration
     run_at: datetime
     overlap: Literal["cancel-previous", "skip"] | None
 
 
-class JobOptions(WorkOptions, total=False):
+class ScheduleOptions(TypedDict, total=False):
+    """The settings of a job that a task may declare too."""
+
     arguments: Any
     cron: str | None
     dialect: str | None
@@ -77,6 +87,9 @@ class JobOptions(WorkOptions, total=False):
     description: str | None
     owner: str | None
     external_id: str | None
+
+
+class JobOptions(WorkOptions, ScheduleOptions, total=False):
     set: str | None
     paused: bool
     expected_version: int
@@ -121,6 +134,7 @@ def run_of(raw: Json) -> Run:
         labels=raw.get("labels", {}),
         is_erased=raw.get("isErased", False),
         cursor=raw.get("cursor"),
+        progress=raw.get("progress"),
     )
 
 

@@ -8,7 +8,8 @@ import re
 
 from ._errors import InvalidRequest
 
-_RECENT_FIELD = re.compile(r"there is no field (?:\w+ or )*(ordered|overlap|uses|batches|resumable|per|for)\b")
+_RECENT_FIELDS = "ordered|overlap|uses|batches|resumable|per|for|defaults|arguments|labels"
+_RECENT_FIELD = re.compile(rf"there is no field (?:\w+ or )*({_RECENT_FIELDS})\b")
 
 
 class LackingField(InvalidRequest):
@@ -21,4 +22,4 @@ def lacking_field(refusal: str) -> LackingField | None:
 
 
 def lacks_path(status: int, refusal: str) -> bool:
-    return status == 404 and refusal.startswith("there is no /api/v1/")
+    return status == 405 or (status == 404 and refusal.startswith("there is no /api/v1/"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from inspect import Parameter
 from types import UnionType
 from typing import (
@@ -25,8 +25,10 @@ from typing import (
 from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._batch import Batch
 from ._client import AsyncClient, Client
-from ._model import Duration, RunOptions, with_defaults
+from ._errors import InvalidRequest
+from ._model import Duration, JobOptions, RunOptions, with_defaults
 from ._retry import Retry
+from ._submittable import Submittable
 from ._values import Converter, UnknownClass
 
 if TYPE_CHECKING:
@@ -55,11 +57,12 @@ class Destination:
         return AsyncClient(self.url)
 
 
-class Processor(Generic[P, R]):
+class Processor(Submittable[R], Generic[P, R]):
     """What `@worker.processor` returns. Calling it calls the function."""
 
     __name__: str
     __qualname__: str
+    _checks_arguments = False
 
     def __init__(
         self,
@@ -77,7 +80,8 @@ class Processor(Generic[P, R]):
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
         self.batch, self.strict_cancel = batch, strict_cancel
-        self._signature = (_Signature if batch is None else _BatchSignature)(self.function, plain_json)
+        kind = _Signature if batch is None else _BatchSignature
+        self._signature = kind(self.function, plain_json, self._checks_arguments)
 
     def __call__(self, ctx: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(ctx, *args, **kwargs)
@@ -95,23 +99,23 @@ class Processor(Generic[P, R]):
                 return self.__qualname__
             to = Destination(self._destination.app, self._destination.url)
             state = {name: each for name, each in vars(self).items() if not name.startswith("_")}
-            return Processor, (self.function, self.name, to, self._options, self.plain_json, None, self.batch), state
+            return self._reduced(to, state)
 
     def options(self, *, idempotency_key: str | None = None, **options: Unpack[RunOptions]) -> Self:
         """Returns a copy whose `submit` uses these options, and the defaults for all others."""
         key = {} if idempotency_key is None else {"idempotency_key": idempotency_key}
         changed = object.__new__(type(self))
-        vars(changed).update(vars(self), _options={**with_defaults(self._options, _checked(options)), **key})
+        vars(changed).update(vars(self), _options={**self._merged(self._options, _checked(options)), **key})
         return changed
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
         """Submits a run with the function's arguments after `ctx`, or with one item of a batch. Returns its id."""
         to, arguments = self._destination, self._signature.arguments_of(args, kwargs)
-        return to.client.submit(to.app, self.name, arguments, **self._options)
+        return to.client.submit(to.app, self.name, arguments, **self._run_options(arguments, {}))
 
     async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
         to, arguments = self._destination, self._signature.arguments_of(args, kwargs)
-        return await to.async_client.submit(to.app, self.name, arguments, **self._options)
+        return await to.async_client.submit(to.app, self.name, arguments, **self._run_options(arguments, {}))
 
     @overload
     def result(self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None) -> T: ...
@@ -119,7 +123,7 @@ class Processor(Generic[P, R]):
     def result(self, run_id: str, *, timeout: Duration | None = None) -> R: ...
     def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
         """Like `Client.result`, but converts the result to the function's return type."""
-        return self._signature.result_of(self._destination.client.result(run_id, timeout=timeout))
+        return self._result(self._destination.client.result(run_id, timeout=timeout))
 
     @overload
     async def aresult(
@@ -128,11 +132,31 @@ class Processor(Generic[P, R]):
     @overload
     async def aresult(self, run_id: str, *, timeout: Duration | None = None) -> R: ...
     async def aresult(self, run_id: str, *, timeout: Duration | None = None) -> Any:
-        return self._signature.result_of(await self._destination.async_client.result(run_id, timeout=timeout))
+        return self._result(await self._destination.async_client.result(run_id, timeout=timeout))
 
     def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Converts a run's JSON to the function's arguments after `ctx`. Raises `InvalidRequest` if one doesn't fit."""
         return self._signature.bind(arguments)
+
+    @property
+    def _app(self) -> str:
+        return self._destination.app
+
+    def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
+        return self._merged(self._options, options)
+
+    def _job_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        own = {name: each for name, each in self._options.items() if name in JobOptions.__optional_keys__}
+        return dict(self._merged(own, options))
+
+    def _result(self, value: Any) -> Any:
+        return self._signature.result_of(value)
+
+    def _merged(self, defaults: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
+        return with_defaults(defaults, options)
+
+    def _reduced(self, to: Destination, state: dict[str, Any]) -> tuple[Any, ...]:
+        return Processor, (self.function, self.name, to, self._options, self.plain_json, None, self.batch), state
 
 
 class Decorator(Protocol):
@@ -164,10 +188,11 @@ def _checked(options: RunOptions) -> RunOptions:
 class _Signature:
     """The parameters after `ctx`. Annotations are evaluated at their first use, when all modules are imported."""
 
-    def __init__(self, function: Callable[..., Any], plain_json: bool) -> None:
+    def __init__(self, function: Callable[..., Any], plain_json: bool, checks_plain: bool) -> None:
         self._function, self._is_plain = function, plain_json
         self._names = locals_around(function)
-        self._converter = Converter(self._names)
+        self._converter = Converter(self._names, checks_plain=checks_plain)
+        self._result_converter = Converter(self._names)
         self._types: dict[str, Any] = {}
         try:
             found = list(signature_of(function).parameters.values())
@@ -175,16 +200,16 @@ class _Signature:
             found = [Parameter(kind.name, kind) for kind in _VARIADIC]
         self._all = found if found and found[0].kind in _VARIADIC else found[1:]
         self._named = {each.name: each for each in self._all if each.kind not in _VARIADIC}
+        self._positional = [each.name for each in self._all if each.kind <= Parameter.POSITIONAL_OR_KEYWORD]
         self._others = next((each for each in self._all if each.kind is Parameter.VAR_KEYWORD), None)
 
     def arguments_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         # A decorator may add arguments of its own.
         if not hasattr(self._function, "__wrapped__"):
             inspect.Signature(self._all).bind(*args, **kwargs)
-        names = [each.name for each in self._all if each.kind <= Parameter.POSITIONAL_OR_KEYWORD]
-        if len(args) > len(names):
+        if len(args) > len(self._positional):
             raise TypeError("the arguments of a run need names: pass them as keywords, or pass a list instead of *args")
-        return dict(zip(names, args, strict=False), **kwargs) or None
+        return dict(zip(self._positional, args, strict=False), **kwargs) or None
 
     def bind(self, given: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         if given is None:
@@ -195,10 +220,34 @@ class _Signature:
         names = [each.name for each in self._all if each.kind is Parameter.POSITIONAL_ONLY and each.name in kwargs]
         return tuple(map(kwargs.pop, names)), kwargs
 
+    @property
+    def parameter_names(self) -> set[str] | None:
+        """None if the function may take any name. A decorator may add arguments of its own, or take some away."""
+        return None if self._others or hasattr(self._function, "__wrapped__") else set(self._named)
+
+    def completed(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        """Returns `kwargs` with the defaults. Raises `InvalidRequest` if an argument is missing or unknown."""
+        if hasattr(self._function, "__wrapped__"):
+            return kwargs
+        try:
+            given = inspect.Signature(self._all).bind(*args, **kwargs).arguments
+        except TypeError as error:
+            raise InvalidRequest(f"{error}: its arguments are ({', '.join(self._named)})") from None
+        lacking = (each for each in self._named.values() if each.name not in given)
+        return {each.name: each.default for each in lacking if each.kind is not each.POSITIONAL_ONLY} | kwargs
+
+    def compute(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        """Calls the function of a setting with those of a run's arguments that it names."""
+        named = {name: each.default for name, each in self._named.items() if each.default is not each.empty}
+        named.update(zip(self._positional, args, strict=False), **kwargs)
+        wanted = signature_of(function).parameters
+        takes_all = any(each.kind is each.VAR_KEYWORD for each in wanted.values())
+        return function(**{name: each for name, each in named.items() if takes_all or name in wanted})
+
     def result_of(self, value: Any) -> Any:
         if "return" not in self._types:
             self._types["return"] = Any if self._is_plain else result_type(self._function, self._names)
-        return self._converter.convert(value, self._types["return"], "the result")
+        return self._result_converter.convert(value, self._types["return"], "the result")
 
     def _is_one_value(self, given: dict[str, Any]) -> bool:
         """Returns True if the object is the only parameter's value, as after `client.submit(app, name, Order(…))`."""
@@ -230,8 +279,8 @@ class _Signature:
 class _BatchSignature(_Signature):
     """The arguments of a run are one item of the function's list, and its result is one item of the returned list."""
 
-    def __init__(self, function: Callable[..., Any], plain_json: bool) -> None:
-        super().__init__(function, plain_json)
+    def __init__(self, function: Callable[..., Any], plain_json: bool, checks_plain: bool) -> None:
+        super().__init__(function, plain_json, checks_plain)
         try:
             inspect.Signature(self._all).bind([])
         except TypeError:
@@ -245,6 +294,16 @@ class _BatchSignature(_Signature):
 
     def bind(self, given: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         return (self._converter.convert(given, _item_type(self._type_of(self._all[0])), "the item"),), {}
+
+    @property
+    def parameter_names(self) -> set[str] | None:
+        return None
+
+    def completed(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        return kwargs
+
+    def compute(self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        return function(*args)
 
     def result_of(self, value: Any) -> Any:
         if "return" not in self._types:

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from ._errors import InvalidRequest, RetryAfter, cause_of, is_final
-from ._model import Duration, milliseconds, seconds
+from ._model import ATTEMPTS_DEFAULT, Duration, milliseconds, seconds
 
 
 @dataclass(frozen=True)
 class Retry:
     """How often a step is tried, and the delays between its tries. The last delay repeats. Defaults are as for runs."""
 
-    attempts_max: int = 14
+    attempts_max: int = ATTEMPTS_DEFAULT
     delays: Sequence[Duration] = (1, 5, 10, 30, 60, 120, 300, 600, 1_200, 1_800, 3_600, 7_200, 14_400)
 
     def __post_init__(self) -> None:

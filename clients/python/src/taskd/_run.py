@@ -41,6 +41,8 @@ class Run:
     """The arguments, result, error and labels are gone."""
     cursor: str | None = field(default=None, repr=False)
     """For a run from `search`: pass it as `after` to continue behind this run."""
+    progress: float | None = None
+    """The latest progress that the processor has reported, from 0 to 1."""
 
     @property
     def has_ended(self) -> bool:

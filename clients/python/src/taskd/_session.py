@@ -35,9 +35,13 @@ _NEWER = {"inOrder", "trail", "knownEntries"}
 """Fields that a server of release 0.3.0 refuses."""
 
 
+class _Resized(OutcomeUnknown):
+    """Ends a login, because only a new one can tell the server the worker's slots."""
+
+
 class _Login:
-    def __init__(self, login_id: str) -> None:
-        self.id, self.path = login_id, path_of("workers", login_id)
+    def __init__(self, login_id: str, slots: int) -> None:
+        self.id, self.path, self.slots = login_id, path_of("workers", login_id), slots
         self.ended: asyncio.Future[TaskdError] = asyncio.get_running_loop().create_future()
         self.exchanges: set[asyncio.Task[None]] = set()
         self.unsent: dict[int, None] = {}
@@ -49,6 +53,10 @@ class _Login:
         self.returned: list[int] = []
         self.suspects: set[int] = set()
         """The ends of a refused exchange. Each is sent alone, to find the bad report."""
+
+    @property
+    def is_resized(self) -> bool:
+        return self.ended.done() and isinstance(self.ended.result(), _Resized)
 
     def end(self, error: TaskdError) -> None:
         if not self.ended.done():
@@ -62,8 +70,7 @@ class Session:
         self, http: AsyncHttp, app: str, profile: Json, execute: Callable[[Lease], Coroutine[Any, Any, None]]
     ) -> None:
         self._http, self._app = http, app
-        # A worker with one slot executes its runs in their exact order.
-        self._profile = {**profile, "resumable": True, "prefetch": AHEAD_MAX if profile["slots"] > 1 else 0}
+        self._profile = {**profile, "resumable": True}
         self.slots = Slots(profile["slots"], execute, self._release)
         self._loop = asyncio.get_running_loop()
         self._login: _Login | None = None
@@ -79,6 +86,7 @@ class Session:
         self._patience = self._patience_min
         self._is_draining = False
         self._is_urgent = False
+        self._has_warned_of_defaults = False
 
     async def keep(self, logged_in: Callable[[], object]) -> None:
         """Logs in whenever that is needed. Calls `logged_in` the first time. Raises if the server refuses the login."""
@@ -92,6 +100,10 @@ class Session:
                 is_outage = isinstance(error, Unavailable | OutcomeUnknown)
                 if isinstance(error, NotAllowed | InvalidRequest) or (is_first and not is_outage):
                     raise
+                if error.code == "QUOTA" and self._login and self._profile["slots"] > self._login.slots:
+                    logger.warning("keeping %d slots: %s", self._login.slots, error)
+                    self.resize(self._login.slots)
+                    continue
                 if str(error) != last_failure:
                     logger.warning("%s; trying again", error)
                 last_failure = str(error)
@@ -102,8 +114,16 @@ class Session:
                 logged_in()
             failure = await asyncio.shield(login.ended)
             self.slots.return_waiting()
-            logger.warning("logging in again, and keeping %d runs: %s", len(self._leases), failure)
+            log = logger.info if isinstance(failure, _Resized) else logger.warning
+            log("logging in again, and keeping %d runs: %s", len(self._leases), failure)
             await asyncio.sleep(0.1)
+
+    def resize(self, slots: int) -> None:
+        self._profile["slots"] = slots
+        if self._login and self._login.slots != slots and not self._is_draining:
+            self._login.end(_Resized(f"the worker has {slots} slots now"))
+            self.slots.return_waiting()
+        self.slots.resize(slots)
 
     def drain(self) -> None:
         self._is_draining = True
@@ -112,7 +132,10 @@ class Session:
 
     async def drained(self) -> None:
         """Returns when all runs have ended, their reports are on disk, and no answer with runs can be on its way."""
-        while self.slots.executions or self._ends or (self._login and self._login.exchanges):
+        # After a resize, only the next login tells the server which of the runs that it has sent have not begun.
+        while (
+            self.slots.executions or self._ends or (self._login and (self._login.exchanges or self._login.is_resized))
+        ):
             await self._change()
         wake_unfinished(self)
         while self._wakes:
@@ -186,6 +209,8 @@ class Session:
                 request = Request("POST", f"{login.path}/{operation}", data, is_recent=operation == "payments")
                 answer = await self._send(login, request)
             except TaskdError as error:
+                if login.is_resized and _ends_login(error):
+                    continue
                 if _ends_login(error) and (logins := logins + 1) <= _LOGINS_PER_REQUEST_MAX:
                     login.end(error)
                 elif isinstance(error, Unavailable) and error.code != "UNSUPPORTED_VERSION" and self._loop.time() < end:
@@ -212,11 +237,13 @@ class Session:
             sending.cancel()
 
     async def _log_in(self) -> _Login:
-        body = self._profile
+        slots = self._profile["slots"]
+        # A worker with one slot executes its runs in their exact order.
+        body = {**self._profile, "prefetch": AHEAD_MAX if slots > 1 else 0}
         if self._login is not None:
             body = {**body, "resumes": {"id": self._login.id, "running": [*self._leases, *self._ends]}}
         try:
-            answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
+            answer = await self._send_login(body)
         except LackingField:
             raise Unavailable("the server is of an older release than this worker: update the server") from None
         logger.info("waiting for runs of %s as %s", self._app, answer["id"].rpartition("~")[0])
@@ -226,10 +253,25 @@ class Session:
             logger.warning("run %s: its attempt has ended while this worker had no server", lease.run["id"])
             lease.abandon("the server has lost this worker")
         self._ends = {token: end for token, end in self._ends.items() if token in kept}
-        login = self._login = _Login(answer["id"])
+        login = self._login = _Login(answer["id"], slots)
         login.unsent, login.inherited = dict.fromkeys(self._ends), kept
+        self.resize(self._profile["slots"])  # They may have changed during the request.
         self._hurry()
         return login
+
+    async def _send_login(self, body: Json) -> Any:
+        """Each login offers the defaults again, because the server may have been updated since the last one."""
+        try:
+            return await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
+        except LackingField:
+            if "defaults" not in body:
+                raise
+        answer = await self._send_login({name: each for name, each in body.items() if name != "defaults"})
+        if not self._has_warned_of_defaults:
+            self._has_warned_of_defaults = True
+            text = "runs of %s that are started by name lack their task's attempts_max, delays and timeout: %s"
+            logger.warning(text, ", ".join(body["defaults"]), "the server runs an older release, so update it")
+        return answer
 
     def _forget(self, lease: Lease) -> bool:
         return self._leases.get(lease.token) is lease and bool(self._leases.pop(lease.token))

@@ -36,6 +36,10 @@ class Slots:
             self._timer = self._loop.call_at(latest, self._return_late)
         self._fill()
 
+    def resize(self, count: int) -> None:
+        self._count = count
+        self._fill()
+
     def ahead(self) -> int:
         now = self._loop.time()
         # Runs that still execute count with their time so far, so that nothing keeps queuing behind long ones.

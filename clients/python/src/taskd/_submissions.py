@@ -9,6 +9,7 @@ from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnkn
 from ._http import Request, path_of
 from ._model import Json, RunOptions, encode, run_fields_of
 from ._older_releases import lacking_field
+from ._submittable import Submittable
 
 _RUNS_MAX = 2_000
 _BYTES_MAX = 1_000_000
@@ -75,8 +76,10 @@ def body_of(run: Submission) -> Json:
 class ManySubmissions:
     """After each of the `requests`, call `answered` or `failed`."""
 
-    def __init__(self, app: str, runs: Iterable[Submission]) -> None:
-        self._path = path_of("apps", app, "runs", "many")
+    def __init__(self, app: str | Submittable[Any], runs: Iterable[Any]) -> None:
+        if isinstance(app, Submittable) and isinstance(runs, Mapping | str):
+            raise InvalidRequest(f"submit_many got a {type(runs).__name__}: give a list with the arguments of each run")
+        self._path = path_of("apps", app._app if isinstance(app, Submittable) else app, "runs", "many")
         self._outcomes: list[str | TaskdError] = []
         self._batches: list[dict[int, bytes]] = []
         self._keyless: set[int] = set()
@@ -84,6 +87,8 @@ class ManySubmissions:
         size = 0
         for index, run in enumerate(runs):
             try:
+                if isinstance(app, Submittable):
+                    run = {"processor": app.name, "arguments": run, **app._run_options(run, {})}
                 data = encode(body_of(run))
             except InvalidRequest as error:
                 self._outcomes.append(error)

@@ -87,10 +87,13 @@ def _with_plain_keys(value: Any) -> Any:
 
 
 class Converter:
-    """Converts JSON to annotated types. `names` are the local variables that annotations of fields may use."""
+    """Converts JSON to annotated types. `names` are the local variables that annotations of fields may use.
 
-    def __init__(self, names: abc.Mapping[str, Any]) -> None:
-        self._names = names
+    With `checks_plain`, it also refuses a wrong value for a type that needs no conversion, such as "7" for `int`.
+    """
+
+    def __init__(self, names: abc.Mapping[str, Any], *, checks_plain: bool = False) -> None:
+        self._names, self._checks_plain = names, checks_plain
         self._fields: dict[type, dict[str, Any]] = {}
 
     def convert(self, value: Any, annotation: Any, field: str) -> Any:
@@ -118,7 +121,7 @@ class Converter:
 
     def _convert(self, value: Any, written: Any, field: str, is_trial: bool) -> Any:
         """With `is_trial`, also checks plain values and unknown fields, in order to choose the member of a union."""
-        if not is_trial and self.is_plain(written):
+        if not (is_trial or self._checks_plain) and self.is_plain(written):
             return value
         annotation = self._bare(written)
         kind, inner = get_origin(annotation) or annotation, get_args(annotation)
@@ -178,7 +181,7 @@ class Converter:
             return None
         plain = [each for each in choices if self.is_plain(each) and each is not type(None)]
         typed = [each for each in choices if not self.is_plain(each)]
-        tries = [(each, True) for each in plain + typed] if is_trial or len(plain + typed) > 1 else []
+        tries = [(each, True) for each in plain + typed] if is_trial or plain or len(typed) > 1 else []
         errors = {}
         for choice, is_exact in tries + [(each, False) for each in typed if not is_trial]:
             try:

@@ -14,20 +14,26 @@ from concurrent.futures import FIRST_COMPLETED, Future, wait
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, overload
 
 from ._batch import Batch, checked_batch
+from ._errors import InvalidRequest
 from ._http import AsyncHttp, Server
-from ._lease import logger
+from ._lease import Lease, logger
 from ._middleware import Middleware
-from ._model import Duration, Json, RunOptions, milliseconds, seconds
+from ._model import ATTEMPTS_DEFAULT, Duration, Json, RunOptions, milliseconds, seconds
 from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import LOG_FORMAT, Program, refuse_start_on_import
 from ._pool.threads import InThreads
 from ._processor import BatchDecorator, Decorator, Destination, P, Processor, R
 from ._retry import Retry, checked_retry
 from ._session import Session
+from ._task import BatchTaskDecorator, Task, TaskDecorator, TaskSettings
 from ._threads import DaemonExecutor, start_daemon
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
+
+# The server's limits.
+_SLOTS_MAX = 100
+_RUNS_AT_ONCE_MAX = 20_000
 
 
 class Worker:
@@ -70,7 +76,7 @@ class Worker:
         self._middleware = list(middleware)
         self._app, self._url, self._slots = app, url, slots
         self._drain_timeout = seconds(drain_timeout)
-        self._profile: Json = {"name": name or socket.gethostname(), "slots": slots, "tags": tags, "steps": True}
+        self._profile: Json = {"name": name or socket.gethostname(), "tags": tags, "steps": True}
         self._profile["announcesSteps"] = True
         self._step_retry, self._strict_cancel = checked_retry(step_retry), strict_cancel
         if lost_after is not None:
@@ -80,8 +86,99 @@ class Worker:
         self._processors: dict[str, Processor[..., Any]] = {}
         self._destination, self._plain_json = Destination(app, url), plain_json
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._session: Session | None = None
+        self._warned: set[str] = set()
+        """The processors that have got a run without their options."""
         self._ready: Future[None] = Future()
         self._draining = asyncio.Event()
+
+    @property
+    def tasks(self) -> list[Task[..., Any]]:
+        """The tasks that were registered so far, for `Client.sync_jobs`."""
+        return [each for each in self._processors.values() if isinstance(each, Task)]
+
+    @overload
+    def task(
+        self,
+        function: Callable[Concatenate[Any, P], R],
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
+        **settings: Unpack[TaskSettings],
+    ) -> Task[P, R]: ...
+    @overload
+    def task(  # type: ignore[overload-cannot-match]
+        self,
+        function: Callable[..., R],
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
+        **settings: Unpack[TaskSettings],
+    ) -> Task[..., R]: ...
+    @overload
+    def task(
+        self,
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
+        **settings: Unpack[TaskSettings],
+    ) -> TaskDecorator: ...
+    @overload
+    def task(
+        self, /, *, batch: Batch, name: str | None = None, **settings: Unpack[TaskSettings]
+    ) -> BatchTaskDecorator: ...
+    def task(
+        self,
+        function: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        step_retry: Retry | None = None,
+        strict_cancel: bool | None = None,
+        batch: Batch | None = None,
+        **settings: Unpack[TaskSettings],
+    ) -> Any:
+        """Registers a function as `processor` does, and returns a `Task`.
+
+        `attempts_max`, `delays` and `timeout` hold however a run began, unless it has its own. A run with the default
+        of 14 attempts counts as not having its own. The other settings hold for each call that gets the task, and for
+        its job. With `cron`, `every`, `after_end` or `after`, `Client.sync_jobs` stores that job.
+
+        The arguments are checked against the function's parameters and annotations, at the submit and in the worker.
+        """
+
+        def register(function: Callable[..., Any]) -> Task[..., Any]:
+            key = _name_of(function, name, "task")
+            if isinstance(function, Task):
+                function._check_app(self._app, "the worker")
+            task: Task[..., Any] = Task(
+                function, key, self._destination, settings, self._plain_json, batch=checked_batch(batch)
+            )
+            self._add(task, step_retry, strict_cancel)
+            return task
+
+        return register if function is None else register(function)
+
+    def attach(
+        self, task: Task[P, R], /, *, step_retry: Retry | None = None, strict_cancel: bool | None = None
+    ) -> Callable[[Callable[..., Any]], Task[P, R]]:
+        """Registers the decorated function for a task from `declare_task`, which keeps its types and settings."""
+        if not isinstance(task, Task):
+            raise TypeError(f"{task!r} is no task: write @worker.attach(task), with the result of @taskd.declare_task")
+        task._check_app(self._app, "the worker")
+
+        def register(function: Callable[..., Any]) -> Task[P, R]:
+            attached = task._attached(function, self._destination)
+            self._add(attached, step_retry, strict_cancel)
+            return attached
+
+        return register
 
     @overload
     def processor(
@@ -140,21 +237,51 @@ class Worker:
         """
 
         def register(function: Callable[..., Any]) -> Processor[..., Any]:
-            if not callable(function):
-                raise TypeError(f"{function!r} is no function: write @worker.processor(name={function!r})")
-            key = name or function.__name__
-            if key in self._processors:
-                raise ValueError(f"there are two processors named {key!r}: give one of them another name")
-            if self._loop is not None:
-                raise RuntimeError(f"the worker has started: register {key!r} before that")
-            retry = checked_retry(step_retry) or self._step_retry
-            is_strict = self._strict_cancel if strict_cancel is None else strict_cancel
-            self._processors[key] = Processor(
-                function, key, self._destination, options, self._plain_json, retry, checked_batch(batch), is_strict
+            key = _name_of(function, name, "processor")
+            if isinstance(function, Task):
+                raise TypeError(f"{function.name!r} is a task: give it a function with @worker.attach(task)")
+            processor: Processor[..., Any] = Processor(
+                function, key, self._destination, options, self._plain_json, batch=checked_batch(batch)
             )
-            return self._processors[key]
+            self._add(processor, step_retry, strict_cancel)
+            return processor
 
         return register if function is None else register(function)
+
+    def _add(self, processor: Processor[..., Any], step_retry: Retry | None, strict_cancel: bool | None) -> None:
+        name, kind = processor.name, "task" if isinstance(processor, Task) else "processor"
+        if name in self._processors:
+            raise ValueError(f"there are two {kind}s named {name!r}: give one of them another name")
+        if self._loop is not None:
+            raise RuntimeError(f"the worker has started: register {name!r} before that")
+        if processor.batch and (step_retry is not None or strict_cancel is not None):
+            option = "strict_cancel" if step_retry is None else "step_retry"
+            if isinstance(processor, Task):
+                raise TypeError(f"task {name!r}: batch can't be combined with {option}: leave one of them out")
+            logger.warning("processor %r ignores %s, because a batch has no steps: leave it out", name, option)
+        processor.step_retry = checked_retry(step_retry) or self._step_retry
+        processor.strict_cancel = self._strict_cancel if strict_cancel is None else strict_cancel
+        self._processors[name] = processor
+
+    def set_slots(self, slots: int) -> None:
+        """Changes `slots`, also while the worker runs. Returns at once; any thread may call it.
+
+        Runs above a lower limit go on, and no other begins until there are fewer. The worker logs in again, which hands
+        back the runs that it has taken ahead. A process pool starts or ends children.
+        """
+        batch_size = max((each.batch.size for each in self._processors.values() if each.batch), default=1)
+        slots_max = min(_SLOTS_MAX, _RUNS_AT_ONCE_MAX // batch_size)
+        if isinstance(slots, bool) or not isinstance(slots, int) or not 1 <= slots <= slots_max:
+            raise InvalidRequest(f"slots is {slots!r}: give a whole number from 1 to {slots_max}")
+        self._slots = slots
+        if self._loop is not None:
+            with contextlib.suppress(RuntimeError):  # The loop has closed.
+                self._loop.call_soon_threadsafe(self._resize)
+
+    def _resize(self) -> None:
+        if self._session is not None and not self._draining.is_set():
+            self._pool.resize(self._slots)
+            self._session.resize(self._slots)
 
     def run(self) -> None:
         """Works until SIGTERM or SIGINT, and then drains. A second signal hands the runs back at once.
@@ -195,7 +322,7 @@ class Worker:
             raise RuntimeError("a worker can be started only once: create another one")
         refuse_start_on_import()
         if not self._processors:
-            raise RuntimeError("the worker has no processors: decorate a function with @worker.processor")
+            raise RuntimeError("the worker has no processors: decorate a function with @worker.task")
         self._http = AsyncHttp(Server(self._url))
         self._loop = asyncio.get_running_loop()
         self._pool = self._create_pool()
@@ -208,7 +335,7 @@ class Worker:
         """Returns a worker that has not started, for a test server. It uses threads, so that a test's mocks apply."""
         other = copy.copy(self)
         other._url, other._pool_options = url, "thread"
-        other._loop, other._ready, other._draining = None, Future(), asyncio.Event()
+        other._loop, other._session, other._ready, other._draining = None, None, Future(), asyncio.Event()
         return other
 
     def _create_pool(self) -> InThreads | InProcesses:
@@ -218,7 +345,9 @@ class Worker:
         return InProcesses(program, options.start_method, self._slots, self.drain)
 
     async def _work(self) -> None:
-        profile = {**self._profile, "processors": list(self._processors)}
+        profile = {**self._profile, "slots": self._slots, "processors": list(self._processors)}
+        if defaults := {each.name: each._defaults() for each in self.tasks if each._defaults()}:
+            profile["defaults"] = defaults
         if batches := {name: each.batch for name, each in self._processors.items() if each.batch}:
             profile["batches"] = {
                 name: {
@@ -228,19 +357,29 @@ class Worker:
                 }
                 for name, each in batches.items()
             }
-        session = Session(self._http, self._app, profile, self._pool.execute)
+        session = self._session = Session(self._http, self._app, profile, self._execute)
         tasks = [asyncio.create_task(self._keep(session)), asyncio.create_task(self._drain(session))]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 task.result()
         finally:
+            self._session = None
             for task in tasks:
                 task.cancel()
             try:
                 await session.log_out()
             finally:
                 await self._http.transport.aclose()
+
+    def _execute(self, lease: Lease) -> Coroutine[Any, Any, None]:
+        processor = self._processors[lease.run["processor"]]
+        if processor._options and processor.name not in self._warned and (option := _lacked(processor, lease.run)):
+            self._warned.add(processor.name)
+            cause = "which holds only for calls that get the processor, not its name"
+            text = "run %s lacks the %s of the processor %r, %s: declare it with @worker.task"
+            logger.warning(text, lease.run["id"], option, processor.name, cause)
+        return self._pool.execute(lease)
 
     def drain(self) -> None:
         """Takes no more runs, and ends the worker when its runs have ended. Returns at once; any thread may call it."""
@@ -287,6 +426,21 @@ class Worker:
         session.drain()
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(session.drained(), self._drain_timeout)
+
+
+def _name_of(function: Callable[..., Any], name: str | None, decorator: str) -> str:
+    if not callable(function):
+        raise TypeError(f"{function!r} is no function: write @worker.{decorator}(name={function!r})")
+    return name or function.__name__
+
+
+def _lacked(processor: Processor[..., Any], run: Json) -> str | None:
+    """Returns an option of the processor that the run would have if the processor were a task."""
+    if isinstance(processor, Task):
+        return None
+    if run.get("attemptsMax") == ATTEMPTS_DEFAULT != (processor._options.get("attempts_max") or ATTEMPTS_DEFAULT):
+        return "attempts_max"
+    return "timeout" if processor._options.get("timeout") and run["deadline"] is None else None
 
 
 def _run_loop(work: Callable[[], Coroutine[Any, Any, None]]) -> None:

@@ -51,19 +51,30 @@ class InProcesses:
     def __init__(self, program: Program, method: str, size: int, drain: Callable[[], None]) -> None:
         self._program = dump(program) if method == "spawn" else functools.partial(child.main, lambda: program)
         self._size, self._drain = size, drain
-        self._keepers: list[asyncio.Task[None]] = []
+        self._keepers: set[asyncio.Task[None]] = set()
         self._children: set[Remote] = set()
         self._idle: list[Remote] = []
         self._changed = asyncio.Event()
         self._problem: str | None = None
-        self._is_closed = False
+        self._is_open = self._is_closed = False
 
     async def open(self) -> None:
-        for size in (1, self._size):  # One child goes first, so that a broken program fails only once.
-            while len(self._keepers) < size:
-                self._keepers.append(asyncio.create_task(self._keep_child()))
-            while len(self._idle) < size:
-                await self._change()
+        # One child goes first, so that a broken program fails only once.
+        self._keepers.add(asyncio.create_task(self._keep_child()))
+        while not self._idle:
+            await self._change()
+        self._is_open = True
+        self.resize(self._size)
+        while len(self._idle) < self._size:
+            await self._change()
+
+    def resize(self, size: int) -> None:
+        """A surplus child that has a run ends after it."""
+        self._size = size
+        while self._is_open and not self._is_closed and len(self._keepers) < size:
+            self._keepers.add(asyncio.create_task(self._keep_child()))
+        self._retire_surplus()
+        self._changed.set()
 
     async def execute(self, lease: Lease) -> None:
         await report(lease, await self._perform(lease))
@@ -102,11 +113,22 @@ class InProcesses:
     def _offer(self, remote: Remote) -> None:
         if remote.is_usable:
             self._idle.append(remote)
+            self._retire_surplus()
             self._changed.set()
+
+    def _retire_surplus(self) -> None:
+        if len(self._children) <= self._size:
+            return
+        while self._idle and sum(each.is_usable for each in self._children) > self._size:
+            remote = self._idle.pop(0)
+            remote.is_surplus = True
+            remote.retire()
 
     async def _keep_child(self) -> None:
         failures = 0
         while not self._is_closed and self._problem is None:
+            if len(self._keepers) > self._size:
+                return self._keepers.discard(asyncio.current_task())
             try:
                 how = await self._run_child()
             except OSError as error:
@@ -135,7 +157,7 @@ class InProcesses:
             if remote.problem is not None:
                 self._fail(remote.problem)
             has_worked = remote.runs > (1 if remote.has_missed_run else 0)
-            return None if has_worked or time.monotonic() > settled else how
+            return None if has_worked or remote.is_surplus or time.monotonic() > settled else how
         finally:
             remote.process.kill()
             self._children.discard(remote)

@@ -20,6 +20,7 @@ from .._errors import TaskdError
 from .._middleware import Middleware
 from .._processor import Destination, Processor
 from .._retry import Retry
+from .._task import Task
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 _is_loading = False
@@ -95,7 +96,9 @@ def _main_module() -> dict[str, Any]:
 def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, Batch | None, bool]:
     # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
     decorated = _pickled(processor)
-    pickled = decorated if isinstance(decorated, bytes) else _pickled(processor.function)
+    if isinstance(processor, Task) and not isinstance(decorated, bytes):
+        decorated = _pickled(processor._without_settings())
+    pickled = decorated if isinstance(decorated, bytes) or isinstance(processor, Task) else _pickled(processor.function)
     return (
         pickled,
         processor._destination.app,
@@ -116,6 +119,8 @@ def _load_processor(
     strict: bool,
 ) -> Processor[..., Any]:
     function = _unpickled(f"the processor {name!r}", pickled)
+    if isinstance(function, Task):
+        return function
     return Processor(function, name, Destination(app), None, plain_json, step_retry, batch, strict)
 
 

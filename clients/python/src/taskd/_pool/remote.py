@@ -20,6 +20,8 @@ class Remote(asyncio.BufferedProtocol):
         self.process = process
         self.runs = 0
         self.is_usable = True
+        self.is_surplus = False
+        """The pool has retired it, because the worker has fewer slots now."""
         self._loop = asyncio.get_running_loop()
         self.ready: asyncio.Future[None] = self._loop.create_future()
         self.problem: str | None = None

@@ -15,6 +15,9 @@ class InThreads:
     async def open(self) -> None:
         pass
 
+    def resize(self, size: int) -> None:
+        pass
+
     async def execute(self, lease: Lease) -> None:
         processor = self._program.processors[lease.run["processor"]]
         await execute(lease, processor, self._program.middleware, self._threads.start)

@@ -26,7 +26,7 @@ _TICK_MS = 50
 _BRANCH_MS_MAX = 5_000.0
 """How long time stands still in one run, for branches that are at work after a suspension and don't wake it."""
 
-Children = Mapping[str, Callable[[Any], object]]
+Children = Mapping[str, Callable[..., object]]
 
 
 @dataclass(frozen=True)

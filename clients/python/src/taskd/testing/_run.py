@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import math
 import queue
 import threading
@@ -15,8 +16,9 @@ from .._errors import Cancelled, InvalidRequest
 from .._execution import perform
 from .._lease import BatchLease
 from .._middleware import Middleware
-from .._model import with_defaults
+from .._model import ATTEMPTS_DEFAULT, Json
 from .._processor import Destination, Processor
+from .._task import Task
 from .._threads import Job, Threads, start_daemon
 from .._values import to_json
 from ._memory import Children, MemoryLease, MemoryRun, Signal
@@ -34,12 +36,14 @@ Start = Callable[[Job], None]
 class Options(TypedDict, total=False):
     signals: Sequence[Signal]
     children: Children
-    """For each processor that the run calls: a plain function from its JSON arguments to its result."""
+    """For each processor that the run calls: a task, or a plain function from JSON arguments to the result."""
     cancel: threading.Event
     """Set it, for example in a step, to cancel the run."""
     strict_cancel: bool
     """Replaces the setting of the processor or its worker."""
     attempt: int
+    attempts_max: int
+    """Default: that of the task or the processor, or 14."""
     labels: Mapping[str, str]
     """`ctx.labels` has these, and the processor's default labels."""
     middleware: Sequence[Middleware]
@@ -54,6 +58,7 @@ class Options(TypedDict, total=False):
 
 class BatchOptions(TypedDict, total=False):
     attempt: int
+    attempts_max: int
     labels: Mapping[str, str]
     middleware: Sequence[Middleware]
     output: list[Any]
@@ -119,7 +124,7 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
                 raise Cancelled("the run was cancelled")
             else:
                 memory.succeeded()
-                return processor._signature.result_of(to_json(body["result"]))
+                return processor._result(to_json(body["result"]))
     finally:
         options.get("output", []).extend(each["value"] for each in memory.output.kept)
     raise AssertionError(f"the run has not ended after {_EXECUTIONS_MAX} waits: let its loop end in this test")
@@ -139,18 +144,34 @@ async def _run_batch(
     endings = await perform(BatchLease(leases), processor, options.get("middleware", ()), start, math.inf)
     options.get("output", []).extend([each["value"] for each in run.output.kept] for run in runs)
     return [
-        lease.error or processor._signature.result_of(to_json(body["result"]))
+        lease.error or processor._result(to_json(body["result"]))
         for lease, (_, body) in zip(leases, endings, strict=True)
     ]
 
 
 def _memory_runs(processor: Processor[..., Any], items: Sequence[Any], options: Mapping[str, Any]) -> list[MemoryRun]:
-    fields = {"processor": processor.name, "attempt": options.get("attempt", 1)}
-    fields["labels"] = with_defaults(processor._options, options).get("labels") or {}
-    signals, children = options.get("signals", ()), options.get("children", {})
+    if isinstance(processor, Task) and not processor.has_function:
+        raise TypeError(f"task {processor.name!r} has no function: test the one that @worker.attach returns")
+    signals, given = options.get("signals", ()), options.get("children", {})
+    children = {
+        name: functools.partial(run_processor, each, children=given) if isinstance(each, Task) else each
+        for name, each in given.items()
+    }
     cancel = options.get("cancel", threading.Event())
     payments = MemoryPayments(options.get("payments", []), processor.batch.uses if processor.batch else None)
     return [
-        MemoryRun({"id": f"0:{number}", "arguments": item, **fields}, signals, children, cancel, payments)
+        MemoryRun({"id": f"0:{number}", **_fields(processor, item, options)}, signals, children, cancel, payments)
         for number, item in enumerate(items, 1)
     ]
+
+
+def _fields(processor: Processor[..., Any], arguments: Any, options: Mapping[str, Any]) -> Json:
+    """Returns the fields that the run would get from its submit."""
+    run = {name: options[name] for name in ("attempts_max", "labels") if name in options}
+    with contextlib.suppress(InvalidRequest):  # The execution refuses these arguments too, and fails only their run.
+        run = processor._run_options(arguments, run)
+    fields = {"processor": processor.name, "arguments": arguments, "attempt": options.get("attempt", 1)}
+    fields |= {"attemptsMax": run.get("attempts_max") or ATTEMPTS_DEFAULT, "labels": run.get("labels") or {}}
+    if isinstance(processor, Task):
+        fields |= {"app": processor._app} | ({"key": run["key"]} if run.get("key") else {})
+    return fields

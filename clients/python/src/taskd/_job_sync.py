@@ -1,0 +1,44 @@
+"""The request of `sync_jobs`. The server compares the jobs, and stores those that differ."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from ._errors import InvalidRequest
+from ._http import Request, path_of
+from ._model import Json, fields_of
+from ._submittable import Submittable
+
+
+@dataclass(frozen=True)
+class Synced:
+    """The names of the jobs, by what `sync_jobs` has done to them."""
+
+    created: list[str]
+    changed: list[str]
+    unchanged: list[str]
+    removed: list[str]
+
+
+def sync_request(app: str, tasks: Iterable[Submittable[Any]], set_name: str | None, *, prune: bool) -> Request:
+    if isinstance(tasks, str) or not isinstance(tasks, Iterable):
+        raise InvalidRequest(f"the tasks of sync_jobs are {tasks!r}: give a list, such as worker.tasks")
+    names: set[str] = set()
+    jobs: Json = {}
+    for task in tasks:
+        if not isinstance(task, Submittable) or task._has_schedule is None:
+            raise InvalidRequest(f"{getattr(task, 'name', task)!r} is no task: declare it with @worker.task")
+        task._check_app(app, "sync_jobs")
+        if task.name in names:
+            raise InvalidRequest(f"sync_jobs has two tasks named {task.name!r}: rename one, or list it once")
+        names.add(task.name)
+        if task._has_schedule:
+            jobs[task.name] = fields_of({"processor": task.name, **task._job_options({})})
+    body = {"jobs": jobs, "prune": prune} | ({} if set_name is None else {"set": set_name})
+    return Request("PUT", path_of("apps", app, "jobs"), body, repeatable=True, is_recent=True)
+
+
+def synced_of(raw: Json) -> Synced:
+    return Synced(raw["created"], raw["changed"], raw["unchanged"], raw["removed"])

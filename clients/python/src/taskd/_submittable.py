@@ -1,0 +1,41 @@
+"""What a client needs of a processor or a task. Those lie above the client, because they submit through it."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from typing import Any, Generic, TypeVar
+
+from ._errors import InvalidRequest
+
+R = TypeVar("R", covariant=True)
+
+
+class Submittable(ABC, Generic[R]):
+    """`R` is what its function returns."""
+
+    name: str
+    _has_schedule: bool | None = None
+    """None unless this is a task."""
+
+    @property
+    @abstractmethod
+    def _app(self) -> str: ...
+
+    @abstractmethod
+    def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
+        """Returns all options of one run. A task raises `InvalidRequest` if the arguments don't fit."""
+
+    @abstractmethod
+    def _job_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Like `_run_options`, for a job."""
+
+    @abstractmethod
+    def _result(self, value: Any) -> Any:
+        """Converts a run's result to the function's return type."""
+
+    def _check_app(self, app: str, owner: str) -> None:
+        if self._app != app:
+            kind = "processor" if self._has_schedule is None else "task"
+            cause = f"{kind} {self.name!r} belongs to the app {self._app!r}, but {owner} is for {app!r}"
+            raise InvalidRequest(f"{cause}: give it only those of that app")

@@ -1,0 +1,253 @@
+"""A task: a processor whose settings hold however its run began, and whose arguments are checked.
+
+The rules are those of src/model/declared-task.ts.
+"""
+
+from __future__ import annotations
+
+import difflib
+import functools
+import inspect
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Concatenate, Protocol, overload
+
+from ._annotations import signature_of
+from ._batch import Batch, checked_batch
+from ._errors import InvalidRequest
+from ._model import Duration, FixedOptions, JobOptions, Json, RunOptions, ScheduleOptions, fields_of, with_defaults
+from ._processor import Destination, Item, P, Processor, R, T
+from ._retry import Retry
+from ._values import to_json
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+
+class TaskSettings(FixedOptions, ScheduleOptions, total=False):
+    """The options of a submit and of a job. A function gets the run's arguments that it names, or a batch's item."""
+
+    key: str | Callable[..., str | None] | None
+    """Default: the task's name, if `concurrency`, `rate`, `share`, `ordered` or `overlap` needs a key."""
+    labels: Mapping[str, str] | Callable[..., Mapping[str, str] | None] | None
+    uses: Mapping[str, int] | Callable[..., Mapping[str, int] | None] | None
+    idempotency_key: str | Callable[..., str | None] | None
+    """The task's job doesn't use it."""
+    delay: Duration
+    """The task's job doesn't use it."""
+
+
+_COMPUTABLE = ("key", "labels", "uses", "idempotency_key")
+_SCHEDULES = ("cron", "every", "after_end", "after")
+_RUN_OVERLAPS = ("cancel-previous", "skip")
+_OF_RUNS = RunOptions.__optional_keys__ | {"idempotency_key"}
+_REMEDIES = {
+    "retry": "give attempts_max and delays",
+    "max_retries": "did you mean attempts_max?",
+    "run_at": "give it to the submit",
+    "paused": "pause its job with update_job",
+    "set": "give it to sync_jobs",
+    "step_retry": "give it to worker.attach",
+    "strict_cancel": "give it to worker.attach",
+}
+
+
+class Task(Processor[P, R]):
+    """What `@worker.task`, `@worker.attach` and `@declare_task` return."""
+
+    _checks_arguments = True
+    _declaration: Task[..., Any] | None = None
+    """For an attached function: the task that has its types."""
+    has_function = True
+    """False for the result of `declare_task`, whose function only gives the types."""
+
+    def __init__(
+        self,
+        function: Callable[..., R],
+        name: str,
+        destination: Destination,
+        settings: Mapping[str, Any],
+        plain_json: bool = False,
+        step_retry: Retry | None = None,
+        batch: Batch | None = None,
+        strict_cancel: bool = False,
+    ) -> None:
+        if isinstance(function, Task):
+            raise TypeError(f"{function.name!r} is a task already: give it a function with @worker.attach(task)")
+        super().__init__(function, name, destination, None, plain_json, step_retry, batch, strict_cancel)
+        self._declare(settings)
+
+    @overload
+    def run(self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    def run(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def run(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Like `submit`, but waits for the run's end, and returns its result. Raises `RunFailed`, which has the run."""
+        return self.result(self.submit(*args, **kwargs))
+
+    @overload
+    async def arun(self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    async def arun(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    async def arun(self, /, *args: Any, **kwargs: Any) -> Any:
+        return await self.aresult(await self.asubmit(*args, **kwargs))
+
+    def submit_many(self, arguments: Iterable[Any]) -> list[str]:
+        """Like `Client.submit_many`. Each item has the arguments of one run, usually as a dict."""
+        return self._destination.client.submit_many(self, arguments)
+
+    async def asubmit_many(self, arguments: Iterable[Any]) -> list[str]:
+        return await self._destination.async_client.submit_many(self, arguments)
+
+    def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        try:
+            args, kwargs = self._signature.bind(arguments)
+            return args, self._signature.completed(args, kwargs)
+        except InvalidRequest as error:
+            raise InvalidRequest(f"task {self.name!r}: {error}") from None
+
+    def _declare(self, given: Mapping[str, Any]) -> None:
+        """Checks the settings, and divides them between a submit and the job. The server checks their ranges."""
+        for name, value in given.items():
+            self._check_setting(name, value)
+        self._settings = settings = {name: each for name, each in given.items() if each is not None}
+        self._of_run = {name: each for name, each in settings.items() if name in _OF_RUNS}
+        self._of_job = {name: each for name, each in settings.items() if name in JobOptions.__optional_keys__}
+        if settings.get("overlap") not in _RUN_OVERLAPS:
+            self._of_run.pop("overlap", None)
+        if any(map(settings.get, ("concurrency", "rate", "share", "ordered"))):
+            self._of_job.setdefault("key", self.name)
+        if "key" in self._of_job or "overlap" in self._of_run:
+            self._of_run.setdefault("key", self.name)
+        self._has_schedule = not settings.keys().isdisjoint(_SCHEDULES)
+        if not self._has_schedule and (only_of_job := self._of_job.keys() - self._of_run.keys()):
+            what = f"overlap {settings['overlap']!r}" if min(only_of_job) == "overlap" else min(only_of_job)
+            remedy = "add cron, every, after_end or after, or leave it out"
+            raise InvalidRequest(f"task {self.name!r}: {what} is only for a task with a schedule: {remedy}")
+
+    def _check_setting(self, name: str, value: Any) -> None:
+        if name not in (known := TaskSettings.__optional_keys__):
+            similar = [f"did you mean {each}?" for each in difflib.get_close_matches(name, known, 1)]
+            remedy = _REMEDIES.get(name) or "".join(similar) or f"use {', '.join(sorted(known))}"
+            raise TypeError(f"task {self.name!r}: there is no option {name!r}: {remedy}")
+        if not callable(value):
+            try:
+                fields_of({name: value})
+            except (InvalidRequest, TypeError) as error:
+                raise InvalidRequest(f"task {self.name!r}: {name} is invalid: {error}") from None
+        elif name not in _COMPUTABLE or inspect.iscoroutinefunction(value):
+            remedy = f"only {', '.join(_COMPUTABLE)} can be computed, and not with async"
+            raise TypeError(f"task {self.name!r}: {name} is a function: {remedy}")
+        elif (names := self._signature.parameter_names) is not None:
+            wanted = signature_of(value)
+            try:
+                wanted.bind(**dict.fromkeys(names & wanted.parameters.keys()))
+            except TypeError as error:
+                remedy = f"name its parameters after those of the task ({', '.join(sorted(names))})"
+                raise TypeError(f"task {self.name!r}: the function for {name} is {error}: {remedy}") from None
+
+    def _attached(self, function: Callable[..., Any], destination: Destination) -> Self:
+        """Returns a copy that executes `function`, with the types and the settings of this task."""
+        if isinstance(function, Processor):
+            function = function.function
+        declared = self._signature.parameter_names
+        own = Processor(function, self.name, destination, batch=self.batch)._signature.parameter_names
+        if declared is not None and own is not None and own != declared:
+            cause = f"its function takes ({', '.join(sorted(own))}) after the context"
+            raise TypeError(f"task {self.name!r}: {cause}: give it the parameters ({', '.join(sorted(declared))})")
+        attached = self.options()
+        functools.update_wrapper(attached, function, updated=())
+        attached.function, attached.has_function = function, True
+        attached._destination, attached._declaration = destination, self._declaration or self
+        return attached
+
+    def _without_settings(self) -> Self:
+        """Returns a copy for a child process, which needs no settings. Their functions often can't be pickled."""
+        bare = self.options()
+        bare._options, bare._settings = {}, {}
+        return bare
+
+    def _defaults(self) -> Json:
+        """Returns the settings that the worker gives to runs that lack them, for its login."""
+        names = ("attempts_max", "delays", "timeout")
+        return fields_of({name: each for name, each in self._of_run.items() if name in names})
+
+    def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
+        return self._merged(self._computed(self._of_run, arguments), super()._run_options(arguments, options))
+
+    def _job_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        options = super()._job_options(options)
+        try:
+            own = self._computed(self._of_job, options.get("arguments", self._of_job.get("arguments")))
+        except InvalidRequest as error:
+            remedy = "these are the arguments of its schedule: set them in the option arguments"
+            raise InvalidRequest(f"{error} ({remedy})") from None
+        return dict(self._merged(own, options))
+
+    def _computed(self, settings: Mapping[str, Any], arguments: Any) -> Json:
+        """Checks the arguments as the worker will get them, and replaces the functions in `settings`."""
+        bound = self.bind(to_json(arguments))
+        values = {
+            name: self._signature.compute(each, *bound) if callable(each) else each for name, each in settings.items()
+        }
+        return {name: each for name, each in values.items() if each is not None}
+
+    def _merged(self, defaults: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
+        merged = with_defaults(defaults, options)
+        if isinstance(defaults.get("uses"), Mapping) and isinstance(options.get("uses"), Mapping):
+            merged["uses"] = {**defaults["uses"], **options["uses"]}
+        if "run_at" in options and "delay" not in options:
+            merged.pop("delay", None)
+        return merged
+
+    def _reduced(self, to: Destination, state: dict[str, Any]) -> tuple[Any, ...]:
+        made = (self._declaration or self.function, self.name, to, self._settings, self.plain_json, self.batch)
+        return _unpickled, made, {**state, "_options": self._options, "_declaration": self._declaration}
+
+
+def _unpickled(
+    typed: Callable[..., Any], name: str, to: Destination, settings: Json, plain_json: bool, batch: Batch | None
+) -> Task[..., Any]:
+    return Task(typed.function if isinstance(typed, Task) else typed, name, to, settings, plain_json, None, batch)
+
+
+class TaskDecorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Task[P, T]: ...
+    @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
+    def __call__(self, function: Callable[..., T], /) -> Task[..., T]: ...  # type: ignore[overload-cannot-match]
+
+
+class BatchTaskDecorator(Protocol):
+    """The result has the types of one run, as for `BatchDecorator`."""
+
+    @overload
+    def __call__(
+        self, function: Callable[[Any, list[Item]], Awaitable[Sequence[T | BaseException]]], /
+    ) -> Task[[Item], T]: ...
+    @overload
+    def __call__(self, function: Callable[[Any, list[Item]], Sequence[T | BaseException]], /) -> Task[[Item], T]: ...
+
+
+@overload
+def declare_task(app: str, *, name: str | None = None, **settings: Unpack[TaskSettings]) -> TaskDecorator: ...
+@overload
+def declare_task(
+    app: str, *, batch: Batch, name: str | None = None, **settings: Unpack[TaskSettings]
+) -> BatchTaskDecorator: ...
+def declare_task(
+    app: str, *, name: str | None = None, batch: Batch | None = None, **settings: Unpack[TaskSettings]
+) -> Any:
+    """Like `@worker.task`, but the function only gives the task's name and types, and is never executed.
+
+    A program that submits the task then imports no code of the worker. That adds the function with `@worker.attach`.
+    """
+    if not isinstance(app, str):
+        raise TypeError(f'the app of declare_task is {app!r}: write @taskd.declare_task("mail")')
+
+    def declare(function: Callable[..., Any]) -> Task[..., Any]:
+        key, checked = name or function.__name__, checked_batch(batch)
+        task: Task[..., Any] = Task(function, key, Destination(app), settings, batch=checked)
+        task.has_function = False
+        return task
+
+    return declare
