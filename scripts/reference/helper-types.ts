@@ -47,6 +47,7 @@ export const definitions: ReadonlyMap<string, string> = new Map([
   ['TaskOf.args', 'the input of S'],
   ['TaskOf.parsed', 'the output of S'],
   ['TaskWorkerOptions.processors', 'Processors<T>'],
+  ['TaskRunId', 'string'],
   ['TopicChange', 'Partial<TopicConfig> & { partitions?: number }'],
   ['WithCodec', ''],
   ['WorkerOptions.processors', 'Processors<T>'],

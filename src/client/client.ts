@@ -4,10 +4,9 @@ import { isBytes, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
 import { Schedulers } from '../link/schedulers.js';
-import type { DeclaredTask, SubmitOptions, TaskArguments, TaskValue } from '../model/declared-task.js';
+import type { DeclaredTask, SubmitOptions, SubmittedTask, TaskArguments, TaskValue } from '../model/declared-task.js';
 import type { Retry as RetryPolicy } from '../model/job-definition.js';
 import { decodePayload, type PayloadCodec } from '../model/payload.js';
-import type { Submitted } from '../model/run.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import { Artifacts } from './artifacts/artifacts.js';
 import { LargePayloads } from './artifacts/large-payloads.js';
@@ -44,7 +43,14 @@ export type { ProducerOptions } from '../link/producer/producer-options.js';
 export type { AuditAction, AuditKind } from '../model/audit-actions.js';
 export type { BudgetLimits, BudgetOptions } from '../model/budgets.js';
 export type { Debounce } from '../model/debounce.js';
-export type { DeclaredTask, SubmitOptions, TaskArguments, TaskValue } from '../model/declared-task.js';
+export type {
+  DeclaredTask,
+  SubmitOptions,
+  SubmittedTask,
+  TaskArguments,
+  TaskRunId,
+  TaskValue,
+} from '../model/declared-task.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { JobAbout, JobLabels } from '../model/job-about.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
@@ -63,6 +69,7 @@ export type {
   UnsuccessfulRun,
 } from '../model/run.js';
 export type { PartCounts, PartOf } from '../model/run-links.js';
+export type { RunSettings } from '../model/run-settings.js';
 export type { Costs } from '../model/setting-catalogue.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { PastAttempt, PastThrottles, RunStep, RunTimeline } from '../model/steps.js';
@@ -228,7 +235,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     const sources = { clock: network.clock, schedulers, brokers: network.topics, payloads: this.payloads };
     this.runs = new Runs({ ...sources, codec: this.#codec }, log);
     this.#tasks = new TaskRuns(this.runs, schedulers, this.#codec);
-    this.dead = new DeadLetters(schedulers, log, this.runs);
+    this.dead = new DeadLetters(schedulers, log, this.runs, { codec: this.#codec, payloads: this.payloads });
     this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
     this.calendars = new Calendars(schedulers, log);
     this.budgets = new Budgets(schedulers, log, controls);
@@ -243,8 +250,11 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task, with the task's settings. Resolves like `runs.submit`, once the submission is on disk. Rejects
    * with INVALID if the arguments don't match the task's schema, and nothing is stored then.
    */
-  submit<A>(task: DeclaredTask<A>, ...rest: TaskArguments<A, SubmitOptions>): Promise<Submitted> {
-    return this.#tasks.submit(task, rest[0], rest[1]);
+  submit<A, R>(
+    task: DeclaredTask<A, R>,
+    ...rest: TaskArguments<A, SubmitOptions>
+  ): Promise<SubmittedTask<TaskValue<R, T>>> {
+    return this.#tasks.submit(task, rest[0], rest[1]) as Promise<SubmittedTask<TaskValue<R, T>>>;
   }
 
   /**
@@ -263,12 +273,14 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task for each entry of `list`, like `runs.submitMany`. An entry that doesn't match the task's schema
    * is rejected alone. The options apply to each run.
    */
-  submitMany<A>(
-    task: DeclaredTask<A>,
+  submitMany<A, R>(
+    task: DeclaredTask<A, R>,
     list: readonly NoInfer<A>[],
     options?: SubmitOptions & AbortOptions,
-  ): Promise<PromiseSettledResult<Submitted>[]> {
-    return this.#tasks.submitMany(task, list, options);
+  ): Promise<PromiseSettledResult<SubmittedTask<TaskValue<R, T>>>[]> {
+    return this.#tasks.submitMany(task, list, options) as Promise<
+      PromiseSettledResult<SubmittedTask<TaskValue<R, T>>>[]
+    >;
   }
 
   /**

@@ -20,6 +20,7 @@ import {
 } from './job-definition.js';
 import { decodePayload, encodePayload, type PayloadCodec } from './payload.js';
 import type { JobPolicy, RunPolicy } from './policy.js';
+import type { Submitted } from './run.js';
 import { withParsed } from './schema-check.js';
 import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
 import type { StandardSchema } from './standard-schema.js';
@@ -95,6 +96,15 @@ export type TaskArguments<A, Options> = undefined extends A
 
 /** What arrives if a task returns `R`: JSON's view of it, or `R` itself if the map `T` is wrapped in `WithCodec`. */
 export type TaskValue<R, T = AnyTasks> = ResultValue<R, string extends keyof T ? unknown : T[keyof T]>;
+
+/** The id of a task's run. From it, `runs.result` infers `V`, the type of the result. */
+export type TaskRunId<V> = string & { readonly '~value': V };
+
+/** The result of a submission of a task. */
+export interface SubmittedTask<V> extends Submitted {
+  /** The run's id. Pass it to `runs.result`, `runs.get` or `runs.cancel`. */
+  readonly id: TaskRunId<V>;
+}
 
 type Fields = Record<string, unknown>;
 

@@ -62,10 +62,22 @@ export interface BatchTaskOptions<O = unknown, R = unknown, A = O> extends Commo
   readonly run?: BatchProcessor<O, R, TaskContext>['run'];
 }
 
-/** What `task` returns. `F` is the type of its `run`. */
-export interface WorkerTask<A, R, F> extends DeclaredTask<A, R> {
+/** What `task` returns. `A` is the type that is submitted, `R` that of the result, and `O` the type that `run` gets. */
+export interface WorkerTask<A, R, O = A> extends DeclaredTask<A, R> {
   /** Returns the same task with this `run`, and with these options in addition to its own. */
-  withRun(run: F, options?: TaskRunOptions): WorkerTask<A, R, F>;
+  withRun(run: NonNullable<TaskOptions<O, R>['run']>, options?: TaskRunOptions): WorkerTask<A, R, O>;
+  /** For a task without `run`: returns the same task, with `Result` as the type of its result. Only the compiler checks it. */
+  returns<Result>(): WorkerTask<A, Result, O>;
+}
+
+/** What `task` returns for the option `batch`. */
+export interface BatchTask<A, R, O = A> extends DeclaredTask<A, R> {
+  /** Tells this type from `WorkerTask`. */
+  readonly isBatch: true;
+  /** As in `WorkerTask`. */
+  withRun(run: BatchProcessor<O, R, TaskContext>['run'], options?: TaskRunOptions): BatchTask<A, R, O>;
+  /** As in `WorkerTask`. `Result` is the result of one run. */
+  returns<Result>(): BatchTask<A, Result, O>;
 }
 
 const runOptionNames: OptionNames<TaskRunOptions> = {
@@ -109,15 +121,12 @@ const slotsMax = 4_096;
  * Declares a task: a processor with its app, name, types, settings and schedule. Give it to a `Worker`, `client.submit`,
  * `client.run`, `jobs.sync` and `call`. Nothing is stored or connected. Throws INVALID for an invalid option.
  *
- * The types are inferred from `schema` and `run`. Without `run`, write them: `task<Arguments, Result>({ app, name })`.
+ * The types are inferred from `schema` and `run`. Without `run`, append `.returns<Result>()`. Without both, write
+ * `task<Arguments, Result>({ app, name })`.
  */
-export function task<O, R, A = O>(
-  options: BatchTaskOptions<O, R, A>,
-): WorkerTask<A, Exclude<R, Error>, NonNullable<BatchTaskOptions<O, R>['run']>>;
-export function task<O, R, A = O>(
-  options: TaskOptions<O, R, A>,
-): WorkerTask<A, R, NonNullable<TaskOptions<O, R>['run']>>;
-export function task(options: TaskOptions | BatchTaskOptions): WorkerTask<unknown, unknown, unknown> {
+export function task<O, R, A = O>(options: BatchTaskOptions<O, R, A>): BatchTask<A, Exclude<R, Error>, O>;
+export function task<O, R, A = O>(options: TaskOptions<O, R, A>): WorkerTask<A, R, O>;
+export function task(options: TaskOptions | BatchTaskOptions): DeclaredTask {
   checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);
   const { app, name, ...rest } = options;
   checkName(name, 'the name of a task');
@@ -130,14 +139,16 @@ export function task(options: TaskOptions | BatchTaskOptions): WorkerTask<unknow
   });
 }
 
-function declared(app: string, name: string, parts: TaskParts): WorkerTask<unknown, unknown, unknown> {
+function declared(app: string, name: string, parts: TaskParts): DeclaredTask {
   checkProcessor(parts.processor);
-  const withRun = (run: unknown, options: TaskRunOptions = {}): WorkerTask<unknown, unknown, unknown> =>
+  const withRun = (run: unknown, options: TaskRunOptions = {}): DeclaredTask =>
     named(name, () => {
       checkOptions(options, 'withRun', runOptionNames);
       return declared(app, name, { ...parts, processor: { ...parts.processor, ...options, run: run ?? null } });
     });
-  return Object.freeze({ app, name, '~task': parts as object, withRun });
+  const isBatch = parts.processor['batch'] !== undefined;
+  const value = { app, name, '~task': parts as object, isBatch, withRun, returns: (): DeclaredTask => value };
+  return Object.freeze(value);
 }
 
 /** Adds the task's name to a refusal. */

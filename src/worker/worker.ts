@@ -75,6 +75,7 @@ export type {
 } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';
 export {
+  type BatchTask,
   type BatchTaskOptions,
   type CommonTaskOptions,
   type TaskOptions,

@@ -22,6 +22,7 @@ const digest = task({
 });
 const resize = task({ app: 'mail', name: 'resize', run: (width: number, { attemptsMax }) => width * attemptsMax });
 const remote = task<{ id: number }, string>({ app: 'mail', name: 'remote', key: ({ id }) => String(id) });
+const declared = task({ app: 'mail', name: 'declared', schema: Mail }).returns<number>();
 const save = task({
   app: 'mail',
   name: 'save',
@@ -37,6 +38,9 @@ export async function inferred(client: TaskdClient, outbox: Outbox, database: Da
   const { sentTo, at }: { sentTo: string; at: string } = await client.run(send, { to: 'ada' });
   const called: string = (await client.run(digest)).sentTo;
   const sizes: number[] = [await client.run(resize, 5), await client.run(save, { to: 'ada' })];
+  declared.withRun(({ tenant }) => tenant.length);
+  const later = await client.runs.result((await client.submit(declared, { to: 'ada' })).id);
+  if (later.state === 'SUCCEEDED') sizes.push(later.value);
   await outbox.submit(database, send, { to: 'ada' }, { delayMs: 5 });
   // @ts-expect-error a field is missing
   await client.submit(send, { tenant: 'own' });

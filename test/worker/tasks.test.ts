@@ -314,5 +314,5 @@ t.test('runProcessor takes tasks, also as children', async (t) => {
     batch: { size: 9, waitMs: 0 },
     run: (all: number[]) => all.map((n) => 2 * n),
   });
-  t.match(await runProcessor(double, 4), { value: 8 });
+  t.match(await runProcessor(double, [4, 5]), [{ value: 8 }, { value: 10 }]);
 });

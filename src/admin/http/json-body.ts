@@ -99,10 +99,19 @@ function* findPayloads(
     passed = scanner.at;
     scanner.members = members;
   };
+  // The parser would drop this name. A selector would then match more runs, and a sync would prune the job.
+  const checkName = (name: Key, kind: 'label' | 'job'): void => {
+    if (name === '__proto__')
+      throw new HttpProblem(400, 'INVALID', `a ${kind} is named __proto__: choose another name`);
+  };
   const skipLabel = (name: Key): Scan => {
-    // The parser would drop this label, and a selector would then match more runs.
-    if (name === '__proto__') throw new HttpProblem(400, 'INVALID', 'a label is named __proto__: choose another name');
+    checkName(name, 'label');
     return scanner.skipValue();
+  };
+  const visitJob = (name: Key): Scan => {
+    checkName(name, 'job');
+    checkSize();
+    return visit(['jobs', name]);
   };
   const visit = (path: Key[]): Scan =>
     scanner.eachMember((key) => {
@@ -111,6 +120,7 @@ function* findPayloads(
       checkSize();
       if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return cut([...path, key]);
       if (key === 'labels') return scanner.eachMember(skipLabel);
+      if (key === 'jobs' && path.length === 0) return scanner.eachMember(visitJob);
       if (isItem || (path.length === 0 && nestingFields.has(key))) return visit([...path, key]);
       return scanner.skipValue();
     });

@@ -12,6 +12,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
 import { needsArtifact } from '../artifacts/large-payloads.js';
 import { type FailureFilter, type Failures, failuresOf } from './failures.js';
+import type { RunSources } from './run-lookup.js';
 import type { RunFilter, Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 import { startFields } from './start-fields.js';
@@ -45,7 +46,8 @@ const replayNames: OptionNames<DeadReplayOptions> = {
   traceparent: true,
 };
 
-type RunReader = Pick<Runs, 'get' | 'find' | 'list' | 'stepId' | 'sources'>;
+type RunReader = Pick<Runs, 'get' | 'find' | 'list' | 'stepId'>;
+type Encoding = Pick<RunSources, 'codec' | 'payloads'>;
 
 /**
  * Manages runs that have exhausted their attempts (dead letters). Their state is DEAD, or TIMED_OUT if the last attempt
@@ -55,9 +57,11 @@ export class DeadLetters {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
   readonly #runs: RunReader;
+  readonly #encoding: Encoding;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog, runs: RunReader) {
+  constructor(schedulers: Schedulers, log: ShardLog, runs: RunReader, encoding: Encoding) {
+    this.#encoding = encoding;
     this.#schedulers = schedulers;
     this.#log = log;
     this.#runs = runs;
@@ -113,7 +117,7 @@ export class DeadLetters {
     if (typeof options !== 'number')
       checkOptions(options, 'dead.replay', replayNames, { args: 'did you mean arguments?' });
     const { fromStep: name } = options;
-    const { codec, payloads } = this.#runs.sources;
+    const { codec, payloads } = this.#encoding;
     const given = startFields(options, codec);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {

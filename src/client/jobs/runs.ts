@@ -6,6 +6,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { callersAwaitedRuns, waitsForSlot } from '../../model/awaited-runs.js';
+import type { TaskRunId } from '../../model/declared-task.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
 import { encodePayload, itemsDigest, type Payload, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
@@ -184,11 +185,6 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     this.#results = new OwnResults(sources.clock, sources.schedulers);
     this.#submitter = this.#submitterTo(log);
     this.#steps = new RunSteps(this.#sources, log);
-  }
-
-  /** For `DeadLetters`, which encodes and uploads new arguments. @internal */
-  get sources(): Pick<RunSources, 'codec' | 'payloads'> {
-    return this.#sources;
   }
 
   #submitterTo(log: ShardLog): Submitter {
@@ -495,7 +491,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - A plain copy of the broker's folder is put back, and the id now belongs to a different run.
    * - This client used folder A, then submitted the run in folder B, and the broker has now returned to folder A.
    */
+  result<V>(id: TaskRunId<V>, options?: ResultOptions | number): Promise<SucceededRun<V> | UnsuccessfulRun>;
   result<P extends ProcessorName<T> = never>(
+    id: RunId<P>,
+    options?: ResultOptions | number,
+  ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun>;
+  result<P extends ProcessorName<T>>(
     id: RunId<P>,
     options?: ResultOptions | number,
   ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {

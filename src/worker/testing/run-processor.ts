@@ -40,7 +40,7 @@ import {
   type WithoutRun,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
-import { inlineFormOf, type TaskRunOptions } from '../task.js';
+import { type BatchTask, inlineFormOf, type TaskRunOptions } from '../task.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { memoryBatchPayment, type TestPayment } from './memory-payments.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
@@ -117,12 +117,16 @@ type AnyProcessor<A, R, O> =
  *
  * Steps and batches with `uses` never wait: each budget exists and has room.
  *
- * For a `BatchProcessor`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs
+ * For a `BatchProcessor` or a task with `batch`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs
  * have consecutive ids, and share the other options.
  *
  * A task gives the options its app, name, key, labels, attempts and timeout. It runs in this thread, whatever its `runIn`.
- * With `batch`, it is called with one item.
  */
+export function runProcessor<A, R, O>(
+  task: BatchTask<A, R, O>,
+  items: readonly NoInfer<A>[],
+  options?: AttemptOptions,
+): Promise<AttemptOutcome<ResultValue<R>>[]>;
 export function runProcessor<A, R>(
   task: DeclaredTask<A, R>,
   ...rest: TaskArguments<A, AttemptOptions>
@@ -157,7 +161,14 @@ export async function runProcessor(
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
     throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   }
-  if (isBatch(processor)) return runBatch(processor, args, options);
+  if (isBatch(processor)) {
+    const batch = batchOf(options.processor ?? 'runProcessor', processor);
+    return runBatch(
+      batch,
+      itemsOf(args, batch.settings).map((item) => ({ args: item, options })),
+      options,
+    );
+  }
   const defaults = stepDefaultsOf(options, processor);
   if (!isManaged(processor))
     return runAttempt(withStepDefaults(defaults, callable('runProcessor', processor)), args, options);
@@ -170,36 +181,49 @@ export async function runProcessor(
   }
 }
 
-async function runTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<AttemptOutcome<unknown>> {
+async function runTask(
+  task: DeclaredTask,
+  args: unknown,
+  given: AttemptOptions,
+): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
   const processor = inlineFormOf(task);
-  const work = await submissionOf(task, args, { labels: given.labels }, given.codec ?? testJson);
-  runSubmit(0, work, undefined, given.codec);
-  const { key, labels, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
-  const options = { app: task.app, processor: task.name, key, timeoutMs, attemptsMax, ...given, labels };
+  const runs: TestItem[] = [];
+  for (const item of isBatch(processor) ? itemsOf(args, processor.batch) : [args]) {
+    const work = await submissionOf(task, item, { labels: given.labels }, given.codec ?? testJson);
+    runSubmit(0, work, undefined, given.codec);
+    const { key, labels, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
+    const options = { app: task.app, processor: task.name, key, timeoutMs, attemptsMax, ...given, labels };
+    runs.push({ args: work.arguments, options });
+  }
   const { start, close } = partsOf(task).processor as TaskRunOptions;
   await start?.();
   try {
-    if (isBatch(processor)) return (await runBatch(processor, [work.arguments], options))[0]!;
-    return await runProcessor(processor as BytesProcessor, work.arguments as Uint8Array, options);
+    if (isBatch(processor)) return await runBatch(batchOf(task.name, processor), runs, given);
+    return await runProcessor(processor as BytesProcessor, runs[0]!.args as Uint8Array, runs[0]!.options);
   } finally {
     await close?.();
   }
 }
 
+interface TestItem {
+  readonly args: unknown;
+  readonly options: AttemptOptions;
+}
+
+function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
+  if (Array.isArray(items) && items.length <= size) return items;
+  const got = Array.isArray(items) ? `${items.length} items` : shown(items);
+  throw invalid(`runProcessor got ${got} for a batch processor: give a list of at most ${size} items`);
+}
+
 async function runBatch(
-  given: BatchProcessor,
-  items: unknown,
-  options: AttemptOptions,
+  { settings, single }: ReturnType<typeof batchOf>,
+  items: readonly TestItem[],
+  { codec = testJson, runId = '0:1' }: AttemptOptions,
 ): Promise<AttemptOutcome<unknown>[]> {
-  const { settings, single } = batchOf(options.processor ?? 'runProcessor', given);
-  if (!Array.isArray(items) || items.length > settings.size) {
-    const got = Array.isArray(items) ? `${items.length} items` : shown(items);
-    throw invalid(`runProcessor got ${got} for a batch processor: give a list of at most ${settings.size} items`);
-  }
-  const { codec = testJson } = options;
-  const { shard, run } = parseRunId(options.runId ?? '0:1');
-  const runs = items.map((item, index) =>
-    TestRun.create(single, encodePayload(item, 'the arguments', codec), {
+  const { shard, run } = parseRunId(runId);
+  const runs = items.map(({ args, options }, index) =>
+    TestRun.create(single, encodePayload(args, 'the arguments', codec), {
       ...options,
       runId: formatRunId(shard, run + index),
     }),

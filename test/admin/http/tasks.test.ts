@@ -68,6 +68,7 @@ t.test('a bad sync stores nothing', async (t) => {
     [{ jobs: { good, bad: { ...good, crn: '' } } }, /no field crn/],
     [{ jobs: { good }, prune: true }, /give its name too/],
     [{ set: 'web', prune: true }, /jobs is missing/],
+    ['{"jobs":{"__proto__":{"processor":"p"}}}', /a job is named __proto__/],
   ] as const;
   for (const [body, message] of cases)
     t.match(await sync('empty', body), { status: 400, body: { error: { message } } });

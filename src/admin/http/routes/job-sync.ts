@@ -1,12 +1,11 @@
 import { z } from 'zod';
 import { invalid, isTaskdError, TaskdError } from '../../../base/errors.js';
-import { jobEndMs } from '../../../base/option-values.js';
 import { shown } from '../../../base/options.js';
 import { type JobDefinition, jobPut } from '../../../model/job-definition.js';
 import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
 import { type JobBody, jobDefinition } from '../shapes.js';
-import { workOf } from '../work-body.js';
+import { definitionIn } from './jobs.js';
 
 const names = z.array(z.string());
 
@@ -19,14 +18,11 @@ const reserved = {
 
 /** Throws INVALID or TOO_LARGE, with the job's name. */
 function checkedDefinition(name: string, body: JobBody): JobDefinition {
-  const { processor, start, end, ...rest } = body;
   try {
     for (const [field, remedy] of Object.entries(reserved)) {
       if (body[field as keyof typeof reserved] != null) throw invalid(`it has the field ${field}: ${remedy}`);
     }
-    const startMs = start == null ? start : Date.parse(start);
-    const endMs = end == null ? end : jobEndMs(Date.parse(end));
-    const definition = { ...workOf({ ...rest, startMs, endMs }), processor };
+    const definition = definitionIn(body);
     jobPut(0, name, definition);
     return definition;
   } catch (error) {
@@ -43,9 +39,7 @@ export const jobSyncRoutes: readonly Route[] = [
     body: namedObject('JobSyncRequest', {
       jobs: z
         .record(z.string(), jobDefinition)
-        .describe(
-          'The jobs by name, without "set", "paused" and "expectedVersion". At most 1 MiB, with their arguments',
-        ),
+        .describe('The jobs by name, without "set", "paused" and "expectedVersion"'),
       set: z
         .string()
         .optional()

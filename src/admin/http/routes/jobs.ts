@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { jobEndMs } from '../../../base/option-values.js';
 import { definedFields } from '../../../base/options.js';
 import type { Job } from '../../../model/job.js';
+import type { JobDefinition } from '../../../model/job-definition.js';
 import { pageSize } from '../../../runtime/paging.js';
 import { jobJson } from '../../../text/job-views.js';
 import { rawPayload } from '../../../text/raw-json.js';
@@ -9,7 +10,16 @@ import { planCron } from '../../../timer/cron-plan.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
-import { cronDialect, type JobChangeBody, job, jobChange, jobDefinition, newRun, startShape } from '../shapes.js';
+import {
+  cronDialect,
+  type JobBody,
+  type JobChangeBody,
+  job,
+  jobChange,
+  jobDefinition,
+  newRun,
+  startShape,
+} from '../shapes.js';
 import { jsonBytes, startOf, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
@@ -42,6 +52,10 @@ const endMsOf: typeof msOf = (time) => (time == null ? time : jobEndMs(Date.pars
 const isoOf = (ms: number): string => new Date(ms).toISOString();
 
 const jobAnswer = (job: Job): object => ({ ...jobJson(job), arguments: rawPayload(job.arguments) });
+
+export function definitionIn({ processor, start, end, ...rest }: JobBody): JobDefinition {
+  return { ...workOf({ ...rest, startMs: msOf(start), endMs: endMsOf(end) }), processor };
+}
 
 /** Converts a PATCH body to a job change. Null values, which reset a setting, are passed through. */
 function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest }: JobChangeBody) {
@@ -112,10 +126,8 @@ export const jobRoutes: readonly Route[] = [
     body: jobDefinition,
     status: 200,
     answer: job,
-    handle: async ({ client, path, body: { processor, start, end, ...rest } }) => {
-      const settings = workOf({ ...rest, startMs: msOf(start), endMs: endMsOf(end) });
-      return jobAnswer(await client.jobs.put(path['app']!, path['job']!, { ...settings, processor }));
-    },
+    handle: async ({ client, path, body }) =>
+      jobAnswer(await client.jobs.put(path['app']!, path['job']!, definitionIn(body))),
   }),
   route({
     method: 'PATCH',

@@ -148,7 +148,7 @@ export const runOperations: readonly Operation[] = [
     beforeEach: deadRun,
     library: ({ dead }, options, { id }) => dead.replay(id, options),
     taskctl: 'dlq replay {id}',
-    python: notInPython,
+    python: 'replay {id}',
     rows: { fromStep: { value: 'ship', as: /^[1-9]/ }, arguments: args, labels, traceparent },
   },
   {
