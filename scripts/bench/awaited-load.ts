@@ -1,39 +1,45 @@
 /**
  * Load process of `npm run bench -- awaited`: one client and one worker, from the library of a built clone.
- *   awaited-load.js CLONE SERVER CONCURRENCY SECONDS keys|plain labels|none SERVER_PID…
+ *   awaited-load.js CLONE SERVER CONCURRENCY SECONDS keys|plain labels|none task|name SERVER_PID…
  * Prints its `AwaitedFigures` as one line of JSON.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { SubmitOptions } from '../../src/model/declared-task.js';
 import type { Submission } from '../../src/model/job-definition.js';
 import { measureAwaited, type Order, receiptOf } from './awaited-figures.js';
 
-const [clone, servers, concurrency, seconds, keys, labels, ...pids] = process.argv.slice(2);
+const [clone, servers, concurrency, seconds, keys, labels, form, ...pids] = process.argv.slice(2);
 const library = (path: string): Promise<unknown> => import(pathToFileURL(join(clone!, 'build', 'src', path)).href);
 const { TaskdClient } = (await library('client/client.js')) as typeof import('../../src/client/client.js');
-const { Worker } = (await library('worker/worker.js')) as typeof import('../../src/worker/worker.js');
+const { task, Worker } = (await library('worker/worker.js')) as typeof import('../../src/worker/worker.js');
 
 const app = 'bench';
 const processor = 'receipt';
 const inFlight = Number(concurrency);
 const client = new TaskdClient({ servers: [servers!] });
-const worker = new Worker({
-  servers: [servers!],
-  app,
-  slots: inFlight,
-  processors: { receipt: async (order) => receiptOf(order as Order) },
-});
+const run = async (order: Order): Promise<unknown> => receiptOf(order);
+// The library of a release has no tasks.
+const receipt = form === 'task' ? task({ app, name: processor, run }) : undefined;
+const options = { servers: [servers!], app, slots: inFlight };
+const worker = receipt
+  ? new Worker({ ...options, tasks: [receipt] })
+  : new Worker({ ...options, processors: { receipt: run } });
+
+function settingsOf(order: Order): SubmitOptions | undefined {
+  const keyed =
+    keys === 'keys' ? { idempotencyKey: `order-${order.n}`, key: order.customer, concurrency: 1 } : undefined;
+  if (labels !== 'labels') return keyed;
+  return Object.assign(keyed ?? {}, { labels: { tenant: `tenant-${order.n % 100}`, document: `document-${order.n}` } });
+}
 
 async function execute(order: Order): Promise<unknown> {
-  const submission: { -readonly [K in keyof Submission]: Submission[K] } =
-    keys === 'keys'
-      ? { processor, arguments: order, idempotencyKey: `order-${order.n}`, key: order.customer, concurrency: 1 }
-      : { processor, arguments: order };
-  if (labels === 'labels') submission.labels = { tenant: `tenant-${order.n % 100}`, document: `document-${order.n}` };
+  if (receipt !== undefined) return client.run(receipt, order, settingsOf(order));
+  const submission: Submission = Object.assign({ processor, arguments: order }, settingsOf(order));
   const { id } = await client.runs.submit(app, submission);
-  const run = await client.runs.result(id);
-  if (run.state !== 'SUCCEEDED') throw new Error(`the run ${id} is ${run.state}: ${run.error}`);
-  return run.value;
+  const ended = await client.runs.result(id);
+  if (ended.state !== 'SUCCEEDED') throw new Error(`the run ${id} is ${ended.state}: ${ended.error}`);
+  return ended.value;
 }
 
 await worker.start();

@@ -5,11 +5,12 @@
  *   --seconds S          length of the warm-up, and of the measured phase; default 5
  *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
  *   --labels             each run has two labels: one of 100 tenants, and a unique one. Also measures runs without them
+ *   --tasks              submits a task with `client.run`. Also measures runs that are submitted by name
  *   --replicas 3         three brokers, each with a scheduler, instead of one server
  *   --tls                the servers demand TLS and tokens
  *   --kafka [N]          the server keeps its log on N local Kafka nodes; default 3. Their CPU time counts too
  *   --warm-up S          with --kafka: seconds of load that warm Kafka's JVMs up first; default 100
- *   --base BUILT_CLONE   also puts the same load, without labels, on the server and the library of that clone
+ *   --base BUILT_CLONE   also puts the same load, without labels and tasks, on the server and the library of that clone
  *   --peer bullmq,bullmq-postgres,restate  also measures these, always without keys and TLS, and on one server
  */
 import { join, resolve } from 'node:path';
@@ -27,6 +28,7 @@ interface Shape {
   readonly seconds: number;
   readonly keys: 'keys' | 'plain';
   readonly labels: 'labels' | 'none';
+  readonly form: 'task' | 'name';
   readonly replicas: number;
   readonly security: 'on' | 'off';
 }
@@ -39,10 +41,10 @@ interface KafkaLog {
 }
 
 function measure(clone: string, shape: Shape, log?: KafkaLog): Promise<AwaitedFigures> {
-  const { concurrency, seconds, keys, labels, replicas, security } = shape;
+  const { concurrency, seconds, keys, labels, form, replicas, security } = shape;
   const script = join(clone, 'bin', 'taskd.cjs');
   const load = (server: string, pids: readonly number[]): Promise<AwaitedFigures> =>
-    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, labels, ...pids]);
+    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, labels, form, ...pids]);
   return inFolder(async (folder) => {
     if (replicas === 3) {
       return withThreeBrokers(
@@ -84,6 +86,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     seconds: Number(args['seconds'] ?? 5),
     keys: args['keys'] === undefined ? 'plain' : 'keys',
     labels: args['labels'] === undefined ? 'none' : 'labels',
+    form: args['tasks'] === undefined ? 'name' : 'task',
     replicas: Number(args['replicas'] ?? 1),
     security: args['tls'] === undefined ? 'off' : 'on',
   };
@@ -98,15 +101,17 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     kafka === undefined ? measure(clone, its) : measureOnKafka(clone, its, kafka);
   const mine = await measureTaskd(root, shape);
   const metrics: Record<string, number> = { ...mine };
-  const compareWith = async (side: string, clone: string): Promise<void> => {
-    const other = await measureTaskd(clone, { ...shape, labels: 'none' });
+  const compareWith = async (side: string, clone: string, change: Partial<Shape>): Promise<void> => {
+    const other = await measureTaskd(clone, { ...shape, ...change });
     Object.assign(metrics, metricsOf(side, other));
     for (const name of ['runsPerSec', 'p50ms', 'cpuUsPerRun'] as const) {
       metrics[`ratios.${side}.${name}`] = mine[name] / other[name];
     }
   };
-  if (shape.labels === 'labels') await compareWith('unlabelled', root);
-  if (args['base'] !== undefined) await compareWith('base', resolve(String(args['base'])));
+  if (shape.labels === 'labels') await compareWith('unlabelled', root, { labels: 'none' });
+  if (shape.form === 'task') await compareWith('byName', root, { form: 'name' });
+  if (args['base'] !== undefined)
+    await compareWith('base', resolve(String(args['base'])), { labels: 'none', form: 'name' });
   for (const name of peers) {
     const argv = [0, 0, shape.concurrency, shape.seconds, 1, 'awaited'];
     const theirs = await measurePeer<AwaitedFigures>(name === 'bullmq' ? 'bullmq-awaited' : name, argv);

@@ -59,7 +59,7 @@ export interface TaskSettings<O = unknown, A = O>
   /** The time limit for one attempt, of each run that has none of its own. Default: no limit. */
   readonly timeoutMs?: number;
   /**
-   * The key of each run. Default: the task's name if it has `concurrency`, `rate`, `share`, `ordered`, or the overlap 'skip'
+   * The key of each run. Keys belong to the app, so tasks with the same key share its order and its limits. Default: the task's name if it has `concurrency`, `rate`, `share`, `ordered`, or the overlap 'skip'
    * or 'cancel-previous', so that these hold for all its runs together.
    */
   readonly key?: Computed<string, O>;
@@ -67,7 +67,10 @@ export interface TaskSettings<O = unknown, A = O>
   readonly labels?: Computed<Labels, O>;
   /** The budgets that each run needs, with its costs. A submit can add more. */
   readonly uses?: Computed<Costs, O>;
-  /** As in `runs.submit`. The task's job doesn't use it. */
+  /**
+   * As in `runs.submit`, but two tasks never share a key: it is stored as `NAME:KEY`, with the task's name. Use that form
+   * in `runs.withKey` and `runs.signal`. A key that you give to a submit is stored as it is. The task's job uses none.
+   */
   readonly idempotencyKey?: Computed<string, O>;
   /** As in `runs.submit`. The task's job doesn't use it. */
   readonly debounce?: Omit<Debounce, 'key'> & { readonly key: Computed<string, O> };
@@ -132,7 +135,8 @@ const { paused: _paused, expectedVersion: _version, set: _set, runAtMs: _at, tra
 export const taskSettingNames: OptionNames<TaskSettings> = ofTasks;
 
 const { processor: _name, arguments: _arguments, argumentsArtifact: _digest, ...ofSubmits } = submissionNames;
-const submitNames: OptionNames<SubmitOptions> = ofSubmits;
+/** @internal */
+export const submitNames: OptionNames<SubmitOptions> = ofSubmits;
 const submitRemedies = { ...submissionRemedies, arguments: 'give the arguments directly after the task' };
 
 /** For each setting that may be a function, a valid value. It stands in for the function in the check of a declaration. */
@@ -149,6 +153,13 @@ export function settingParts(name: string, given: TaskSettings): Omit<TaskParts,
   if (given.key === undefined) {
     if (given.concurrency || given.rate || given.share || given.ordered) job['key'] = name;
     if ('key' in job || 'overlap' in submission) submission['key'] = name;
+  }
+  const { idempotencyKey } = given;
+  const scoped = (key: unknown): unknown => (typeof key === 'string' && key !== '' ? `${name}:${key}` : key);
+  if (idempotencyKey !== undefined) {
+    submission['idempotencyKey'] = isFunction(idempotencyKey)
+      ? (args: unknown) => scoped(idempotencyKey(args))
+      : scoped(idempotencyKey);
   }
   const sample = (setting: string): unknown => samples[setting];
   const hasSchedule = (given.cron ?? given.everyMs ?? given.afterEndMs ?? given.after) !== undefined;
@@ -180,7 +191,8 @@ function computed(settings: Fields, result: (setting: string, compute: (args: un
 function workOf(task: DeclaredTask, settings: Fields, args: unknown, codec?: PayloadCodec): Fields | Promise<Fields> {
   const { processor, isComputed } = partsOf(task);
   const schema = processor['schema'] as StandardSchema | undefined;
-  if (schema === undefined && !isComputed) return { ...settings, arguments: args };
+  // Object spread with a further field is several times slower.
+  if (schema === undefined && !isComputed) return Object.assign({}, settings, { arguments: args });
   const finish = (parsed: unknown, payload: unknown): Fields => {
     const work = computed(settings, (_, compute) => compute(parsed));
     work['arguments'] = payload;
@@ -200,10 +212,13 @@ export function checkTask(given: unknown, what: string, remedy: string): asserts
   if (!isTask(given)) throw invalid(`${what} got ${shown(given)} instead of a task: ${remedy}`);
 }
 
-/** Throws INVALID for an unknown option. `more` has the options that the call adds. @internal */
-export function checkSubmitOptions(options: unknown, what: string, more?: Readonly<Record<string, true>>): void {
-  if (options === undefined) return;
-  checkOptions(options, `the options of ${what}`, more ? { ...submitNames, ...more } : submitNames, submitRemedies);
+/** Throws INVALID for an unknown option. @internal */
+export function checkSubmitOptions(
+  options: unknown,
+  what: string,
+  names: OptionNames<SubmitOptions> = submitNames,
+): void {
+  if (options !== undefined) checkOptions(options, `the options of ${what}`, names, submitRemedies);
 }
 
 /** The submission for one run of a task. Fails with INVALID if the arguments don't match the schema. @internal */
@@ -226,7 +241,7 @@ const isRecord = (value: unknown): value is Fields =>
 function withOptions(work: Fields, options: object): Submission {
   if ((options as SubmitOptions).runAtMs !== undefined) delete work['delayMs'];
   for (const [name, value] of Object.entries(options)) {
-    if (value === undefined) continue;
+    if (value === undefined || name === 'signal') continue;
     const own = work[name];
     const isMerged = (name === 'labels' || name === 'uses' || name === 'retry') && isRecord(own) && isRecord(value);
     if (!isMerged) work[name] = value;

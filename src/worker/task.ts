@@ -122,11 +122,13 @@ const slotsMax = 4_096;
  * `client.run`, `jobs.sync` and `call`. Nothing is stored or connected. Throws INVALID for an invalid option.
  *
  * The types are inferred from `schema` and `run`. Without `run`, append `.returns<Result>()`. Without both, write
- * `task<Arguments, Result>({ app, name })`.
+ * `task<Arguments, Result>({ app, name })`. A task whose `run` declares no type of arguments takes none.
  */
-export function task<O, R, A = O>(options: BatchTaskOptions<O, R, A>): BatchTask<A, Exclude<R, Error>, O>;
-export function task<O, R, A = O>(options: TaskOptions<O, R, A>): WorkerTask<A, R, O>;
-export function task(options: TaskOptions | BatchTaskOptions): DeclaredTask {
+export function task<O = unknown, R = unknown, A = O>(
+  options: BatchTaskOptions<O, R, A>,
+): BatchTask<A, Exclude<R, Error>, O>;
+export function task<O = void, R = unknown, A = O>(options: TaskOptions<O, R, A>): WorkerTask<A, R, O>;
+export function task(options: Pick<TaskOptions, 'app' | 'name'>): DeclaredTask {
   checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);
   const { app, name, ...rest } = options;
   checkName(name, 'the name of a task');

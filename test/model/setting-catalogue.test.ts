@@ -73,8 +73,13 @@ t.test("Python's options are those of the catalogue", async (t) => {
   const snakeName = ({ name }: NamedSetting): string => name.replace(/Ms$/, '').replace(/[A-Z]/g, '_$&').toLowerCase();
   const expected = (...interfaces: NamedSetting['of'][]): object =>
     Object.fromEntries(interfaces.flatMap(settingsOf).map((each) => [snakeName(each), types[each.kind] ?? 'str']));
-  t.same(optionsOf('WorkOptions'), expected('RunPolicy', 'Work', 'Retry'));
-  const { arguments: _, paused, expected_version, ...ofJobs } = optionsOf('JobOptions');
+  t.same({ ...optionsOf('FixedOptions'), ...optionsOf('WorkOptions') }, expected('RunPolicy', 'Work', 'Retry'));
+  const {
+    arguments: _,
+    paused,
+    expected_version,
+    ...ofJobs
+  } = { ...optionsOf('ScheduleOptions'), ...optionsOf('JobOptions') };
   t.same(ofJobs, expected('JobPolicy', 'JobAbout', 'JobDefinition'));
 
   const converted = /^DURATIONS = \(([^)]*)\)/m.exec(source)![1]!.match(/\w+/g)!;

@@ -44,6 +44,8 @@ export async function inferred(client: TaskdClient, outbox: Outbox, database: Da
   await outbox.submit(database, send, { to: 'ada' }, { delayMs: 5 });
   // @ts-expect-error a field is missing
   await client.submit(send, { tenant: 'own' });
+  // @ts-expect-error the options would be taken for arguments
+  await client.submit(digest, { delayMs: 5 });
   // @ts-expect-error the arguments are missing
   await client.submit(send);
   // @ts-expect-error the type comes from run

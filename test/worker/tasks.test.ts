@@ -43,12 +43,67 @@ t.test('a submit has the settings of the task, computed from what the schema ret
   }),
 );
 
+t.test('two tasks never share a declared idempotency key, and none gets the result of the other', (t) =>
+  onStage(async (stage) => {
+    const { client } = stage;
+    const declare = (name: string) => task<number, string>({ app, name, idempotencyKey: String, run: () => name });
+    const [charge, receipt] = [declare('charge'), declare('receipt')];
+    await work(stage, [charge, receipt]);
+    t.same([await client.run(charge, 7), await client.run(receipt, 7)], ['charge', 'receipt']);
+    t.match(await client.runs.withKey(app, 'receipt:7'), { processor: 'receipt' });
+    await client.run(charge, 8, { idempotencyKey: 'shared' });
+    const conflict = { code: ErrorCode.CONFLICT, message: /"receipt" was not run, because run \S+ of "charge"/ };
+    await t.rejects(client.run(receipt, 8, { idempotencyKey: 'shared' }), conflict);
+  }),
+);
+
+t.test("a replay gets its task's present settings, and the items of a map never those of its summary", (t) =>
+  onStage(async (stage) => {
+    const { runs, dead } = stage.client;
+    let calls = 0;
+    const item = task({ app, name: 'item', retry: { attemptsMax: 1 }, run: () => ++calls && fail() });
+    const sum = (timeoutMs: number) =>
+      task({
+        app,
+        name: 'sum',
+        retry: { attemptsMax: 3, delaysMs: [1] },
+        timeoutMs,
+        run: (_, { signal }) => stage.elapse(500).then(() => signal.throwIfAborted()),
+      });
+    const first = await work(stage, [item, sum(100)]);
+    const { id } = await runs.map(app, { processor: 'item', items: [1], summary: 'sum' });
+    t.match(await runs.result(id), { state: 'TIMED_OUT', attempt: 3 });
+    await first.drain();
+    await work(stage, [item, sum(9_000)]);
+    t.match(await runs.result((await dead.replay(id)).id), { state: 'SUCCEEDED', timeoutMs: 9_000 });
+    t.equal(calls, 2);
+  }),
+);
+
+t.test('a cancel during the check of a call starts no child', (t) =>
+  onStage(async (stage) => {
+    const { client } = stage;
+    const schema = z.unknown().refine(() => stage.elapse(3_000).then(() => true));
+    const child = task({ app, name: 'child', schema, run: () => {} });
+    const flow = task({
+      app,
+      name: 'flow',
+      run: (_, { step, call }) => step('a', () => 1).then(() => call('b', child)),
+    });
+    await work(stage, [flow, child]);
+    const { id } = await client.submit(flow);
+    await stage.elapse(1_000);
+    await client.runs.cancel(id);
+    t.match([await client.runs.result(id), await client.runs.list(app)], [{ state: 'CANCELLED' }, { length: 1 }]);
+  }),
+);
+
 t.test('arguments are checked as they will arrive, and nothing is stored', (t) =>
   onStage(async ({ client }) => {
     const remind = task({ app, name: 'remind', schema: z.object({ at: z.date() }) });
     await t.rejects(client.submit(remind, { at: new Date() }), invalid(/^task "remind": .*schema: at: /));
     await t.rejects(client.run(remind, {} as never), invalid(/schema: at: /));
-    const free = task({ app, name: 'free' });
+    const free = task<number>({ app, name: 'free' });
     await t.rejects(client.submit(free, 1, { delay: 5 } as never), invalid(/did you mean delayMs/));
     await t.rejects(client.submit('a' as never, {}), invalid(/use client.runs.submit/));
     t.same(await client.apps.list(), []);

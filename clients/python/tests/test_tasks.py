@@ -128,7 +128,7 @@ def test_settings_of_a_submit_and_of_a_job() -> None:
         arguments={"to": "ops"},
     )
     run = {"processor": "send", "key": "own", "uses": {"smtp": 1}}
-    ann = {**run, "arguments": {"to": "ann"}, "labels": {"to": "ann", "tenant": "own"}, "idempotencyKey": "ann"}
+    ann = {**run, "arguments": {"to": "ann"}, "labels": {"to": "ann", "tenant": "own"}, "idempotencyKey": "send:ann"}
     assert sent_by(lambda client: task.submit("ann")) == {**ann, "delayMs": 5_000}
     assert "idempotencyKey" not in sent_by(lambda client: task.submit("anyone"))
     time, more = datetime(2030, 1, 1, tzinfo=timezone.utc), task.options(labels={"a": "b"}, uses={"gpu": 2})

@@ -1,6 +1,6 @@
 /** Submits the runs of tasks, through `Runs`. */
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { invalid } from '../../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { shareClass } from '../../base/package-copies.js';
 import type { Schedulers } from '../../link/schedulers.js';
@@ -8,8 +8,10 @@ import {
   checkSubmitOptions,
   checkTask,
   type DeclaredTask,
+  partsOf,
   type SubmitOptions,
   submissionOf,
+  submitNames,
 } from '../../model/declared-task.js';
 import type { Submission } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
@@ -30,6 +32,8 @@ export class RunFailed extends Error {
 }
 shareClass('RunFailed', RunFailed);
 
+const abortableNames = { ...submitNames, signal: true } as const;
+
 /** @internal */
 export class TaskRuns {
   readonly #runs: Runs;
@@ -48,19 +52,37 @@ export class TaskRuns {
     try {
       checkTask(task, 'client.submit', 'to submit by name, use client.runs.submit');
       checkSubmitOptions(options, 'client.submit');
-      const submission = submissionOf(task, args, options, this.#codec);
-      return this.#inOrder(submission, (checked) => this.#runs.submit(task.app, checked));
+      return this.#submit(task, args, options);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  async run(task: DeclaredTask, args: unknown, options: SubmitOptions & AbortOptions = {}): Promise<unknown> {
+  #submit(task: DeclaredTask, args: unknown, options: SubmitOptions | undefined): Promise<Submitted> {
+    const submission = submissionOf(task, args, options, this.#codec);
+    return this.#inOrder(submission, (checked) => this.#runs.submit(task.app, checked));
+  }
+
+  async run(task: DeclaredTask, args: unknown, options?: SubmitOptions & AbortOptions): Promise<unknown> {
     checkTask(task, 'client.run', 'to submit by name, use client.runs.submit and client.runs.result');
-    checkSubmitOptions(options, 'client.run', { signal: true });
-    const { signal, ...settings } = options;
-    const { id } = await abortable(signal, () => this.submit(task, args, settings));
+    checkSubmitOptions(options, 'client.run', abortableNames);
+    const signal = options?.signal;
+    const { id, isDuplicate } = await (signal === undefined
+      ? this.#submit(task, args, options)
+      : abortable(signal, () => this.#submit(task, args, options)));
     const run = await this.#runs.result(id, signal && { signal });
+    if (
+      isDuplicate &&
+      run.processor !== task.name &&
+      run.processor !== partsOf(task).submission['summary'] &&
+      run.processor !== options?.summary
+    ) {
+      const problem = `task "${task.name}" was not run, because run ${id} of "${run.processor}" has its idempotency key`;
+      throw new TaskdError(
+        ErrorCode.CONFLICT,
+        `${problem}: put the task's name into the key, or declare the key in the task`,
+      );
+    }
     if (run.state === 'SUCCEEDED') return run.value;
     throw new RunFailed(run);
   }
@@ -71,17 +93,17 @@ export class TaskRuns {
     options: SubmitOptions & AbortOptions = {},
   ): Promise<Outcome[]> {
     checkTask(task, 'client.submitMany', 'to submit by name, use client.runs.submitMany');
-    checkSubmitOptions(options, 'client.submitMany', { signal: true });
+    checkSubmitOptions(options, 'client.submitMany', abortableNames);
     if (!Array.isArray(list))
       throw invalid(`client.submitMany got ${shown(list)}: give an array with the arguments of each run`);
     checkManyRuns(list.length);
-    const { signal, ...settings } = options;
+    const { signal } = options;
     const refusals = new Map<number, Outcome>();
     const refuse = (index: number, reason: unknown): undefined =>
       void refusals.set(index, { status: 'rejected', reason });
     const made = Array.from(list, (args, index) => {
       try {
-        const submission = submissionOf(task, args, settings, this.#codec);
+        const submission = submissionOf(task, args, options, this.#codec);
         return submission instanceof Promise ? submission.catch((error) => refuse(index, error)) : submission;
       } catch (error) {
         return refuse(index, error);

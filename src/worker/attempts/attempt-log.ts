@@ -71,6 +71,11 @@ export class AttemptLog {
     return this.#lines.length === 0 && this.#held === undefined;
   }
 
+  /** The value of the latest progress line. */
+  get progress(): number | undefined {
+    return this.#progress?.progress ?? undefined;
+  }
+
   /** Adds a line. `hasRoom` is false if the worker has no memory for the line, which is then cut. */
   add(line: LogLine, hasRoom = true): void {
     const bytes = lineBytes(line);

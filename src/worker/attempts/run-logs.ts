@@ -95,8 +95,9 @@ export class RunLogs implements LogSink {
   }
 
   /** Call this when an attempt has ended, before its report is sent. */
-  ended({ lines: log, folder }: Attempt): void {
+  ended({ lines: log, folder, report }: Attempt): void {
     if (log === undefined || folder?.isReplaced) return;
+    if (report !== undefined && log.progress !== undefined) report.progress = { done: log.progress };
     const before = log.waitingBytes;
     log.end();
     this.#changed(log, before);

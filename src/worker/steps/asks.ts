@@ -1,6 +1,6 @@
 /** Takes the processor's calls of `step`, `sleep`, `waitFor`, `call` and `patched`, and settles their promises. */
 import { invalid } from '../../base/errors.js';
-import { checkSubmitOptions, type DeclaredTask, isTask, submissionOf } from '../../model/declared-task.js';
+import { checkSubmitOptions, type DeclaredTask, isTask, submissionOf, submitNames } from '../../model/declared-task.js';
 import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
@@ -19,6 +19,8 @@ import { resultsOf, type StepTries } from './step-tries.js';
 import { Verdict } from './verdict.js';
 
 const { StepKind } = taskd;
+
+const taskCallNames = { ...submitNames, cancellable: true } as const;
 
 export class Asks {
   readonly verdict: Verdict<Ask>;
@@ -141,7 +143,7 @@ export class Asks {
   /** The schema is checked only when the call begins, so that a stored call doesn't depend on it. */
   #prepareTaskCall(ask: Ask, task: DeclaredTask, args: unknown, options?: TaskCallOptions): void {
     const { attempt, clock, codec, core, plan, spans } = this.#shared;
-    checkSubmitOptions(options, `call "${ask.name}"`, { cancellable: true });
+    checkSubmitOptions(options, `call "${ask.name}"`, taskCallNames);
     const given = { ...options, ...(task.app !== attempt.app && { app: task.app }) };
     const bytes = encodePayload(args, 'the arguments', codec, task.name);
     const parent = spans?.active;
@@ -155,8 +157,11 @@ export class Asks {
     ask.begin = inPresentContext(() => {
       try {
         const child = submissionOf(task, bytes, given, codec) as ChildRun | Promise<ChildRun>;
-        if (child instanceof Promise) child.then(open).catch(fail);
-        else open(child);
+        if (child instanceof Promise) {
+          const { isStopped } = core;
+          const isTooLate = (): boolean => core.isStopped && !isStopped && ask.isCancellable;
+          child.then((checked) => (isTooLate() ? fail(this.#tries.abortReason) : open(checked))).catch(fail);
+        } else open(child);
       } catch (error) {
         fail(error);
       }

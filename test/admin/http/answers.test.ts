@@ -98,7 +98,7 @@ const cases: Record<string, Case> = {
         arguments: Buffer.from('[1]'),
         result: Buffer.from('2'),
       },
-      ...{ dueMs: 1, createdMs: 2, startedMs: 3, endedMs: 4 },
+      ...{ dueMs: 1, createdMs: 2, startedMs: 3, endedMs: 4, progress: 0.5 },
       links: {
         ...{ ...links, fireMs: 5, caller: 6, callerShard: 7, inputs: [{ of: { job: 'load' }, shard: 8, run: 9 }] },
         ...{ labels: [{ name: 'a', value: 'b' }], uses: [{ name: 'tokens', cost: 5 }] },
@@ -107,10 +107,12 @@ const cases: Record<string, Case> = {
     json: {
       ...run,
       ...{ id: '3:4', replayOf: '3:5', state: 'DEAD', worker: 'w', arguments: [1], result: 2 },
-      ...{ due: iso(1), created: iso(2), started: iso(3), ended: iso(4) },
+      ...{ due: iso(1), created: iso(2), started: iso(3), ended: iso(4), progress: 0.5 },
       ...{ ...links, fire: iso(5), caller: '7:6', after: { load: '8:9' }, labels: { a: 'b' }, uses: { tokens: 5 } },
     },
     lacks: [
+      // An erased run has none. test/client/jobs/run-settings.test.ts has each of them.
+      'settings',
       'part',
       'argumentsBase64',
       'argumentsArtifact',

@@ -139,3 +139,25 @@ t.test('under the rules of release 0.3.0, what the scheduler would ignore is ref
     { release: uncheckedRelease },
   ),
 );
+
+t.test('a correction reaches a dead child also through a later replay, and if it has only labels', (t) =>
+  onStage(async ({ client, worker, outage }) => {
+    const { runs, dead } = client;
+    let isBroken = false;
+    await worker({
+      check: (given, { labels }) => `${check(given)} ${labels['tenant'] === 'right' ? 'right' : check('bad')}`,
+      flow: (given, { call }: TaskContext) =>
+        isBroken ? check('bad') : call('child', { processor: 'check', arguments: given }),
+    });
+    const replayed = async (id: string, options = {}) => runs.result((await dead.replay(id, options)).id);
+    const labels = { tenant: 'right' };
+    const first = await ended(client, { processor: 'flow', labels });
+    isBroken = true;
+    const second = await replayed(first, { arguments: 'good' });
+    isBroken = false;
+    await outage(100);
+    t.match(await replayed(second.id), { value: 'good right' });
+    const unlabelled = await ended(client, { processor: 'flow', arguments: 'good', labels: { tenant: 'wrong' } });
+    t.match(await replayed(unlabelled, { labels }), { value: 'good right' });
+  }),
+);

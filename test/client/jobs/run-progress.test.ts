@@ -55,3 +55,19 @@ t.test('a run that ends in a flood has its last progress, and a watcher never se
     t.notOk('progress' in (await ended('plain')));
   }),
 );
+
+t.test('a run that ends while its worker has no session keeps its last progress', (t) =>
+  onStage(async ({ client: { runs }, worker, elapse, outage }) => {
+    await worker({
+      async work(_: unknown, { progress }: ProcessorContext) {
+        progress(0.1);
+        await elapse(1_500);
+        progress(1);
+      },
+    });
+    const { id } = await runs.submit(app, { processor: 'work' });
+    await elapse(1_000);
+    await outage(1_000);
+    t.match(await runs.result(id), { state: 'SUCCEEDED', progress: 1 });
+  }),
+);

@@ -102,10 +102,10 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   t.strictSame(notRead('RunLeased', read('RunLeased', readLeased, leased), leased), []);
   t.strictSame(
     notRead('RunReport', read('RunReport', readReport, report), { ...report, resultArtifact: report.artifact }),
-    ['unfit', 'delayByRule', 'errorCopy', 'awaitedStep'],
-    'replay ignores these, but for the last, which it decodes',
+    ['unfit', 'delayByRule', 'errorCopy', 'awaitedStep', 'progress'],
+    'replay ignores these, but for the last two, which it decodes',
   );
-  t.match(report.awaitedStep, sample('AwaitedStep'));
+  t.match([report.awaitedStep, report.progress], [sample('AwaitedStep'), sample('RunProgress')]);
 });
 
 t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {

@@ -31,7 +31,7 @@ class TaskSettings(FixedOptions, ScheduleOptions, total=False):
     labels: Mapping[str, str] | Callable[..., Mapping[str, str] | None] | None
     uses: Mapping[str, int] | Callable[..., Mapping[str, int] | None] | None
     idempotency_key: str | Callable[..., str | None] | None
-    """The task's job doesn't use it."""
+    """It is stored as `NAME:KEY`, with the task's name, so that two tasks never share one. The task's job uses none."""
     delay: Duration
     """The task's job doesn't use it."""
 
@@ -189,6 +189,8 @@ class Task(Processor[P, R]):
         values = {
             name: self._signature.compute(each, *bound) if callable(each) else each for name, each in settings.items()
         }
+        if isinstance(key := values.get("idempotency_key"), str) and key:
+            values["idempotency_key"] = f"{self.name}:{key}"
         return {name: each for name, each in values.items() if each is not None}
 
     def _merged(self, defaults: Mapping[str, Any], options: Mapping[str, Any]) -> Any:

@@ -83,6 +83,7 @@ export interface ReportFields {
   redoIfFailed: number[] | undefined;
   throttle: string | undefined;
   awaitedStep: taskd.AwaitedStep | undefined;
+  progress: taskd.RunProgress | undefined;
 }
 
 export const newSubmitFields = (): SubmitFields => ({
@@ -136,6 +137,7 @@ export const newReportFields = (): ReportFields => ({
   redoIfFailed: undefined,
   throttle: undefined,
   awaitedStep: undefined,
+  progress: undefined,
 });
 
 const reader = new FieldReader();
@@ -206,7 +208,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = into.knownEntries = 0;
   into.nonRetryable = into.workerStops = into.isReady = into.unstarted = false;
   into.retryAfterMs = -1;
-  into.redoSteps = into.redoIfFailed = into.throttle = into.awaitedStep = undefined;
+  into.redoSteps = into.redoIfFailed = into.throttle = into.awaitedStep = into.progress = undefined;
   clear(into.result);
   clear(into.error);
   clear(into.traceparent);
@@ -232,6 +234,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x1e2) into.throttle = readText(bytes);
     else if (tag === 0x1e8) into.unstarted = reader.number() !== 0;
     else if (tag === 0x1f2) into.awaitedStep = tryDecode(taskd.AwaitedStep, readBytes(bytes));
+    else if (tag === 0x1fa) into.progress = tryDecode(taskd.RunProgress, readBytes(bytes));
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -348,13 +351,15 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
-    const { throttle, awaitedStep } = report;
-    if ((throttle ?? awaitedStep) == null && report.unstarted !== true && !report.redoIfFailed?.length) return value;
+    const { throttle, awaitedStep, progress } = report;
+    if ((throttle ?? awaitedStep ?? progress) == null && report.unstarted !== true && !report.redoIfFailed?.length)
+      return value;
     const rare = {
       redoIfFailed: report.redoIfFailed?.slice(0, stepsMax) ?? null,
       throttle: throttle?.slice(0, nameLengthMax + keyHashLength) ?? null,
       awaitedStep: awaitedStep != null && isAwaitable(awaitedStep) ? awaitedStep : null,
       unstarted: report.unstarted || null,
+      progress: progress ?? null,
     };
     return Buffer.concat([value, taskd.RunReport.encode(rare).finish()]);
   }

@@ -28,6 +28,14 @@ t.test('a cron job fires on time, with its arguments', (t) => {
   t.end();
 });
 
+t.test("an update by a client that doesn't know sets can't drop a job's set", async (t) => {
+  const { h } = withWorker();
+  const expectedVersion = h.client(encode.put({ jobPolicy: { set: 'web' } }));
+  const update = (knowsRules: number) => h.core.views.verdict(h.client(encode.put({ expectedVersion, knowsRules })));
+  t.match(update(21), { accepted: false, message: /the setting set/ });
+  t.match(update(25), { accepted: true });
+});
+
 t.test('invalid proposals are refused with a reason, and the job stays unchanged', (t) => {
   const { h } = withWorker();
   t.match(h.core.views.verdict(h.client(encode.put({ cron: 'nonsense' }))), {
@@ -44,7 +52,7 @@ t.test('invalid proposals are refused with a reason, and the job stays unchanged
     encode.put({ expectedVersion: 1 }),
   ];
   for (const record of bad) t.notOk(h.core.views.verdict(h.client(record))?.accepted);
-  t.match(h.core.views.job(7, 'j'), { version, refusal: /version 1 was expected/ });
+  t.match(h.core.views.job(7, 'j'), { version, refusal: /1000 attempts/ }, 'a conflict is not remembered');
   t.match(h.core.views.verdict(h.client(encode.put({ name: '' }))), { code: ErrorCode.INVALID });
   t.match(h.core.views.verdict(h.client(encode.pause('nobody'))), { code: ErrorCode.NOT_FOUND });
   t.match(h.core.views.verdict(h.client(encode.resume('nobody'))), { code: ErrorCode.NOT_FOUND });

@@ -1,7 +1,7 @@
 /** Completes a run's retry and timeout from those that a worker has declared for its task. */
 import { attemptsDefault, ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { type RunSpec, runSpec } from '../runs/retry-policy.js';
+import { encodedRetry, FromTask, type RunSpec, runSpec } from '../runs/retry-policy.js';
 
 export interface CompletedSpec extends RunSpec {
   /** The value of `RunLeased.retry`. It is never empty. */
@@ -32,7 +32,11 @@ function completed(own: RunSpec, declared: RunSpec): CompletedSpec | undefined {
   const attemptsMax = own.attemptsMax === attemptsDefault ? declared.attemptsMax : own.attemptsMax;
   const delaysMs = own.delaysMs === ladderDefaultMs ? declared.delaysMs : own.delaysMs;
   const timeoutMs = own.timeoutMs || declared.timeoutMs;
-  if (attemptsMax === own.attemptsMax && delaysMs === own.delaysMs && timeoutMs === own.timeoutMs) return undefined;
-  const policy = { attemptsMax, delaysMs: delaysMs === ladderDefaultMs ? [] : [...delaysMs] };
-  return { attemptsMax, delaysMs, timeoutMs, problem: '', retry: taskd.RetryPolicy.encode(policy).finish() };
+  const taken =
+    (attemptsMax === own.attemptsMax ? 0 : FromTask.ATTEMPTS) |
+    (delaysMs === own.delaysMs ? 0 : FromTask.DELAYS) |
+    (timeoutMs === own.timeoutMs ? 0 : FromTask.TIMEOUT);
+  if (taken === 0) return undefined;
+  const spec = { attemptsMax, delaysMs, timeoutMs, fromTask: own.fromTask | taken, problem: '' };
+  return { ...spec, retry: encodedRetry(spec) };
 }

@@ -5,7 +5,7 @@ import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
 import { isSet, settingBeyond } from '../../../../model/needed-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
-import { replayRulesErasure } from '../../../../model/replay-rules.js';
+import { replayRulesErasure, replayRulesTasks } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -332,7 +332,8 @@ function putProblem(put: taskd.JobPut): string {
 /** An update reads the job and puts it again, so an older client would drop the settings that it doesn't know. */
 function droppedSetting(job: Job, put: taskd.JobPut): string {
   if (!put.expectedVersion) return '';
-  const name = settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesErasure))?.name;
-  if (name === undefined || isSet(Reflect.get(put.policy ?? {}, name))) return '';
+  const lacksSet = put.knowsRules < replayRulesTasks && job.put?.jobPolicy?.set;
+  const name = lacksSet ? 'set' : settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesErasure))?.name;
+  if (name === undefined || isSet(Reflect.get((lacksSet ? put.jobPolicy : put.policy) ?? {}, name))) return '';
   return `the job has the setting ${name}, which this client doesn't know and would remove: use a newer client`;
 }

@@ -158,6 +158,8 @@ export class RunRelations {
     encode: (caller, writer) => taskd.Caller.encode(caller, writer),
     decode: (bytes) => taskd.Caller.decode(bytes),
   });
+  /** The rows of the replays that have a correction, or have inherited one. Each has `originals`. See corrections.ts. */
+  readonly corrected: Set<number> = new Set<number>();
   /** For a replay: see `RunLinks.originals`. */
   readonly originals: Map<number, readonly number[]> = new Map<number, readonly number[]>();
   /** The row of each call's latest run, by `Caller.originRun`. Replay must not read it, because it has ended runs. */
@@ -231,7 +233,7 @@ export class RunRelations {
     this.keys.delete(row);
     if (this.parts.size > 0) this.parts.delete(row);
     if (this.inputs.size > 0) this.inputs.delete(row);
-    if (this.originals.size > 0) this.originals.delete(row);
+    if (this.originals.size > 0 && this.originals.delete(row)) this.corrected.delete(row);
     if (this.callers.size > 0) this.#evictChild(row);
     this.fireMs.delete(row);
   }

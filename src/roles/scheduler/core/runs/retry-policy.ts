@@ -26,6 +26,8 @@ export interface RunSpec {
   readonly delaysMs: readonly number[];
   /** Timeout of one attempt, or 0 if there is none. */
   readonly timeoutMs: number;
+  /** See `RetryPolicy.from_task`. */
+  readonly fromTask: number;
   /** Why the settings are invalid, or empty if they are valid. Runs with invalid settings are refused. */
   readonly problem: string;
 }
@@ -34,7 +36,13 @@ export interface RunSpec {
 export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   const policy = tryDecode(taskd.RetryPolicy, retry);
   if (policy === undefined)
-    return { attemptsMax: 1, delaysMs: ladderDefaultMs, timeoutMs: 0, problem: 'the retry policy is malformed' };
+    return {
+      attemptsMax: 1,
+      delaysMs: ladderDefaultMs,
+      timeoutMs: 0,
+      fromTask: 0,
+      problem: 'the retry policy is malformed',
+    };
   const attempts = policy.attemptsMax === 0 ? attemptsDefault : policy.attemptsMax;
   const delaysMs = policy.delaysMs.length === 0 ? ladderDefaultMs : policy.delaysMs;
   // Avoid Math.max(...delaysMs): an invalid record may have more delays than a function call can take as arguments.
@@ -50,7 +58,31 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
     problem = `the timeout is ${timeoutMs} ms; at most ${timeoutMsMax} (7 days) are allowed`;
   }
   // Don't keep the delays of an invalid policy. Runs with this spec are refused, so its delays are never used.
-  return { attemptsMax: attempts, delaysMs: problem === '' ? delaysMs : ladderDefaultMs, timeoutMs, problem };
+  const { fromTask } = policy;
+  return { attemptsMax: attempts, delaysMs: problem === '' ? delaysMs : ladderDefaultMs, timeoutMs, fromTask, problem };
+}
+
+/** The bits of `RetryPolicy.from_task`. */
+export const FromTask = { ATTEMPTS: 1, DELAYS: 2, TIMEOUT: 4 } as const;
+
+export function encodedRetry({ attemptsMax, delaysMs, fromTask }: Omit<RunSpec, 'timeoutMs' | 'problem'>): Uint8Array {
+  const policy = { attemptsMax, delaysMs: delaysMs === ladderDefaultMs ? [] : [...delaysMs], fromTask };
+  return taskd.RetryPolicy.encode(policy).finish();
+}
+
+/** Returns the arguments of `runSpec` for the settings that a run had before it took those of a task. */
+export function ownSettings({
+  attemptsMax,
+  delaysMs,
+  timeoutMs,
+  fromTask,
+}: RunSpec): [retry: Uint8Array, timeoutMs: number] {
+  const retry = encodedRetry({
+    attemptsMax: fromTask & FromTask.ATTEMPTS ? attemptsDefault : attemptsMax,
+    delaysMs: fromTask & FromTask.DELAYS ? ladderDefaultMs : delaysMs,
+    fromTask: 0,
+  });
+  return [retry, fromTask & FromTask.TIMEOUT ? 0 : timeoutMs];
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   replayRulesBackfills,
   replayRulesErasure,
   replayRulesJobChanges,
+  replayRulesTasks,
   replayRulesTiming,
 } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -27,7 +28,7 @@ import { scopeOf } from './debounces.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { type LabelledPolicy, labelledPolicy } from './policy-labels.js';
-import { retryBytesMax } from './retry-policy.js';
+import { ownSettings, retryBytesMax } from './retry-policy.js';
 import { cancelRivals, skippedFor } from './rivals.js';
 import type { RunMachine } from './run-machine.js';
 import { Flag, Trait } from './run-table.js';
@@ -378,6 +379,7 @@ export class RunCreator {
     if (correction || group !== undefined || this.#state.journals.hasEntries(dead) || relations.originals.has(dead)) {
       addOriginal(this.#state, row, dead, runs.id.get(dead));
     }
+    if (correction || relations.corrected.has(dead)) relations.corrected.add(row);
     if (part !== undefined) {
       part.group.reopen(part);
       relations.start(part, row, id);
@@ -457,6 +459,10 @@ export class RunCreator {
     if (part.argumentsAt >= 0) this.#state.runs.setArgumentsAt(row, part.argumentsAt);
     const former = this.#state.relations.takeFormer(part);
     if (former !== 0) addOriginal(this.#state, row, former, this.#state.runs.id.get(former));
+    if (this.#state.relations.corrected.has(former)) {
+      this.#state.relations.corrected.add(row);
+      this.#state.runs.terms.setLabels(row, this.#state.runs.terms.labelsOf(former));
+    }
     if (former !== 0) handOver(this.#state, this.#machine.children, former, row);
     this.#waiting.startSoon(row, this.#state.runs.due.get(parent));
     return true;
@@ -654,9 +660,8 @@ export class RunCreator {
    * the new run takes over that reference.
    */
   #createLike(model: number, id: number, queue: number, appendMs: number): number {
-    const { runs, specs, jobs, relations } = this.#state;
-    specs.retain(runs.spec.get(model));
-    const row = this.#create(id, queue, runs.spec.get(model), runs.priority.get(model), appendMs);
+    const { runs, jobs, relations } = this.#state;
+    const row = this.#create(id, queue, this.#ownSpec(runs.spec.get(model)), runs.priority.get(model), appendMs);
     if (runs.arguments.get(model) !== 0) runs.setArgumentsAt(row, runs.argumentsAt(model));
     if (runs.job.get(model) !== 0) this.#link(row, jobs.at(runs.job.get(model)));
     runs.terms.inherit(row, model);
@@ -665,6 +670,17 @@ export class RunCreator {
     relations.copy(model, row);
     this.#state.recencies.share(model, row);
     return row;
+  }
+
+  /** Retains and returns `spec` without what it has taken from a task. */
+  #ownSpec(spec: number): number {
+    const { specs, rules } = this.#state;
+    if (specs.at(spec).fromTask === 0 || rules < replayRulesTasks) {
+      specs.retain(spec);
+      return spec;
+    }
+    const [retry, timeoutMs] = ownSettings(specs.at(spec));
+    return specs.intern(retry, 0, retry.length, timeoutMs);
   }
 
   #createPart(parent: number, part: Part, id: number, appendMs: number): number {

@@ -250,6 +250,9 @@ export class RunMachine {
     if (!readReport(record.value ?? noBytes, fields)) return false;
     const row = runs.find(fields.run);
     if (row === 0 || runs.lease.get(row) !== fields.token) return false;
+    if (fields.progress !== undefined && this.#state.rules >= replayRulesTasks && runs.isLive(row)) {
+      this.#state.progress.set(row, fields.progress.done);
+    }
     // The result of an erased run must reach no caller, parent or job.
     const isSuccess = fields.outcome === Outcome.OUTCOME_SUCCEEDED && !runs.isErased(row);
     if (runs.isWaiting(row)) {

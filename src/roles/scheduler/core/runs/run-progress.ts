@@ -24,7 +24,7 @@ export class RunProgress implements Section<taskd.RunProgress.$Properties> {
     for (const { run, attempt, done } of reports as taskd.RunProgress[]) {
       const row = runs.find(run);
       const isCurrent = row !== 0 && runs.isLive(row) && attempt > runs.attempts.get(row);
-      if (isCurrent && done >= 0 && done <= 1) this.#set(row, done);
+      if (isCurrent) this.set(row, done);
     }
   }
 
@@ -42,10 +42,11 @@ export class RunProgress implements Section<taskd.RunProgress.$Properties> {
   }
 
   restore({ run, done }: taskd.RunProgress): void {
-    this.#set(this.#runs.find(run), done);
+    this.set(this.#runs.find(run), done);
   }
 
-  #set(row: number, done: number): void {
+  set(row: number, done: number): void {
+    if (!(done >= 0 && done <= 1)) return;
     this.#isUsed = true;
     this.#done.set(row, done);
   }

@@ -23,9 +23,13 @@ export function inputSection(state: ShardState): Section<taskd.SavedInputs.$Prop
 export function originalSection({ runs, relations }: ShardState): Section<taskd.SavedOriginals.$Properties> {
   return {
     *saved() {
-      for (const [row, originals] of relations.originals) yield { run: runs.id.get(row), originals: [...originals] };
+      for (const [row, originals] of relations.originals)
+        yield { run: runs.id.get(row), originals: [...originals], isCorrected: relations.corrected.has(row) || null };
     },
-    restore: ({ run, originals }: taskd.SavedOriginals) => relations.setOriginals(runs, runs.find(run), originals),
+    restore({ run, originals, isCorrected }: taskd.SavedOriginals) {
+      relations.setOriginals(runs, runs.find(run), originals);
+      if (isCorrected) relations.corrected.add(runs.find(run));
+    },
   };
 }
 

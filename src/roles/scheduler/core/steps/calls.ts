@@ -184,11 +184,9 @@ export class Calls {
     return { originRun: hash.readUIntBE(0, 6), originMs: hash.readUIntBE(6, 6) + 1 };
   }
 
-  /** True if the run is a replay that was given arguments of its own. */
+  /** True if the run is a replay with a correction, its own or that of an earlier replay. */
   isCorrected(run: number): boolean {
-    const { runs } = this.#state;
-    const row = runs.find(run);
-    return runs.hasFlag(row, Flag.IS_REPLAY) && runs.arguments.get(row) !== 0 && runs.argumentsAt(row) === run;
+    return this.#state.relations.corrected.has(this.#state.runs.find(run));
   }
 
   /** Returns the run of this shard that a call with this origin should adopt, if any. Only for the owner's decisions. */
