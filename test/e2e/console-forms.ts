@@ -17,7 +17,7 @@ export async function runShownArguments(t: Test, page: Page, client: TaskdClient
   await client.jobs.update('shown', 'job', { arguments: 'new' });
   await dialog.getByRole('button', { name: 'Run' }).click();
   await shown(page, 'The arguments of the job have changed');
-  t.equal(await dialog.getByRole('textbox').inputValue(), 'new');
+  t.equal(await field(page, 'arguments').inputValue(), 'new');
   await dialog.getByRole('button', { name: 'Run' }).click();
   await page.getByRole('heading', { name: /^\w+ \d+:\d+$/ }).waitFor();
   t.equal((await client.runs.list('shown')).length, 1);

@@ -66,8 +66,8 @@ BUDGET = texts("name concurrency spent waiting")
     [
         (
             lambda client: client.get("1:2"),
-            {**RUN_JSON, "isErased": True},
-            {**RUN, "waits_for": "a worker", "created": day(1), "ended": day(3), "is_erased": True},
+            {**RUN_JSON, "isErased": True, "progress": 0.5},
+            {**RUN, "waits_for": "a worker", "created": day(1), "ended": day(3), "is_erased": True, "progress": 0.5},
         ),
         (lambda client: client.get_job("a", "j"), {**JOB, "nextFire": iso(1)}, {**JOB, "next_fire": day(1)}),
         (
@@ -108,11 +108,13 @@ def test_a_watch_does_without_the_output_of_an_older_server(ask: Ask) -> None:
 
 
 def test_the_fields_of_a_context() -> None:
-    same = texts("job labels attempt")
-    lease: Any = SimpleNamespace(run={**same, "id": "1:2", "fire": iso(1), "deadline": iso(2), "due": iso(3)})
+    same = {**texts("job labels"), "attempt": 2}
+    times = {"fire": iso(1), "deadline": iso(2), "due": iso(3)}
+    lease: Any = SimpleNamespace(run={**same, **times, "id": "1:2", "attemptsMax": 2})
     unused: Any = None
     public = {name: each for name, each in vars(taskd.Context(lease, unused, unused)).items() if name[0] != "_"}
-    assert public == {**same, "raw": lease.run, "run_id": "1:2", "fire": day(1), "deadline": day(2)}
+    renamed = {"raw": lease.run, "run_id": "1:2", "attempts_max": 2, "is_last_attempt": True}
+    assert public == {**same, **renamed, "fire": day(1), "deadline": day(2)}
 
 
 def test_a_result_comes_only_from_a_whole_success(ask: Ask) -> None:
