@@ -106,10 +106,12 @@ export async function askStored(client: TaskdClient): Promise<Record<string, unk
 
 const endOf = ({ id, state, endedMs, workerId }: Run): unknown[] => [id, state, endedMs, workerId];
 
-/** In the releases, a run has no decoded `value`. */
+/** In the releases, a run has no decoded `value` and no `settings`. */
+const releasedFields = ({ value, settings, ...run }: Run): Run => run;
+
 async function wholeRuns(client: TaskdClient, app: string): Promise<Run[]> {
   const runs = await Promise.all((await client.runs.list(app)).map(({ id }) => client.runs.get(id)));
-  return runs.map(({ value: _, ...run }) => run);
+  return runs.map(releasedFields);
 }
 
 /** Each app also has a topic and a consumer group with its name. */
@@ -127,7 +129,7 @@ async function askApp(client: TaskdClient, app: string): Promise<Record<string, 
     parts: await Promise.all(parents.map(({ id }) => all(client.runs.parts(id)))),
     'idempotency key': (await client.runs.withKey(app, 'order-17'))?.id,
     'dead letters': (await client.dead.list(app)).map(({ id }) => id),
-    history: await all(client.runs.history({ app })),
+    history: (await all(client.runs.history({ app }))).map(releasedFields),
     'run logs': await Promise.all(runs.map(async ({ id }) => [id, ...(await all(client.runs.logs(id)))])),
     calendars: await Promise.all(calendars.map(async (name) => [name, await client.calendars.get(app, name)])),
     audit: await client.audit.list({ app }),
