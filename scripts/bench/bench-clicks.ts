@@ -40,7 +40,7 @@ export function actionsOn(page: Page): Record<string, readonly Step[]> {
     runOnce: [
       app,
       button('Run', job),
-      () => dialog.locator('textarea').fill('{"region":"us"}'),
+      () => dialog.locator('textarea[name=arguments]').fill('{"region":"us"}'),
       button('Run', dialog),
       see('"customers"'),
     ],
