@@ -59,8 +59,10 @@ export interface TaskSettings<O = unknown, A = O>
   /** The time limit for one attempt, of each run that has none of its own. Default: no limit. */
   readonly timeoutMs?: number;
   /**
-   * The key of each run. Keys belong to the app, so tasks with the same key share its order and its limits. Default: the task's name if it has `concurrency`, `rate`, `share`, `ordered`, or the overlap 'skip'
-   * or 'cancel-previous', so that these hold for all its runs together.
+   * The key of each run. Keys belong to the app, so tasks with the same key share its order and its limits.
+   *
+   * Default: the task's name if it has `concurrency`, `rate`, `share`, `ordered`, or the overlap 'skip' or
+   * 'cancel-previous', so that these hold for all its runs together.
    */
   readonly key?: Computed<string, O>;
   /** The labels of each run. A submit can add more. */

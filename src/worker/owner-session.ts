@@ -486,7 +486,7 @@ export class OwnerSession {
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
   }
 
-  /** Rules 1 say nothing: a shard has them until it is acquired. */
+  /** Doesn't warn at replay rules 1, because every shard has those until it is acquired. */
   #warnOfDefaults({ rules = 0 }: AppLocation): void {
     const tasks = this.#profile.defaults?.map(({ processor }) => processor) ?? [];
     if (tasks.length === 0 || rules <= 1 || rules >= replayRulesTasks) return;

@@ -64,11 +64,14 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Like `client.submit` or `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits. Needs no taskd
-   * server. Rejects with INVALID or TOO_LARGE before it uses the transaction; the driver's errors pass through.
+   * Like `client.submit` or `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits.
+   * Needs no taskd server. Rejects with INVALID or TOO_LARGE before it uses the transaction; the driver's errors pass
+   * through.
    *
-   * The rows of one transaction and app are submitted in the order of these calls, if you await each. `delayMs` and `startWithinMs` count
-   * from this call. The run has no id yet: to find it later, give it an `idempotencyKey` and call
+   * The rows of one transaction and app are submitted in the order of these calls, if you await each. `delayMs` and
+   * `startWithinMs` count from this call.
+   *
+   * The run has no id yet: to find it later, give it an `idempotencyKey` and call
    * `runs.withKey`.
    */
   submit<A>(transaction: Database, task: DeclaredTask<A>, ...rest: TaskArguments<A, SubmitOptions>): Promise<void>;

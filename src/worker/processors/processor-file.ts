@@ -46,7 +46,10 @@ export function checkFileProcessor(name: string, given: FileProcessor): string {
   }
 }
 
-/** Imports the processor from `url`. Uses an exported task with this `name`, the export called `name`, or else the default export. */
+/**
+ * Imports the processor from `url`. Uses an exported task with this `name`, the export called `name`, or else the default
+ * export.
+ */
 export async function loadProcessor(url: string, name: string): Promise<Processor> {
   const exported = (await import(url)) as Record<string, unknown>;
   const byDefault = exported['default'] as Record<string, unknown> | undefined;

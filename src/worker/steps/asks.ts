@@ -41,7 +41,10 @@ export class Asks {
     this.verdict = new Verdict(shared.core);
   }
 
-  /** `given` and `options` are the second and third argument of the function `kind`. For a task, `options` lists the rest. */
+  /**
+   * `given` and `options` are the second and third argument of the function `kind`. In a call of a task, `given` is the
+   * task, and `options` is a pair: the child's arguments, and the call's options.
+   */
   add(kind: SlotKind, name: string, given: unknown, options: unknown): Promise<unknown> {
     const ask: Ask = new Ask(kind, name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
     try {

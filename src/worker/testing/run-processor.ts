@@ -117,8 +117,8 @@ type AnyProcessor<A, R, O> =
  *
  * Steps and batches with `uses` never wait: each budget exists and has room.
  *
- * For a `BatchProcessor` or a task with `batch`, pass the items of one batch as a list. You get a list with the outcome of each. Their runs
- * have consecutive ids, and share the other options.
+ * For a `BatchProcessor` or a task with `batch`, pass the items of one batch as a list. You get a list with the
+ * outcome of each. Their runs have consecutive ids, and share the other options.
  *
  * A task gives the options its app, name, key, labels, attempts and timeout. It runs in this thread, whatever its `runIn`.
  */
