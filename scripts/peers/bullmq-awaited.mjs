@@ -2,10 +2,10 @@
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-figures.js';
-import { dial, freePort, inFlight, peer, seconds, start } from './peer.mjs';
+import { dial, freePort, inFlight, peer, seconds, start, words } from './peer.mjs';
 
 const name = 'bench';
-const hasIds = process.argv.at(-1) === 'options';
+const hasIds = words.includes('options');
 
 await peer(async (folder, keep) => {
   const port = await freePort();

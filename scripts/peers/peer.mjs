@@ -17,6 +17,8 @@ import { join } from 'node:path';
 export class Unavailable extends Error {}
 
 export const [size, batch, inFlight, seconds, replicas] = process.argv.slice(2).map(Number);
+/** Further arguments, which depend on the benchmark. */
+export const words = process.argv.slice(7);
 
 /** Returns a port that was free a moment ago. */
 export async function freePort() {

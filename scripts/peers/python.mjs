@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { treeCpuUs } from '../../build/scripts/bench/cpu-time.js';
 import { root, startTaskd } from '../../build/scripts/programs.js';
-import { dial, freePort, peer, batch as runs, inFlight as slots, start } from './peer.mjs';
+import { dial, freePort, peer, batch as runs, inFlight as slots, start, words } from './peer.mjs';
 
-const [side, python] = process.argv.slice(7);
+const [side, python] = words;
 
 async function serveTaskd(folder, port, keep) {
   const { program } = await startTaskd(['standalone', '--data', folder, '--port', '0', '--admin-port', String(port)]);

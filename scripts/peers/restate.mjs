@@ -1,5 +1,5 @@
 /**
- * Restate in `bench steps`, or in `bench awaited` if the last argument is `awaited`. It has one node with one partition,
+ * Restate in `bench steps`, or in `bench awaited` if it gets the word `awaited`. It has one node with one partition,
  * which syncs its log. It keeps no journals of ended invocations, because that would halve its rate. The service and
  * the client share this process.
  */
@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-figures.js';
 import { increment, measureSteps } from '../../build/scripts/bench/steps-figures.js';
-import { dial, freePort, inFlight, peer, seconds, start } from './peer.mjs';
+import { dial, freePort, inFlight, peer, seconds, start, words } from './peer.mjs';
 
 // The SDK needs this function, which Node.js 20 lacks.
 Promise.withResolvers ??= () => {
@@ -74,7 +74,7 @@ await peer(async (folder, keep) => {
       await delay(200);
     }
   }
-  if (process.argv.at(-1) === 'awaited') {
+  if (words.includes('awaited')) {
     const load = { inFlight, seconds, serverPids: [server.pid] };
     return measureAwaited(load, (order) => post(ingress, '/bench/receipt', order));
   }
