@@ -1,8 +1,6 @@
 import type { MutantList } from './mutant.js';
 
 const decider = 'roles/scheduler/core/decider.js';
-/** Seeds rarely reach the situations that these tests build. */
-const byTests = { simulation: 'deadlines-tests', seeds: 1 };
 
 /** The rules that keep an attempt from starting after its deadline. */
 export const deadlineMutants: MutantList = {
@@ -20,20 +18,27 @@ export const deadlineMutants: MutantList = {
       ],
     },
     {
-      name: 'a run expires if its attempt fails after the deadline',
-      ...byTests,
-      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.#state.deadlines.leaseEnded(row);', '']],
-    },
-    {
-      name: 'a submit that is read late gets no extra time',
-      ...byTests,
-      edits: [['roles/scheduler/core/runs/start-deadlines.js', 'timers.isTentative.set(row, 1);', ';']],
-    },
-    {
       name: 'a new owner counts the time that has passed',
       edits: [
         ['roles/scheduler/core/runs/start-deadlines.js', 'Math.max(0, sinceMs - appendMs)', '(sinceMs - appendMs)'],
       ],
+    },
+  ],
+};
+
+/** Seeds rarely fail an attempt after its deadline, or read a submit late. */
+export const rareDeadlineMutants: MutantList = {
+  subject: 'deadlines',
+  simulation: 'deadlines-tests',
+  seeds: 1,
+  mutants: [
+    {
+      name: 'a run expires if its attempt fails after the deadline',
+      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.#state.deadlines.leaseEnded(row);', '']],
+    },
+    {
+      name: 'a submit that is read late gets no extra time',
+      edits: [['roles/scheduler/core/runs/start-deadlines.js', 'timers.isTentative.set(row, 1);', ';']],
     },
   ],
 };

@@ -8,8 +8,6 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** Why removing this rule alone causes no harm. Without this, a seed must detect the removal. */
   readonly coveredBy?: string;
-  /** Overrides the simulation of the list. */
-  readonly simulation?: string;
   /** Overrides the number of seeds of the list. */
   readonly seeds?: number;
 }

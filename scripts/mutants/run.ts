@@ -30,7 +30,7 @@ import {
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, silenceMutants, slowReleaseMutants } from './consume.js';
-import { deadlineMutants } from './deadlines.js';
+import { deadlineMutants, rareDeadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
 import { detachedMutants } from './detached.js';
@@ -94,6 +94,7 @@ const lists: readonly MutantList[] = [
   pauseMutants,
   debounceMutants,
   deadlineMutants,
+  rareDeadlineMutants,
   orderMutants,
   budgetMutants,
   savedBudgetMutants,
@@ -145,7 +146,7 @@ function chosenMutants(): readonly Listed[] {
     mutants.map((mutant) => ({
       ...mutant,
       name: `${subject}: ${mutant.name}`,
-      simulation: mutant.simulation ?? simulation,
+      simulation,
       seeds: Number(values.seeds ?? mutant.seeds ?? seeds),
     })),
   );
