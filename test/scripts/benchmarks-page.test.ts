@@ -1,7 +1,10 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { BenchResult } from '../../scripts/bench/bench.js';
 import { renewedPage } from '../../scripts/bench/benchmarks-page.js';
 import { advantages, sections } from '../../scripts/bench/benchmarks-sections.js';
 import { medianOfRounds } from '../../scripts/bench/rounds.js';
+import { root } from '../../scripts/programs.js';
 import t from '../support/tap.js';
 
 function renewed(page: string, title: string, metrics: BenchResult['metrics']): string {
@@ -40,6 +43,15 @@ t.test('renewing a section keeps the others, in their order', async (t) => {
   const both = renewed(renewed('', 'Bulk', bulk), 'Awaited runs', { runsPerSec: 8_000 });
   t.same(both.match(/^## .*/gm), ['## Awaited runs', '## Bulk']);
   t.equal(renewed(both, 'Awaited runs', { runsPerSec: 9_000 }), both.replace('8,000', '9,000'));
+});
+
+t.test('the page in the manual has every section, and a figure for every side', async (t) => {
+  const page = readFileSync(join(root, 'docs', 'internals', 'benchmarks.md'), 'utf8');
+  t.same(
+    page.match(/(?<=^## ).*/gm),
+    sections.map(({ title }) => title),
+  );
+  t.same(page.match(/^.*not measured/gm), null);
 });
 
 t.test('rounds give the median of each metric', async (t) => {
