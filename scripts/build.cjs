@@ -113,14 +113,14 @@ async function build(folders) {
   const state = new State();
 
   const protos = filesIn('proto').filter((path) => path.endsWith('.proto'));
-  const generator = ['scripts/build-messages.cjs', 'node_modules/protobufjs-cli/package.json'];
+  const generator = ['scripts/build-steps/messages.cjs', 'node_modules/protobufjs-cli/package.json'];
   const messages = hash([...protos, ...generator], GENERATED);
   if (!existsSync(GENERATED)) state.forget(['messages']);
-  await state.update({ messages }, () => require('./build-messages.cjs').buildMessages(protos, GENERATED));
+  await state.update({ messages }, () => require('./build-steps/messages.cjs').buildMessages(protos, GENERATED));
 
-  const settings = hash([CATALOGUE, 'scripts/build-settings.cjs']);
+  const settings = hash([CATALOGUE, 'scripts/build-steps/settings.cjs']);
   if (!existsSync(SETTING_TYPES)) state.forget(['settings']);
-  await state.update({ settings }, () => require('./build-settings.cjs').buildSettings(CATALOGUE, SETTING_TYPES));
+  await state.update({ settings }, () => require('./build-steps/settings.cjs').buildSettings(CATALOGUE, SETTING_TYPES));
 
   const deleted = state.steps.filter((step) => step.endsWith('.ts') && !existsSync(step));
   deleted.forEach(removeOutput);
@@ -131,19 +131,16 @@ async function build(folders) {
     .filter((path) => /(?<!\.d)\.ts$/.test(path) && !path.startsWith(`${CONSOLE}/`));
   await state.update(Object.fromEntries(sources.map((path) => [path, hash([path], compiler)])), compile);
 
-  const bundlers = ['build-console', 'build-programs', 'build-watchdog', 'publish-types'].map(
-    (name) => `scripts/${name}.cjs`,
-  );
   const bundles = hash(
-    [...filesIn('src'), ...bundlers, 'package.json', 'package-lock.json'],
+    [...filesIn('src'), ...filesIn('scripts/build-steps'), 'package.json', 'package-lock.json'],
     messages + settings + compiler,
   );
   await state.update({ bundles }, async () => {
     const ifChanged = (names, make) => state.update({ watchdogMessages: hash([], messages + names) }, make);
-    await require('./build-watchdog.cjs').buildWatchdog(protos, ifChanged);
-    require('./build-console.cjs').buildConsole(CONSOLE);
-    require('./publish-types.cjs').publishTypes();
-    await Promise.all(['taskd', 'taskctl'].map(require('./build-programs.cjs').buildProgram));
+    await require('./build-steps/watchdog.cjs').buildWatchdog(protos, ifChanged);
+    require('./build-steps/console.cjs').buildConsole(CONSOLE);
+    require('./build-steps/publish-types.cjs').publishTypes();
+    await Promise.all(['taskd', 'taskctl'].map(require('./build-steps/programs.cjs').buildProgram));
   });
 }
 

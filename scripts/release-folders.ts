@@ -38,7 +38,7 @@ import {
 import { answering, serviceApps } from '../test/support/released-services.js';
 import { executeOverHttp, partnerOf, type StepWork, taskApps, taskFlows } from '../test/support/released-tasks.js';
 import { waitingApps, waitingProcessors } from '../test/support/released-waits.js';
-import { until } from './until.js';
+import { until } from './support/until.js';
 
 const DAY_MS = 86_400_000;
 const WEEK_MS = 7 * DAY_MS;

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Page } from 'playwright-core';
 import type { TaskdClient } from '../src/client/client.js';
-import { browserMissing, startBrowser } from './browser.js';
-import { root } from './programs.js';
-import { submitOrder, withSampleApps } from './sample-apps.js';
+import { browserMissing, startBrowser } from './support/browser.js';
+import { root } from './support/programs.js';
+import { submitOrder, withSampleApps } from './support/sample-apps.js';
 
 const light = { viewport: { width: 1200, height: 720 }, locale: 'en-US', timezoneId: 'Europe/Berlin' };
 const looks = {

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, startTaskd } from './programs.js';
+import { freePort, Program, startTaskd } from './support/programs.js';
 
 const project = mkdtempSync(join(tmpdir(), 'taskd-install-'));
 const programs: Program[] = [];

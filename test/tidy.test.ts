@@ -1,7 +1,7 @@
 /** Checks rules for the tree that the linters don't know. It reads the TypeScript files, not the build. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { root } from '../scripts/programs.js';
+import { root } from '../scripts/support/programs.js';
 import t from './support/tap.js';
 
 interface Source {

@@ -8,7 +8,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { renewedPage } from './benchmarks-page.js';
 import { roundsOf, type Section, sections } from './benchmarks-sections.js';

@@ -14,7 +14,7 @@ import { artifactsTopic } from '../../src/roles/broker/artifacts/artifact-servic
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import { BrokerNode } from '../../test/support/broker-node.js';
-import { root, startTaskd } from '../programs.js';
+import { root, startTaskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 
 const asked = 10_000;

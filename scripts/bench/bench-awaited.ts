@@ -16,8 +16,8 @@
  *   --peer bullmq,bullmq-postgres,restate  also measures these, always without keys and TLS, and on one server
  */
 import { join, resolve } from 'node:path';
-import { LocalKafka } from '../kafka/local-kafka.js';
-import { root, startTaskd } from '../programs.js';
+import { LocalKafka } from '../e2e/kafka/local-kafka.js';
+import { root, startTaskd } from '../support/programs.js';
 import type { AwaitedFigures } from './awaited-figures.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { type KafkaSide, kafkaSideOf, warmUpConcurrency } from './kafka-side.js';

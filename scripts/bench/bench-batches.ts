@@ -6,7 +6,7 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import { type Processors, Worker } from '../../src/worker/worker.js';
-import { withServer } from '../temporary-server.js';
+import { withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 
 const callMs = 20;

@@ -8,7 +8,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { condaProgram } from '../cache/conda.js';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import type { BulkFigures } from './bulk-figures.js';
 import { measurePeer, measureSide, metricsOf, peersOf } from './sides.js';

@@ -5,8 +5,8 @@
  */
 import type { Locator, Page } from 'playwright-core';
 import { inEnglish } from '../../src/base/reason-sentences.js';
-import { browserMissing, startBrowser } from '../browser.js';
-import { withSampleApps } from '../sample-apps.js';
+import { browserMissing, startBrowser } from '../support/browser.js';
+import { withSampleApps } from '../support/sample-apps.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 
 /** An element to click, or a step without a click. */

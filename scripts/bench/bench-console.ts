@@ -14,8 +14,8 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as elapse } from 'node:timers/promises';
 import { Worker } from '../../src/worker/worker.js';
-import { browserMissing, startBrowser } from '../browser.js';
-import { withServer } from '../temporary-server.js';
+import { browserMissing, startBrowser } from '../support/browser.js';
+import { withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { measureBacklog } from './console-backlog.js';
 import { measureFailures } from './console-failures.js';

@@ -17,7 +17,7 @@ import { setTimeout as elapse } from 'node:timers/promises';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
-import { startTaskd, type Taskd } from '../programs.js';
+import { startTaskd, type Taskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 
 const app = 'endurance';

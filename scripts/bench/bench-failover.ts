@@ -10,7 +10,7 @@
  */
 import { loadavg } from 'node:os';
 import { Fleet, wrongs } from '../fleet/fleet.js';
-import { NameServers } from '../name-servers.js';
+import { NameServers } from '../support/name-servers.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { sleep } from './closed-loop.js';
 import { schedulerFailover } from './scheduler-failover.js';

@@ -18,7 +18,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { jobsTopicName } from '../../src/model/system-topics.js';
 import { Worker } from '../../src/worker/worker.js';
-import { until } from '../until.js';
+import { until } from '../support/until.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { type Memory, ProbedServers, patienceMs } from './probed-servers.js';
 import { repeat } from './scale-data.js';

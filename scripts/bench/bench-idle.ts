@@ -10,7 +10,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Worker } from '../../src/worker/worker.js';
-import { freePort, Program, root, startTaskd, type Taskd } from '../programs.js';
+import { freePort, Program, root, startTaskd, type Taskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { sleep } from './closed-loop.js';
 import { idlePartitions } from './idle-partitions.js';

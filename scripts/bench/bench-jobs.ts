@@ -16,8 +16,8 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { join, resolve as resolvePath } from 'node:path';
-import { LocalKafka } from '../kafka/local-kafka.js';
-import { freePort, isListening, Program, root, startTaskd } from '../programs.js';
+import { LocalKafka } from '../e2e/kafka/local-kafka.js';
+import { freePort, isListening, Program, root, startTaskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { kafkaSideOf, warmUpConcurrency } from './kafka-side.js';
 import { figuresOf, inFolder } from './load-program.js';

@@ -6,7 +6,7 @@
  *   --rounds N    default 31
  */
 import { type RunContext, Worker } from '../../src/worker/worker.js';
-import { withServer } from '../temporary-server.js';
+import { withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { percentile, steadyLoad } from './steady-load.js';
 

@@ -19,7 +19,7 @@ import { parseAddress } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { batchBody } from '../../src/storage/batch/body.js';
 import { readRecords } from '../../src/storage/batch/record.js';
-import { startTaskd } from '../programs.js';
+import { startTaskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 
 const gib = 1024 ** 3;

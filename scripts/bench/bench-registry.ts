@@ -15,7 +15,7 @@ import { spawnSync } from 'node:child_process';
 import { loadavg } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { NameServers } from '../name-servers.js';
+import { NameServers } from '../support/name-servers.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { LoadProcess } from './load-process.js';
 import { healTimes } from './registry-heal.js';

@@ -8,7 +8,7 @@
  */
 import { type Labels, TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
-import { startTaskd } from '../programs.js';
+import { startTaskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { inFolder } from './load-program.js';
 

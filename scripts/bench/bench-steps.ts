@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskdClient } from '../../src/client/client.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
-import { startTaskd, type Taskd } from '../programs.js';
+import { startTaskd, type Taskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { sleep } from './closed-loop.js';
 import { measurePeer, metricsOf, peersOf } from './sides.js';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { TaskdClient } from '../../src/client/client.js';
 import { startTestServer } from '../../src/worker/testing.js';
 import { type RunContext, Worker } from '../../src/worker/worker.js';
-import { startTaskd } from '../programs.js';
+import { startTaskd } from '../support/programs.js';
 import type { BenchResult } from './bench.js';
 
 const hourMs = 3_600_000;

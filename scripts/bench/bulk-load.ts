@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { TaskdClient } from '../../src/client/client.js';
 import { manyRunsMax } from '../../src/client/jobs/submit-many.js';
 import { Worker } from '../../src/worker/worker.js';
-import { startTaskd } from '../programs.js';
+import { startTaskd } from '../support/programs.js';
 import { type Item, measureBulk } from './bulk-figures.js';
 
 const runs = Number(process.argv[2]);

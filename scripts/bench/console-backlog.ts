@@ -1,9 +1,9 @@
 /** `bench console --backlog`: what it costs to count a large backlog by tenant, and to keep a console open on it. */
 import { join } from 'node:path';
 import type { TaskdClient } from '../../src/client/client.js';
-import { startBrowser } from '../browser.js';
-import { root } from '../programs.js';
-import { withServer } from '../temporary-server.js';
+import { startBrowser } from '../support/browser.js';
+import { root } from '../support/programs.js';
+import { withServer } from '../support/temporary-server.js';
 import type { AwaitedFigures } from './awaited-figures.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { figuresOf } from './load-program.js';

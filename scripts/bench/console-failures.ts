@@ -4,7 +4,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { deadLettersMax } from '../../src/roles/scheduler/core/runs/dead-letters.js';
 import { serverDefaults } from '../../src/server/server-defaults.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
-import { type TemporaryServer, withServer } from '../temporary-server.js';
+import { type TemporaryServer, withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { percentile } from './steady-load.js';
 

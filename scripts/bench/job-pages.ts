@@ -1,7 +1,7 @@
 /** Measures how long the data of the console's pages of jobs takes to arrive. Half of the jobs are in one app. */
 import { setTimeout as elapse } from 'node:timers/promises';
 import { Worker } from '../../src/worker/worker.js';
-import { withServer } from '../temporary-server.js';
+import { withServer } from '../support/temporary-server.js';
 import { jobApps, largeApp, repeat } from './scale-data.js';
 
 const tries = 7;

@@ -1,6 +1,6 @@
 /** The options `--kafka [N]` and `--warm-up S` of the benchmarks that can keep taskd's log in Kafka. */
 import { settingsFor } from '../../src/server/kafka/topic-rules.js';
-import { kafkaProblem } from '../kafka/local-kafka.js';
+import { kafkaProblem } from '../e2e/kafka/local-kafka.js';
 import type { BenchArguments } from './bench.js';
 
 /** Low, so that Kafka gets many small requests. A JVM compiles code only after thousands of calls. */

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Program } from '../programs.js';
+import { Program } from '../support/programs.js';
 
 /** Runs a load process until it ends, and parses the JSON line that it prints. */
 export async function figuresOf<T>(name: string, script: string, argv: readonly (string | number)[]): Promise<T> {

@@ -7,8 +7,8 @@ import { dial } from '../../src/net/rpc/connection.js';
 import { listApps } from '../../src/net/wire/methods.js';
 import { parseAddress } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { Program, root, type Taskd, whenReady } from '../programs.js';
-import { until } from '../until.js';
+import { Program, root, type Taskd, whenReady } from '../support/programs.js';
+import { until } from '../support/until.js';
 import { locateApp } from './scheduler-failover.js';
 
 export const patienceMs = 900_000;

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { NameServers } from '../name-servers.js';
+import { NameServers } from '../support/name-servers.js';
 import { sleep } from './closed-loop.js';
 import { RegistryProcesses } from './registry-measure.js';
 import { type RegistryShape, sharedUs } from './registry-shape.js';

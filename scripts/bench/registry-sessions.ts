@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { NameServers } from '../name-servers.js';
+import { NameServers } from '../support/name-servers.js';
 import { sleep } from './closed-loop.js';
 import { LoadProcess } from './load-process.js';
 

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import type { BenchResult } from './bench.js';
 
 /** Runs a benchmark in its own process, because it may leave timers and change the environment. */

@@ -16,7 +16,7 @@ import type { taskd } from '../../src/net/wire/generated/messages.js';
 import { resolveApp } from '../../src/net/wire/methods.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { Worker } from '../../src/worker/worker.js';
-import { startTaskd, type Taskd } from '../programs.js';
+import { startTaskd, type Taskd } from '../support/programs.js';
 import type { BenchResult } from './bench.js';
 import { sleep } from './closed-loop.js';
 

@@ -1,7 +1,7 @@
 /** Runs one side of a comparison, taskd or a peer, as a process that starts its own server. */
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import type { BenchArguments } from './bench.js';
 
 /** Restate looks for a new release at each start, so it gets a network that has only loopback. */

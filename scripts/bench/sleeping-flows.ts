@@ -16,7 +16,7 @@ import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import type { TaskLog } from '../../src/storage/state-machine/task-log.js';
 import { type ProcessorContext, Worker } from '../../src/worker/worker.js';
-import { until } from '../until.js';
+import { until } from '../support/until.js';
 import { repeat } from './scale-data.js';
 
 const { RecordType, StepKind } = taskd;

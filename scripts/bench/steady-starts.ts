@@ -4,7 +4,7 @@
  * The speed of a virtual machine's disk and cores changes from one second to the next. So the systems take turns of one
  * second each, and all of them meet the same conditions.
  */
-import type { Program } from '../programs.js';
+import type { Program } from '../support/programs.js';
 import { percentile } from './steady-load.js';
 
 /** Long enough for Node.js to compile the code that runs at this rate. */

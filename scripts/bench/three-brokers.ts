@@ -7,7 +7,7 @@ import { Connections } from '../../src/net/rpc/connections.js';
 import { clusterHealth } from '../../src/net/wire/methods.js';
 import type { Credentials } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { freePort, Program, root, whenReady } from '../programs.js';
+import { freePort, Program, root, whenReady } from '../support/programs.js';
 import { serverOf } from './encrypted-server.js';
 
 export const threeBrokersDurability = 'three replicas: fdatasync on the leader and on a follower before each answer';

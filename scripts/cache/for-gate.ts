@@ -5,7 +5,7 @@
  *   node build/scripts/cache/for-gate.js shared    the programs that several long tests would otherwise install at once
  */
 import { dirname } from 'node:path';
-import { findWeed } from '../kafka/local-store.js';
+import { findWeed } from '../e2e/kafka/local-store.js';
 import { condaProgram, newestVersion } from './conda.js';
 import { python, withDependencies, withPackage } from './python.js';
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { run } from '../package/tools.js';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { cached } from './cached.js';
 
 export const packageFolder: string = join(root, 'clients', 'python');

@@ -1,8 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Hosts, launcherFor } from '../hosts/hosts.js';
-import { kafkaProblem, LocalKafka } from '../kafka/local-kafka.js';
-import { Program, root, runProgram, startTaskd, type Taskd } from '../programs.js';
+import { Hosts, launcherFor } from '../e2e/hosts/hosts.js';
+import { kafkaProblem, LocalKafka } from '../e2e/kafka/local-kafka.js';
+import { Program, root, runProgram, startTaskd, type Taskd } from '../support/programs.js';
 
 /**
  * `hosts`: one process per role, each on its own host, with TLS and tokens. Needs a network namespace, see `Hosts`.

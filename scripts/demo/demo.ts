@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Run } from '../../src/model/run.js';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { beginCheckouts, endCheckouts } from './checkouts.js';
 import { Cluster, type Shape, WorkerFleet } from './cluster.js';
 import { type FileFacts, findFiles, inspectFile, type Totals, totalsOf } from './files.js';

@@ -1,7 +1,7 @@
 /** Makes the package `taskd-client`: the part of the built `taskd` that its four entry points need, at the same paths. */
 import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 
 const { dirname, join } = posix;
 

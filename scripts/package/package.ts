@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
 import { thrownMessage } from '../../src/base/thrown.js';
 import { version } from '../../src/text/version.js';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { chart, client, make, server, taskd, wheel } from './products.js';
 
 const products = new Map(Object.entries({ taskd, client, wheel, server, chart }));

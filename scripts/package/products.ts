@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { freePort, Program, root, startTaskd, type Taskd, whenReady } from '../programs.js';
+import { freePort, Program, root, startTaskd, type Taskd, whenReady } from '../support/programs.js';
 import { writeClientPackage } from './client-package.js';
 import { writeServerWheel } from './server-wheel.js';
 import { installOptions, run } from './tools.js';

@@ -1,7 +1,7 @@
 /** Makes the source of the wheel `taskd-server`: the built programs, and their dependencies from the lock file. */
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { installOptions, run } from './tools.js';
 
 /** The programs start threads and processes from build/src, and the test server is there too. */

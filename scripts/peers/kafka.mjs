@@ -6,7 +6,7 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { fetchJars, kafkaProblem } from '../../build/scripts/kafka/local-kafka.js';
+import { fetchJars, kafkaProblem } from '../../build/scripts/e2e/kafka/local-kafka.js';
 import { batch, dial, freePort, inFlight, output, peer, replicas, seconds, size, start, Unavailable } from './peer.mjs';
 
 const here = join(dirname(fileURLToPath(import.meta.url)), 'kafka');

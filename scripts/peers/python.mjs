@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { treeCpuUs } from '../../build/scripts/bench/cpu-time.js';
-import { root, startTaskd } from '../../build/scripts/programs.js';
+import { root, startTaskd } from '../../build/scripts/support/programs.js';
 import { dial, freePort, peer, batch as runs, inFlight as slots, start, words } from './peer.mjs';
 
 const [side, python] = words;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ErrorCode } from '../../src/base/errors.js';
 import { ExitCode } from '../../src/programs/exit-codes.js';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { code, type Page, page, table } from './markdown.js';
 
 /** The name, the number and the doc comment of each of `codes`, which are defined in `file`. */

@@ -6,7 +6,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { errorsPage } from './errors-page.js';
 import { httpPage } from './http-page.js';
 import { libraryPages } from './library-pages.js';

@@ -1,7 +1,7 @@
 /** The pages for each entry point of the package, from the doc comments in the published type declarations. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 import { clientSubjects } from './client-pages.js';
 import { replacements } from './helper-types.js';
 import { LibrarySections } from './library-sections.js';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { activeHelp } from '../../src/roles/broker/bucket/bucket-artifacts.js';
 import { indexerHelp } from '../../src/server/kafka/own-index.js';
-import { freePort, Program, root } from '../programs.js';
+import { freePort, Program, root } from '../support/programs.js';
 import { code, type Page, page, plain, table } from './markdown.js';
 
 /** Maps the name of a metric to its type and its help. */

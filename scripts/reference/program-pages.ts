@@ -1,7 +1,7 @@
 /** The pages on taskd and taskctl. They show the help that the programs print. */
 import { type ControlWorld, control } from '../../src/programs/taskctl/control.js';
 import { settings } from '../../src/programs/taskd/settings.js';
-import { runProgram } from '../programs.js';
+import { runProgram } from '../support/programs.js';
 import { code, helpBlock, type Page, page, plain, table } from './markdown.js';
 
 export async function taskdPage(): Promise<Page> {

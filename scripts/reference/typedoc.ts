@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { root } from '../programs.js';
+import { root } from '../support/programs.js';
 
 const cwd = join(root, 'scripts', 'tools');
 

@@ -1,4 +1,4 @@
-import { freePort } from '../../scripts/programs.js';
+import { freePort } from '../../scripts/support/programs.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';

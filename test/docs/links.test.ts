@@ -2,8 +2,8 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { root } from '../../scripts/programs.js';
 import { anchorOf, proseOf } from '../../scripts/reference/markdown.js';
+import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');

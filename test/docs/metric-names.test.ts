@@ -1,7 +1,7 @@
 /** Checks all metrics against Prometheus's conventions for names, which include the rules of `promtool check metrics`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 const wrongWord =

@@ -5,7 +5,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, whenReady } from '../../scripts/programs.js';
+import { freePort, Program, root, whenReady } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');

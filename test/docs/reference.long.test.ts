@@ -2,8 +2,8 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Program, root } from '../../scripts/programs.js';
 import { installTypeDoc } from '../../scripts/reference/typedoc.js';
+import { Program, root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 const reference = join(root, 'docs', 'reference');

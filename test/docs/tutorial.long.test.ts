@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { freePort, Program, root } from '../../scripts/programs.js';
+import { freePort, Program, root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';
 

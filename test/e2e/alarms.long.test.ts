@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runProgram, startTaskd } from '../../scripts/programs.js';
+import { runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { FileOutlet } from '../../src/admin/alarms/file-outlet.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

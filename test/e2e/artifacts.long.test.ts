@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

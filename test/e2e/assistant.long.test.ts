@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Program, root } from '../../scripts/programs.js';
+import { Program, root } from '../../scripts/support/programs.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '../../scripts/programs.js';
+import { freePort } from '../../scripts/support/programs.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';

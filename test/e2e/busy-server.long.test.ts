@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
-import { runProgram } from '../../scripts/programs.js';
+import { runProgram } from '../../scripts/support/programs.js';
 import { startTestServer } from '../../src/embedded/test-server.js';
 import t from '../support/tap.js';
 

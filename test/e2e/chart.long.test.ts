@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
 import { condaProgram } from '../../scripts/cache/conda.js';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 

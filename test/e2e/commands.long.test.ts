@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { processesWith, startCommandWorker } from '../../scripts/command-worker.js';
-import { runProgram, startTaskd } from '../../scripts/programs.js';
+import { processesWith, startCommandWorker } from '../../scripts/support/command-worker.js';
+import { runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';

@@ -1,5 +1,5 @@
 import { availableParallelism } from 'node:os';
-import { startTaskd } from '../../scripts/programs.js';
+import { startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';

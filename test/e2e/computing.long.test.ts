@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Program, root, startTaskd, type Taskd } from '../../scripts/programs.js';
+import { Program, root, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import t from '../support/tap.js';
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { inParallel } from '../../src/base/in-parallel.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

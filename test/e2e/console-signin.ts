@@ -1,7 +1,7 @@
 /** Signs in to the console by a link and at a provider. Uses a cluster of its own, which it restarts. */
 import { readFileSync } from 'node:fs';
 import type { Browser, Page } from 'playwright-core';
-import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { openProvider } from '../support/oidc-provider.js';
 import type { Test } from '../support/tap.js';
 

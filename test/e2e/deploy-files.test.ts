@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
-import { manifests, withHeader } from '../../scripts/deploy/manifests.js';
-import { root } from '../../scripts/programs.js';
+import { manifests, withHeader } from '../../scripts/e2e/deploy/manifests.js';
+import { root } from '../../scripts/support/programs.js';
 import { AdminServer } from '../../src/admin/admin-server.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { settings } from '../../src/programs/taskd/settings.js';
@@ -60,7 +60,7 @@ t.test('the manifests are made from the present chart', async (t) => {
   for (const name of Object.keys(manifests)) {
     const text = read(`kubernetes/${name}`);
     const output = text.split('\n').slice(2).join('\n');
-    t.ok(text === withHeader(name, output), `${name}; renew it with "node build/scripts/deploy/manifests.js"`);
+    t.ok(text === withHeader(name, output), `${name}; renew it with "node build/scripts/e2e/deploy/manifests.js"`);
   }
 });
 

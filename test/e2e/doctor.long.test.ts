@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import type { Finding } from '../../src/programs/taskd/doctor/report.js';
 import { acceptBacklog } from '../../src/runtime/node/node-net.js';
 import { needs } from '../support/needs.js';

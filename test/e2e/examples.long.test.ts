@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { python } from '../../scripts/cache/python.js';
-import { Program, root, startTaskd, type Taskd } from '../../scripts/programs.js';
+import { Program, root, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { pythonFolder as folder, needsPython, type Ran, runPython } from '../support/python.js';
 import t, { type Test } from '../support/tap.js';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { mavenJars } from '../../scripts/cache/maven.js';
-import { freePort, root, startTaskd } from '../../scripts/programs.js';
+import { freePort, root, startTaskd } from '../../scripts/support/programs.js';
 import { needs } from '../support/needs.js';
 import t, { type Test } from '../support/tap.js';
 

@@ -1,8 +1,8 @@
 /** Uses the admin port from another host, directly and through nginx. https-hosts.ts has the steps. */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { browserMissing } from '../../scripts/browser.js';
-import { Program } from '../../scripts/programs.js';
+import { browserMissing } from '../../scripts/support/browser.js';
+import { Program } from '../../scripts/support/programs.js';
 import { needs } from '../support/needs.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';

@@ -3,9 +3,9 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
-import type { LocalStore } from '../../scripts/kafka/local-store.js';
-import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/programs.js';
+import type { LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
+import type { LocalStore } from '../../scripts/e2e/kafka/local-store.js';
+import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { parseBucketUrl } from '../../src/programs/taskd/kafka/parse-bucket-url.js';
 import { readLabel, writeLabel } from '../../src/roles/broker/bucket/bucket-label.js';

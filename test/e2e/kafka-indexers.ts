@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/programs.js';
+import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger as logger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeConfigsV4, incrementalAlterConfigsV1 } from '@platformatic/kafka';
-import { kafkaClassPath, type LocalKafka } from '../../scripts/kafka/local-kafka.js';
+import { kafkaClassPath, type LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { dial } from '../../src/net/rpc/connection.js';

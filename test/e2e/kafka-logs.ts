@@ -2,7 +2,7 @@
 
 import { cpSync, renameSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
+import type { LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import { ErrorCode, type TaskdError } from '../../src/base/errors.js';
 import { recordBytesMax } from '../../src/base/limits.js';
 import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';

@@ -2,8 +2,8 @@
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalKafka } from '../../scripts/kafka/local-kafka.js';
-import { root, runProgram } from '../../scripts/programs.js';
+import type { LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
+import { root, runProgram } from '../../scripts/support/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';

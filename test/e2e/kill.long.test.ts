@@ -1,4 +1,4 @@
-import { killRounds } from '../../scripts/kill-rounds.js';
+import { killRounds } from '../../scripts/e2e/kill-rounds.js';
 import t from '../support/tap.js';
 
 t.test('a standalone taskd that is killed three times under load loses no acknowledged run', async (t) => {

@@ -1,7 +1,7 @@
 /** Runs the examples of docs/move/bullmq.md against a server. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Program, root, startTaskd, type Taskd } from '../../scripts/programs.js';
+import { Program, root, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
-import { freePort } from '../../scripts/programs.js';
+import { freePort } from '../../scripts/support/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

@@ -2,7 +2,7 @@
 
 import { cpSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { startTaskd } from '../../scripts/programs.js';
+import { startTaskd } from '../../scripts/support/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';

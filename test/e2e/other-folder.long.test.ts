@@ -4,7 +4,7 @@
  */
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { runProgram, startTaskd } from '../../scripts/programs.js';
+import { runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, isTaskdError, TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { cached } from '../../scripts/cache/cached.js';
-import { freePort, root } from '../../scripts/programs.js';
+import { freePort, root } from '../../scripts/support/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Outbox } from '../../src/client/outbox/outbox.js';

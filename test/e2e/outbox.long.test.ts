@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import postgres from 'postgres';
-import { Program, root } from '../../scripts/programs.js';
+import { Program, root } from '../../scripts/support/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';

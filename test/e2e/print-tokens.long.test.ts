@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'taskd-print-tokens-'));

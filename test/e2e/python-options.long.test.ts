@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { pythonCaller } from '../support/options/callers.js';
 import { passOptions } from '../support/options/pass-options.js';
 import { openStage } from '../support/options/stage.js';

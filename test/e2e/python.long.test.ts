@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Program } from '../../scripts/programs.js';
+import { Program } from '../../scripts/support/programs.js';
 import { needs } from '../support/needs.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, root, runProgram } from '../../scripts/programs.js';
+import { freePort, root, runProgram } from '../../scripts/support/programs.js';
 import { runReadmeExample } from '../support/readme-example.js';
 import t from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { promisify } from 'node:util';
-import { runProgram } from '../../scripts/programs.js';
+import { runProgram } from '../../scripts/support/programs.js';
 import { runArgumentsBytesMax } from '../../src/base/limits.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';

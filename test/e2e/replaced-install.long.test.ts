@@ -1,6 +1,6 @@
 import { cpSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, type Program, root, startTaskd } from '../../scripts/programs.js';
+import { freePort, type Program, root, startTaskd } from '../../scripts/support/programs.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 

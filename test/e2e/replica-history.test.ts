@@ -1,6 +1,6 @@
 /** Tests the checker of `npm run e2e -- replicas` with planted faults. */
 
-import { type Append, checkHistory, type Read } from '../../scripts/replicas/history.js';
+import { type Append, checkHistory, type Read } from '../../scripts/e2e/replicas/history.js';
 import t from '../support/tap.js';
 
 function append(value: string, beganMs: number, outcome: Append['outcome'], partition = 0): Append {

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { LocalAdmin } from '../../src/programs/taskctl/local-admin.js';

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
-import { checkHistory } from '../../scripts/replicas/history.js';
-import { Load, partitions } from '../../scripts/replicas/load.js';
+import { checkHistory } from '../../scripts/e2e/replicas/history.js';
+import { Load, partitions } from '../../scripts/e2e/replicas/load.js';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { parseServers } from '../../src/discovery/name-servers.js';

@@ -1,7 +1,7 @@
 /** Real servers with tokens lose their disks. After a restore, all that was connected works with its old string. */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram } from '../../scripts/programs.js';
+import { freePort, Program, root, runProgram } from '../../scripts/support/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';

@@ -1,7 +1,7 @@
 /** Follows examples/shop/README.md in a copy: installs the packed file, runs the shop's tests, and starts it. */
 import { cpSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { Program, root } from '../../scripts/programs.js';
+import { Program, root } from '../../scripts/support/programs.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { npm, pack } from '../support/packed.js';
 import t from '../support/tap.js';

@@ -1,7 +1,7 @@
 /** Durable steps with real servers and workers. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { mayRepeat } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

@@ -11,7 +11,7 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { freePort, root, startTaskd } from '../../scripts/programs.js';
+import { freePort, root, startTaskd } from '../../scripts/support/programs.js';
 import t, { type Test } from '../support/tap.js';
 import { makeProject, typeCheck } from '../support/typescript-project.js';
 

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';

@@ -15,7 +15,15 @@ import {
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, isListening, Program, root, runProgram, startTaskd, type Taskd } from '../../scripts/programs.js';
+import {
+  freePort,
+  isListening,
+  Program,
+  root,
+  runProgram,
+  startTaskd,
+  type Taskd,
+} from '../../scripts/support/programs.js';
 import { TestAuthority } from '../support/certificates.js';
 import t from '../support/tap.js';
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { needsPython, runPython } from '../support/python.js';
 import t from '../support/tap.js';
 

@@ -1,4 +1,4 @@
-import { createProject, tryToolchain } from '../../scripts/toolchains/toolchains.js';
+import { createProject, tryToolchain } from '../../scripts/e2e/toolchains/toolchains.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 

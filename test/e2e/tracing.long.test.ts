@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { startTaskd } from '../../scripts/programs.js';
+import { startTaskd } from '../../scripts/support/programs.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { npm, pack } from '../support/packed.js';
 import t from '../support/tap.js';

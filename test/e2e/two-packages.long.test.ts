@@ -3,7 +3,7 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { writeClientPackage } from '../../scripts/package/client-package.js';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { silentLogger as logger } from '../../src/base/logger.js';
 import * as clientEntry from '../../src/client/client.js';
 import { Examination } from '../../src/client/consumer/examination.js';

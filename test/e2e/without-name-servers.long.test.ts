@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, startTaskd, type Taskd } from '../../scripts/programs.js';
+import { freePort, Program, root, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';

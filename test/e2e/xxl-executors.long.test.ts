@@ -1,11 +1,11 @@
-/** Real executors of XXL-JOB, unchanged, work for taskd through two gateways. scripts/xxl/executors.ts has their handlers. */
+/** Real executors of XXL-JOB, unchanged, work for taskd through two gateways. scripts/e2e/xxl/executors.ts has their handlers. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { runProgram } from '../../scripts/programs.js';
-import { until } from '../../scripts/until.js';
-import type { HandlerRecord } from '../../scripts/xxl/executors.js';
-import { installExecutors } from '../../scripts/xxl/install.js';
-import { withXxlCluster, type XxlCluster } from '../../scripts/xxl/xxl-cluster.js';
+import type { HandlerRecord } from '../../scripts/e2e/xxl/executors.js';
+import { installExecutors } from '../../scripts/e2e/xxl/install.js';
+import { withXxlCluster, type XxlCluster } from '../../scripts/e2e/xxl/xxl-cluster.js';
+import { runProgram } from '../../scripts/support/programs.js';
+import { until } from '../../scripts/support/until.js';
 import t, { type Test } from '../support/tap.js';
 
 type Submission = Parameters<XxlCluster['client']['runs']['submit']>[1];

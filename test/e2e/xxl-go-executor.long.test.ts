@@ -1,7 +1,7 @@
-/** The real Go executor of XXL-JOB works for taskd. scripts/xxl/go/main.go has its handlers. */
+/** The real Go executor of XXL-JOB works for taskd. scripts/e2e/xxl/go/main.go has its handlers. */
 import { spawn } from 'node:child_process';
-import { installGoExecutor } from '../../scripts/xxl/install.js';
-import { withXxlCluster } from '../../scripts/xxl/xxl-cluster.js';
+import { installGoExecutor } from '../../scripts/e2e/xxl/install.js';
+import { withXxlCluster } from '../../scripts/e2e/xxl/xxl-cluster.js';
 import t from '../support/tap.js';
 
 const program = await installGoExecutor();

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { freePort, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { type ServerOptions, startServer } from '../../src/embedded/embedded.js';
 import { runReadmeExample } from '../support/readme-example.js';

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { root, startTaskd } from '../../scripts/programs.js';
+import { root, startTaskd } from '../../scripts/support/programs.js';
 import type { TaskdClient } from '../../src/client/client.js';
 import { type EmbeddedServer, startServer } from '../../src/embedded/embedded.js';
 import type { Worker } from '../../src/worker/worker.js';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { jobPut } from '../../src/model/job-definition.js';
 import { needsOf, rulesFor, settingBeyond } from '../../src/model/needed-rules.js';
 import { replayRulesNewest, replayRulesPolicies, replayRulesTiming } from '../../src/model/replay-rules.js';

@@ -4,7 +4,7 @@ import type { BenchResult } from '../../scripts/bench/bench.js';
 import { renewedPage } from '../../scripts/bench/benchmarks-page.js';
 import { advantages, sections } from '../../scripts/bench/benchmarks-sections.js';
 import { medianOfRounds } from '../../scripts/bench/rounds.js';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 function renewed(page: string, title: string, metrics: BenchResult['metrics']): string {

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { readConfig } from '../../src/programs/taskd/config.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '../../scripts/programs.js';
+import { freePort } from '../../scripts/support/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { Discovery } from '../../src/discovery/discovery.js';

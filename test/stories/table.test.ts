@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 import { checkStories } from './check.js';
 import { nodeKit } from './hosts/node-kit.js';

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import type { Test } from './tap.js';
 
 /** A copy of some files of the repository, in a folder with a space in its name. It shares node_modules. */

@@ -1,7 +1,7 @@
 /** Packs this repository and runs npm in other projects, as a user would. */
 import { readdirSync } from 'node:fs';
 import { run } from '../../scripts/package/tools.js';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 
 export function npm(cwd: string, ...args: string[]): Promise<string> {
   return run(cwd, 'npm', ...args);

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import { freePort } from '../../scripts/programs.js';
+import { freePort } from '../../scripts/support/programs.js';
 import { needs } from './needs.js';
 
 export interface Connection {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { condaProgram } from '../../scripts/cache/conda.js';
 import { packageFolder, python, withPackage } from '../../scripts/cache/python.js';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { needs } from './needs.js';
 import type { Test } from './tap.js';
 

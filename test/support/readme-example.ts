@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Program, root } from '../../scripts/programs.js';
+import { Program, root } from '../../scripts/support/programs.js';
 import type { ServerOptions } from '../../src/embedded/embedded.js';
 import type { Test } from './tap.js';
 

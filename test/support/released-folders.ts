@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
-import { freePort, type Program, root, startTaskd } from '../../scripts/programs.js';
+import { freePort, type Program, root, startTaskd } from '../../scripts/support/programs.js';
 import type { Run, TaskdClient } from '../../src/client/client.js';
 import { asReleased } from './released-reasons.js';
 import { waitingApps } from './released-waits.js';

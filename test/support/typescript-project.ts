@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 
 /**
  * Creates a project in which this package, zod and Node's types are installed. Call `remove` when it is no longer needed.

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 
 interface Entry {

@@ -1,7 +1,7 @@
 /** Checks that the type declarations of the package are complete and don't need protobufjs. */
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
 import { makeProject, typeCheck } from '../support/typescript-project.js';
 

@@ -1,7 +1,7 @@
 /** Retry rules, codecs and processor types in real workers. Threads and processes need a real server and clock. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';

@@ -4,7 +4,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { deserialize, serialize } from 'node:v8';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { root } from '../../scripts/programs.js';
+import { root } from '../../scripts/support/programs.js';
 import type { WorkerPicker } from '../../src/discovery/discovery.js';
 import {
   checkCodec,

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { freePort, isListening, Program, root } from '../../scripts/programs.js';
+import { freePort, isListening, Program, root } from '../../scripts/support/programs.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';

@@ -1,2 +1,2 @@
-/** watch-thread.ts and all that it imports, as one script. scripts/build-watchdog.cjs generates this module. */
+/** watch-thread.ts and all that it imports, as one script. scripts/build-steps/watchdog.cjs generates this module. */
 export declare const threadCode: string;

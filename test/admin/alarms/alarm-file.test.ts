@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { root } from '../../../scripts/programs.js';
+import { root } from '../../../scripts/support/programs.js';
 import { parseAlarmFile } from '../../../src/admin/alarms/alarm-file.js';
 import { FileOutlet } from '../../../src/admin/alarms/file-outlet.js';
 import type { Logger } from '../../../src/base/logger.js';

@@ -1,7 +1,7 @@
 /** Checks that the table of options is complete. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../../scripts/programs.js';
+import { root } from '../../../scripts/support/programs.js';
 import { allSettings, jsonName } from '../../../src/model/setting-catalogue.js';
 import { described } from '../../support/options/description.js';
 import { nested, pathsIn } from '../../support/options/paths.js';

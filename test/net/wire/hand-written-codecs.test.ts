@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import protobufjs from 'protobufjs';
-import { root } from '../../../scripts/programs.js';
+import { root } from '../../../scripts/support/programs.js';
 import { encodeSubmit } from '../../../src/client/jobs/submitter.js';
 import { historyPayloadBytesMax } from '../../../src/model/history-limits.js';
 import type { Range } from '../../../src/net/wire/fields.js';

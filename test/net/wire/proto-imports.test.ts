@@ -1,7 +1,7 @@
 /** protoc resolves a type only in a file and its direct imports. taskd's generator searches all files. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../../scripts/programs.js';
+import { root } from '../../../scripts/support/programs.js';
 import t from '../../support/tap.js';
 
 const captured = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!);

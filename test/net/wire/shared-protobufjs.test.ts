@@ -1,7 +1,7 @@
 /** An application may use the same protobufjs module as taskd. Each case needs a process in which neither is loaded. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { root } from '../../../scripts/programs.js';
+import { root } from '../../../scripts/support/programs.js';
 import t from '../../support/tap.js';
 
 const messages = new URL('../../../src/net/wire/generated/messages.js', import.meta.url).href;

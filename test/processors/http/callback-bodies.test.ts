@@ -1,4 +1,4 @@
-import { freePort } from '../../../scripts/programs.js';
+import { freePort } from '../../../scripts/support/programs.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { Callbacks } from '../../../src/processors/http/callbacks.js';
 import type { DetachedReports } from '../../../src/worker/detached-reports.js';

@@ -1,7 +1,7 @@
 import { on, once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { freePort } from '../../../scripts/programs.js';
+import { freePort } from '../../../scripts/support/programs.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { AllowedHosts, parseHostPattern } from '../../../src/processors/http/allowed-hosts.js';

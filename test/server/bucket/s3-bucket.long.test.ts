@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { LocalStore } from '../../../scripts/kafka/local-store.js';
-import { freePort } from '../../../scripts/programs.js';
+import { LocalStore } from '../../../scripts/e2e/kafka/local-store.js';
+import { freePort } from '../../../scripts/support/programs.js';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { inParallel } from '../../../src/base/in-parallel.js';
 import { parseBucketUrl } from '../../../src/programs/taskd/kafka/parse-bucket-url.js';

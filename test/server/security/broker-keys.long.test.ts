@@ -1,5 +1,5 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
-import { freePort } from '../../../scripts/programs.js';
+import { freePort } from '../../../scripts/support/programs.js';
 import { type AskServer, TokenClient } from '../../../src/admin/operations/token-manager.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';

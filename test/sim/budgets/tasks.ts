@@ -31,7 +31,7 @@ export interface Task {
   /** Grows with each submission, and is the run's result. A child has the negative number of its caller. */
   readonly number: number;
   readonly app: App;
-  /** `task`, `other` and `plain` have the same code. `python` is `pay` in scripts/budgets/paying-worker.py. */
+  /** `task`, `other` and `plain` have the same code. `python` is `pay` in scripts/e2e/budgets/paying-worker.py. */
   readonly processor: 'task' | 'other' | 'plain' | 'batch' | 'talk' | 'pay' | 'python';
   readonly labels?: { readonly tenant: string };
   readonly key?: string;

@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { freePort } from '../../../scripts/programs.js';
+import { freePort } from '../../../scripts/support/programs.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { startTestServer, type TestServer } from '../../../src/worker/testing.js';
 import { poll } from '../../support/poll.js';

@@ -1,5 +1,5 @@
 import * as fs from 'node:fs';
-import { freePort } from '../../../../scripts/programs.js';
+import { freePort } from '../../../../scripts/support/programs.js';
 import { NameServerClient } from '../../../../src/admin/operations/name-servers.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import { defaultNamespace } from '../../../../src/discovery/instance.js';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { root } from '../../../../scripts/programs.js';
+import { root } from '../../../../scripts/support/programs.js';
 import { silentLogger } from '../../../../src/base/logger.js';
 import type { JobDefinition } from '../../../../src/model/job-definition.js';
 import { control } from '../../../../src/programs/taskctl/control.js';

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Arbitrary } from 'fast-check';
-import { root } from '../../../../scripts/programs.js';
+import { root } from '../../../../scripts/support/programs.js';
 import {
   type Crontab,
   type CrontabConversion,

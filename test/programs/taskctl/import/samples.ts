@@ -1,7 +1,7 @@
 /** Exports of other schedulers for the tests of `taskctl import`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../../../../scripts/programs.js';
+import { root } from '../../../../scripts/support/programs.js';
 import type { ImportOptions } from '../../../../src/programs/taskctl/import/draft.js';
 import { fileEntryOf, planImport, type System } from '../../../../src/programs/taskctl/import/plan.js';
 

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, watch, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { root } from '../../../../scripts/programs.js';
+import { root } from '../../../../scripts/support/programs.js';
 import { measureSyncs, readDisk } from '../../../../src/programs/taskd/doctor/disk-probe.js';
 import { takeReadings } from '../../../../src/programs/taskd/doctor/machine.js';
 import {

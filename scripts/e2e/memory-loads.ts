@@ -1,0 +1,142 @@
+/** For each record type that grows the state: a load that makes a server store it. See e2e-memory.ts. */
+import type { TaskdClient } from '../../src/client/client.js';
+import type { GrowingType } from '../../src/model/state-growth.js';
+import { type ProcessorContext, Throttled, type WorkerOptions } from '../../src/worker/worker.js';
+
+export interface Load {
+  /** Sends one round. `app` returns the name of an app that is removed in the end. The worker serves `app()`. */
+  send(client: TaskdClient, round: number, app: (suffix?: number | string) => string): Promise<unknown>;
+  readonly processors?: WorkerOptions['processors'];
+  /** Set if these records alone can't fill a server, or only slowly. Calendars then fill it beside them. */
+  readonly isSmall?: true;
+}
+
+const dayMs = 86_400_000;
+const unique = (): string => crypto.randomUUID();
+const list = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
+const days = list(10_000, (i) => new Date(Date.UTC(2030, 0, 1 + i)).toISOString().slice(0, 10));
+const once = { attemptsMax: 1 };
+
+function valuesOf<T>(outcomes: readonly PromiseSettledResult<T>[]): T[] {
+  return outcomes.map((outcome) => {
+    if (outcome.status === 'rejected') throw outcome.reason;
+    return outcome.value;
+  });
+}
+
+const times = async <T>(count: number, send: (i: number) => Promise<T>): Promise<T[]> =>
+  valuesOf(await Promise.allSettled(list(count, send)));
+
+function submits(count: number, options: () => object = () => ({})): Load['send'] {
+  const run = () => ({ processor: 'p', ...options() });
+  return async ({ runs }, _, app) => valuesOf(await runs.submitMany(app(), list(count, run)));
+}
+
+function fanOut(begin: (context: ProcessorContext, name: string) => Promise<unknown>): Load {
+  const p = (_: unknown, context: ProcessorContext) =>
+    Promise.all(list(1_000, (i) => begin(context, `${context.runId} ${i}`.padEnd(100, '.'))));
+  return { send: submits(300), processors: { p } };
+}
+
+const parts: Load = { send: submits(20, () => ({ parts: 10_000 })) };
+const signalled: string[] = [];
+const failed = new Set<string>();
+
+/** The parent of a dead part is replayed when the part's replay has succeeded. */
+const replays: Load = {
+  isSmall: true,
+  processors: {
+    p(id: string) {
+      if (failed.has(id)) return;
+      failed.add(id);
+      throw new Error('the first try fails');
+    },
+  },
+  async send(client, round, app) {
+    if (round === 0) await submits(100, () => ({ parts: 2, arguments: unique(), retry: once }))(client, round, app);
+    const letter = (await client.dead.list(app())).find(({ part }) => part !== undefined);
+    return letter && client.dead.replay(letter.id);
+  },
+};
+
+export const loads: Record<GrowingType, Load> = {
+  RUN_SUBMIT: {
+    send: submits(20_000, () => ({ key: unique(), concurrency: 1, idempotencyKey: unique(), labels: { a: unique() } })),
+  },
+  JOB_PUT: {
+    // A job that exists can be changed while new ones are refused, so make them small first.
+    async send({ jobs }, round, app) {
+      const put = (i: number, size: number) =>
+        jobs.put(app(), `j${i}`, { processor: 'p', arguments: 'x'.repeat(size) });
+      if (round === 0) await times(2_000, (i) => put(i, 1));
+      await times(100, (i) => put(100 * round + i, 60_000));
+    },
+  },
+  JOB_RUN: {
+    isSmall: true,
+    async send({ jobs }, round, app) {
+      if (round === 0) await times(200, (i) => jobs.put(app(), `j${i}`, { processor: 'p', overlap: 'allow' }));
+      await times(200, (i) => jobs.run(app(), `j${i}`));
+    },
+  },
+  RUN_SCHEDULED: {
+    isSmall: true,
+    send: ({ jobs }, round, app) =>
+      times(200, (i) => jobs.put(app(), `j${round}-${i}`, { processor: 'p', everyMs: 1_000, overlap: 'allow' })),
+  },
+  RUN_REPLAY: replays,
+  PARENT_REPLAY: replays,
+  RUN_SPLIT: parts,
+  RUN_PART: parts,
+  RUN_STEP: fanOut((context, name) => context.waitFor(name, { timeoutMs: dayMs })),
+  CALL_TAKEN: fanOut((context, name) => context.call(name, { app: 'children', processor: 'absent' })),
+  RUN_SIGNAL: {
+    async send({ runs }, round, app) {
+      while (signalled.length < 100) signalled.push((await runs.submit(app(), { processor: 'p' })).id);
+      const text = (i: number): string => `${round} ${i}`.padEnd(250, '.');
+      await times(1_000, (i) => runs.signal(signalled[i % 100]!, text(i), 1, { idempotencyKey: text(i) }));
+    },
+  },
+  RUN_OUTPUT: {
+    isSmall: true,
+    send: submits(2_000, () => ({ retry: { delaysMs: [dayMs] } })),
+    processors: {
+      p: (_: unknown, { emit }: ProcessorContext) => emit(1).then(() => Promise.reject(new Error('later'))),
+    },
+  },
+  RUN_THROTTLE: {
+    isSmall: true,
+    send: submits(2_000, () => ({ key: unique() })),
+    processors: {
+      p: (_: unknown, { step }: ProcessorContext) => step('s', () => Promise.reject(new Throttled(600_000))),
+    },
+  },
+  CALENDAR_PUT: { send: ({ calendars }, round, app) => times(10, (i) => calendars.put(app(round), `c${i}`, days)) },
+  BUDGET_PUT: {
+    isSmall: true,
+    send: ({ budgets }, round, app) => times(100, (i) => budgets.put(app(round), `b${i}`, { concurrency: 1 })),
+  },
+  PAYMENT_MADE: {
+    isSmall: true,
+    async send(client, round, app) {
+      if (round === 0) await client.budgets.put(app(), 'calls', { concurrency: 1e9 });
+      return submits(4)(client, round, app);
+    },
+    processors: {
+      p: (_: unknown, { step, signal }: ProcessorContext) => {
+        const stopped = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
+        return Promise.all(list(500, (i) => step(`${i}`.padEnd(100, '.'), () => stopped, { uses: { calls: 1 } })));
+      },
+    },
+  },
+  APP_PAUSE: {
+    isSmall: true,
+    send: ({ apps }, round, app) => times(50, (i) => apps.pause(app(round), { processor: `p${i}` })),
+  },
+  APP_LIMITS: { isSmall: true, send: ({ apps }, round, app) => apps.setLimits(app(`own${round}`), { concurrency: 1 }) },
+  APP_RETENTION: {
+    isSmall: true,
+    send: ({ apps }, round, app) => apps.setRetention(app(`own${round}`), { succeededMs: dayMs }),
+  },
+  APP_BIND: { send: ({ runs }) => times(500, () => runs.submit(unique(), { processor: 'p' })) },
+};
