@@ -11,6 +11,11 @@ export interface DiskPressure {
   readonly missingBytes: number;
   /** The setting `--min-free`. */
   readonly minFreeBytes: number;
+  /**
+   * The history, the run logs and the results of ended runs are not deleted to make room while they are smaller than this,
+   * because other programs must then have filled the disk.
+   */
+  readonly sparedBytes: number;
   readonly isLow: boolean;
   /**
    * True while the disk is low or refuses the history, and for some seconds afterwards. The history waits meanwhile. Otherwise its backlog would

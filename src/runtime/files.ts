@@ -98,6 +98,11 @@ export interface Files {
   lock(folder: string): Promise<FolderLock>;
   /** Measures the file system that contains `path`. */
   space(path: string): Promise<Space>;
+  /**
+   * Adds up the sizes of the files in a folder and its subfolders, up to `bytesMax`. What can't be read counts as empty,
+   * so this never rejects.
+   */
+  folderBytes(folder: string, bytesMax: number): Promise<number>;
 }
 
 export type FileErrorCode =

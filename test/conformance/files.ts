@@ -115,6 +115,9 @@ export async function filesConformance(t: Test, run: InRuntime, folder: string):
       await writer.write([bytes('yz')], 1);
       await writer.close();
       t.equal(await content(files, `${at}/a`), 'xyz');
+      t.equal(await files.folderBytes(at, 100), 3);
+      t.equal(await files.folderBytes(at, 2), 2);
+      t.equal(await files.folderBytes(`${at}/none`, 100), 0);
     }),
   );
 

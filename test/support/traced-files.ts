@@ -113,6 +113,10 @@ export class TracedFiles implements Files {
     return { release: async () => {} };
   }
 
+  async folderBytes(): Promise<number> {
+    return 0;
+  }
+
   async space(): Promise<{ freeBytes: number; totalBytes: number }> {
     return { freeBytes: 2 ** 40, totalBytes: 2 ** 41 };
   }

@@ -235,7 +235,7 @@ export const settings: { readonly [Name in SettingName]: Setting<Values[Name]> }
     repeated: 'refused',
   }),
   minFree: setting('--min-free <size>', parseShareOrBytes, {
-    help: 'refuse new runs and records while free disk space is below this, such as 2GiB or 5% (default: 5%, at most 10GiB)',
+    help: 'refuse new runs and records while free disk space is below this, such as 2GiB or 5% (default: the larger of 256MiB and the size of the data folder, but at most 5% and 10GiB)',
   }),
   memoryMax: setting('--memory-max <size>', memorySize, {
     help: "refuse new runs before the server needs more memory than this, such as 1GiB (default: the cgroup's limit, or the machine's memory)",

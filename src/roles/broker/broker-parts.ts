@@ -136,7 +136,7 @@ export class BrokerParts {
       // Artifacts must leave twice as much disk space free as records must. So as the disk fills, artifacts are refused
       // first. Topics keep working for longer, and so do runs whose payloads are small enough to need no artifact.
       room: {
-        bytes: () => space.leftBytes - 2 * space.minFreeBytes,
+        bytes: () => space.artifactRoom,
         inodes: () => space.spareInodes,
         take: (inodes) => (space.spareInodes -= inodes),
       },

@@ -323,6 +323,19 @@ export class NodeFiles implements Files {
     const bytes = { freeBytes: stat.bavail * unit, totalBytes: stat.blocks * unit };
     return stat.files > 0 ? { ...bytes, inodes: { free: stat.ffree, total: stat.files } } : bytes;
   }
+
+  /** Reads one entry at a time, so that syncs find a free thread. Links are not followed. */
+  async folderBytes(folder: string, bytesMax: number): Promise<number> {
+    let bytes = 0;
+    for (const name of await fs.promises.readdir(folder).catch(() => [])) {
+      const path = `${folder}/${name}`;
+      const stat = await fs.promises.lstat(path).catch(() => undefined);
+      if (stat?.isDirectory()) bytes += await this.folderBytes(path, bytesMax - bytes);
+      else if (stat?.isFile()) bytes += stat.size;
+      if (bytes >= bytesMax) return bytesMax;
+    }
+    return bytes;
+  }
 }
 
 /** Creates a folder, but not its parents. Does nothing if the folder exists. */

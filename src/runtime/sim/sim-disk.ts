@@ -171,6 +171,13 @@ export class SimDisk {
     return { freeBytes: Math.max(0, totalBytes - this.#usedBytes()), totalBytes };
   }
 
+  /** The size of a file, or of all files below a folder. */
+  bytesAt(path: string): number {
+    const node = this.#find(path);
+    if (!(node instanceof SimFolder)) return node.size;
+    return [...node.entries.keys()].reduce((sum, name) => sum + this.bytesAt(`${path}/${name}`), 0);
+  }
+
   /** Drops some clean pages from memory, as a kernel may do at any time. */
   evict(): void {
     for (const file of this.#files()) file.evict();

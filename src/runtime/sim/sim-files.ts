@@ -119,6 +119,10 @@ export class SimFiles implements Files, ResourceHolder {
     });
   }
 
+  folderBytes(folder: string, bytesMax: number): Promise<number> {
+    return this.submit(() => (this.#disk.exists(folder) ? Math.min(bytesMax, this.#disk.bytesAt(folder)) : 0));
+  }
+
   ownerDied(powerLoss: boolean): void {
     for (const operation of this.#operations) {
       operation.isOver = true;

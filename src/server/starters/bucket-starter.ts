@@ -6,6 +6,7 @@ import { erasedFinder, namedFinder } from '../../roles/broker/artifacts/named.js
 import { BucketArtifacts } from '../../roles/broker/bucket/bucket-artifacts.js';
 import { historyDefaults } from '../../roles/broker/history/history-store.js';
 import { bucketUploadsName } from '../../storage/log/data-folder.js';
+import { MinFree } from '../../storage/log/min-free.js';
 import { type OfferedBucket, openArtifactLog } from '../bucket/artifact-place.js';
 import type { Membership } from '../membership.js';
 import { type BrokerSettings, clusterSchedulers } from './broker-starter.js';
@@ -32,7 +33,7 @@ export class BucketStarter implements Starter {
     this.#artifacts = new BucketArtifacts(runtime, rpc, {
       nodeId: identity.nodeId,
       folder: `${dataFolder}/${bucketUploadsName}`,
-      minFreeBytes: space?.minFreeBytes,
+      minFree: new MinFree(runtime, dataFolder, space?.minFreeBytes),
       artifacts,
       findNamed: namedFinder(runtime.clock, () => this.#schedulers, noHistory, history.retentionMs),
       findErased: erasedFinder(this.#schedulers),

@@ -25,17 +25,17 @@ import { loggedText } from '../../base/logged-error.js';
 import { type Timer, untilMultiple } from '../../runtime/clock.js';
 import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { MinFree } from './min-free.js';
 import { ReserveFile } from './reserve-file.js';
 
 export interface SpaceOptions {
-  /** Refuse new work when less than this is free. Default: 5 % of the disk, at most 10 GiB. */
+  /** Refuse new work when less than this is free. Default: see `defaultMinFreeBytes`. */
   readonly minFreeBytes?: number;
   /** Maximum size of the file `reserve`. The file is also limited to 5 % of the disk. 0: no reserve. */
   readonly reserveBytesMax: number;
 }
 
-const minFreeBytesMax = 10 * 1024 ** 3;
-const minFreeShare = 0.05;
+const reserveShareMax = 0.05;
 /** Once space is low, users' records are refused until the free space exceeds the minimum by this fraction. */
 const slackShare = 1 / 8;
 /** The disk is short of space below this multiple of the minimum. */
@@ -46,16 +46,13 @@ const segmentShare = 1 / 128;
 const shortSegmentShare = 1 / 16;
 const segmentBytesMin = 128 * 1024;
 const preallocatedShare = 1 / 1_024;
+const keptInodesShare = 0.1;
 const keptInodesMax = 100_000;
 /** See `DiskPressure.wasLow`. */
 const afterLowMs = 15_000;
 const measureMs = 1_000;
 /** Size of the journal's reserve, as a fraction of the main reserve. */
 const journalShare = 1 / 16;
-
-export function defaultMinFreeBytes(totalBytes: number): number {
-  return Math.min(minFreeBytesMax, totalBytes * minFreeShare);
-}
 
 export const reserveName = 'reserve';
 export const journalReserveName = 'reserve-journal';
@@ -64,6 +61,8 @@ export const journalReserveName = 'reserve-journal';
 export interface LowPeers {
   /** The lowest of their minimums. */
   readonly minFreeBytes: number;
+  /** The lowest of their `DiskPressure.sparedBytes`. */
+  readonly sparedBytes: number;
   /** True if there is no majority without them. This broker then refuses new work. */
   readonly areNeeded: boolean;
   /** How much a majority can still store, as far as these brokers limit it. Infinite unless they are needed. */
@@ -83,6 +82,7 @@ export class DiskSpace {
   readonly #runtime: Runtime;
   readonly #folder: string;
   readonly #options: SpaceOptions;
+  readonly #minFree: MinFree;
   /** Number of unsynced bytes in all logs together. */
   readonly #unsyncedBytes: () => number;
   #isWatching = false;
@@ -107,6 +107,7 @@ export class DiskSpace {
     this.#runtime = runtime;
     this.#folder = folder;
     this.#options = options;
+    this.#minFree = new MinFree(runtime, folder, options.minFreeBytes);
     this.#unsyncedBytes = unsyncedBytes;
     this.#reserve = new ReserveFile(runtime, `${folder}/${reserveName}`);
     this.#journalReserve = new ReserveFile(runtime, `${folder}/${journalReserveName}`);
@@ -155,6 +156,7 @@ export class DiskSpace {
       keptBytes: Math.floor(reserveBytes / 2),
       missingBytes: Math.max(0, Math.ceil(shortFactor * minFreeBytes - leftBytes)),
       minFreeBytes,
+      sparedBytes: Math.min(this.sparedBytes, peers?.sparedBytes ?? Number.POSITIVE_INFINITY),
       isLow: this.refusesWork,
       wasLow: this.refusesWork || this.#runtime.clock.monotonicMs() < this.#lowEndedMs + afterLowMs,
     };
@@ -193,7 +195,17 @@ export class DiskSpace {
 
   /** New work is refused when less than this is free. */
   get minFreeBytes(): number {
-    return this.#options.minFreeBytes ?? defaultMinFreeBytes(this.#totalBytes);
+    return this.#minFree.bytes;
+  }
+
+  /** `DiskPressure.sparedBytes` for this disk alone. */
+  get sparedBytes(): number {
+    return Math.floor(this.#minFree.sparedBytes);
+  }
+
+  /** How many more bytes of artifacts fit. */
+  get artifactRoom(): number {
+    return this.#minFree.artifactRoom(this.leftBytes);
   }
 
   /** Current size of the file `reserve`. */
@@ -312,7 +324,7 @@ export class DiskSpace {
 
   get #wantedReserve(): number {
     if (this.#totalBytes === Number.POSITIVE_INFINITY) return 0;
-    return Math.floor(Math.min(this.#options.reserveBytesMax, this.#totalBytes * minFreeShare));
+    return Math.floor(Math.min(this.#options.reserveBytesMax, this.#totalBytes * reserveShareMax));
   }
 
   async #watch(): Promise<void> {
@@ -329,10 +341,11 @@ export class DiskSpace {
       const appended = this.#appendedBytes;
       const { freeBytes, totalBytes, inodes } = await this.#runtime.files.space(`${this.#folder}/meta`);
       if (inodes !== undefined)
-        this.spareInodes = inodes.free - Math.min(keptInodesMax, inodes.total * 2 * minFreeShare);
+        this.spareInodes = inodes.free - Math.min(keptInodesMax, inodes.total * keptInodesShare);
       this.#freeBytes = freeBytes - unsynced;
       this.#appendedBytes -= appended;
       this.#totalBytes = totalBytes;
+      this.#minFree.update({ freeBytes, totalBytes });
       const enough = this.minFreeBytes * (1 + slackShare);
       if (!this.#isLow && this.leftBytes < this.minFreeBytes) this.#setLow(true);
       // Cleaning makes the free space swing. So between the periodic measurements, only plenty of it ends the refusals.

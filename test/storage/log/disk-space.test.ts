@@ -340,3 +340,50 @@ t.test('a store whose folder has vanished fails, and accepts no more records', a
     t.match(refusal(log), gone);
   });
 });
+
+t.test('the default minimum follows the size of the folder, and what is spared does not', async (t) => {
+  const world = new SimWorld(1);
+  await run(world, world.process('broker'), async (runtime) => {
+    const GIB = 1024 * MIB;
+    const disk = { totalBytes: 256 * GIB, freeBytes: 9 * GIB, folderBytes: MIB };
+    let walks = 0;
+    runtime.files.space = async () => disk;
+    runtime.files.folderBytes = async (_folder, bytesMax) => {
+      walks++;
+      return Math.min(bytesMax, disk.folderBytes);
+    };
+    const store = await LogStore.open(runtime, folder, { space: { reserveBytesMax: 0 } });
+    const { space } = store;
+    const log = await opened(store, 7, false);
+    const grow = (bytes: number): Promise<void> => {
+      disk.folderBytes += bytes;
+      disk.freeBytes -= bytes;
+      return pause(runtime, 3_000);
+    };
+    await pause(runtime, 30_000);
+    t.same([space.minFreeBytes, space.isShort, refusal(log)], [256 * MIB, false, undefined], 'a laptop');
+    t.equal(walks, 1, 'an unchanged disk needs no new measurement');
+
+    await grow(space.artifactRoom);
+    t.ok(disk.folderBytes > 2.9 * GIB);
+    t.same(
+      [space.minFreeBytes, space.isShort],
+      [disk.folderBytes, false],
+      'the largest artifact leaves twice the minimum',
+    );
+
+    await grow(2 * GIB);
+    isFull(t, refusal(log));
+    t.equal(space.pressure?.sparedBytes, 5 * GIB);
+    await grow(-4 * GIB);
+    t.equal(refusal(log), undefined, 'a deletion lowers the minimum');
+
+    disk.freeBytes = 100 * GIB;
+    await grow(50 * GIB);
+    t.same([space.minFreeBytes, space.artifactRoom], [10 * GIB, 30 * GIB], 'a large folder');
+    disk.totalBytes = 2_000 * MIB;
+    await grow(0);
+    t.equal(space.minFreeBytes, 100 * MIB, 'a small disk');
+    await store.close();
+  });
+});

@@ -2,11 +2,11 @@
 
 import { writeGroupBytesMax } from '../../../base/limits.js';
 import { brokersName } from '../../../storage/log/data-folder.js';
-import { defaultMinFreeBytes } from '../../../storage/log/disk-space.js';
+import { defaultMinFreeBytes } from '../../../storage/log/min-free.js';
 import { byteSize, duration } from '../../../text/quantities.js';
 import { shellWord } from '../../../text/shell-word.js';
 import { type Check, count, counted, fix, note, ok, type Result, sysctl, unavailable } from './check.js';
-import type { DiskProblem, Load } from './readings.js';
+import type { DiskProblem, DiskReading, Load } from './readings.js';
 
 const GIB = 2 ** 30;
 /** If the slowest sync exceeds both this and --sync-time, the check reports a `note`, even if the median is fine. */
@@ -102,8 +102,8 @@ const diskSync: Check = {
   },
 };
 
-function minFreeBytes({ minFree }: Load, totalBytes: number): number {
-  if (minFree === undefined) return defaultMinFreeBytes(totalBytes);
+function minFreeBytes({ minFree }: Load, { totalBytes, folderBytes }: DiskReading): number {
+  if (minFree === undefined) return defaultMinFreeBytes(totalBytes, folderBytes);
   return typeof minFree === 'number' ? minFree : minFree.share * totalBytes;
 }
 
@@ -114,7 +114,7 @@ const diskSpace: Check = {
     if (disk.state !== 'found') return withoutDisk(disk);
     const { freeBytes, totalBytes, folder } = disk;
     if (totalBytes === 0) return unavailable('the file system reports no size');
-    const min = minFreeBytes(load, totalBytes);
+    const min = minFreeBytes(load, disk);
     const found = `${byteSize(freeBytes)} of ${byteSize(totalBytes)} free; --min-free is ${byteSize(min)}`;
     const remedy = {
       advice: 'Free some space, enlarge the disk, or shorten the retention of a topic.',

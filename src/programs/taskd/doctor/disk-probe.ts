@@ -6,8 +6,10 @@ import { dirname, join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { NodeClock } from '../../../runtime/node/node-clock.js';
+import { NodeFiles } from '../../../runtime/node/node-files.js';
 import { blockBytes } from '../../../runtime/node/shared-folders.js';
 import { orAfter } from '../../../runtime/waiting.js';
+import { defaultMinFreeBytes } from '../../../storage/log/min-free.js';
 import type { DiskProblem, DiskReading, SyncReading } from './readings.js';
 
 /**
@@ -67,12 +69,17 @@ async function examine(dataFolder: string, sampleMs: number): Promise<DiskReadin
   const unit = await blockBytes(folder, stat);
   const fileSystem = process.platform === 'linux' ? fileSystems.get(stat.type) : undefined;
   const isMemory = fileSystem === 'tmpfs' || fileSystem === 'ramfs';
+  const totalBytes = stat.blocks * unit;
+  const bytesMax = defaultMinFreeBytes(totalBytes, Number.POSITIVE_INFINITY);
+  // A folder that takes long to measure counts as large.
+  const size = orAfter(new NodeClock(), stallMs / 3, new NodeFiles().folderBytes(dataFolder, bytesMax), () => bytesMax);
   return {
     state: 'found',
     folder,
     fileSystem,
     freeBytes: stat.bavail * unit,
-    totalBytes: stat.blocks * unit,
+    totalBytes,
+    folderBytes: await size,
     freeInodes: stat.ffree,
     totalInodes: stat.files,
     sync: isMemory ? undefined : await measureSyncs(folder, fileSystem, sampleMs),

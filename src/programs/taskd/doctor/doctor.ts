@@ -94,7 +94,7 @@ function parseFlags(argv: readonly string[]): Flags {
       'memory that taskd needs (default: enough for --runs and --keys, at least 256MiB, plus 64KiB per connection)',
       parseBytes,
     )
-    .option(settings.minFree.flag, "taskd's --min-free, such as 2GiB or 5% (default: 5%, at most 10GiB)")
+    .option(settings.minFree.flag, "taskd's --min-free, such as 2GiB or 5% (default: as in taskd)")
     .option(
       '--sync-time <duration>',
       'highest acceptable median duration of a disk sync (default: 20ms)',

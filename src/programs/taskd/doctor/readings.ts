@@ -92,6 +92,8 @@ export interface DiskReading {
   readonly fileSystem: string | undefined;
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** The size of the data folder, as far as it matters for the default of `--min-free`. */
+  readonly folderBytes: number;
   readonly freeInodes: number;
   /** 0 if the file system has no fixed number of inodes. */
   readonly totalInodes: number;

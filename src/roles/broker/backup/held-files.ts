@@ -139,5 +139,6 @@ export function heldFiles(files: Files, hold: () => Hold | undefined): Files {
     syncFolder: (folder) => files.syncFolder(folder),
     lock: (folder) => files.lock(folder),
     space: (path) => files.space(path),
+    folderBytes: (folder, bytesMax) => files.folderBytes(folder, bytesMax),
   };
 }

@@ -10,7 +10,7 @@ import { ErrorCode, Retry, standbyHint, TaskdError } from '../../../base/errors.
 import type { ServiceRegistry } from '../../../net/rpc/service.js';
 import type { Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import { defaultMinFreeBytes } from '../../../storage/log/disk-space.js';
+import type { MinFree } from '../../../storage/log/min-free.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import { ArtifactService } from '../artifacts/artifact-service.js';
 import type { ArtifactOptions } from '../artifacts/artifact-store.js';
@@ -31,7 +31,7 @@ export interface BucketArtifactsOptions {
   readonly nodeId: string;
   /** A folder for unfinished uploads. Its content is deleted. */
   readonly folder: string;
-  readonly minFreeBytes: number | undefined;
+  readonly minFree: MinFree;
   readonly artifacts: ArtifactOptions;
   readonly findNamed: FindNamed;
   readonly findErased: FindErased;
@@ -147,8 +147,9 @@ export class BucketArtifacts {
     const space = await files.space(this.#options.folder).catch(() => undefined);
     if (this.#isStopped) return;
     if (space !== undefined) {
-      const { minFreeBytes = defaultMinFreeBytes(space.totalBytes) } = this.#options;
-      this.#roomBytes = Math.max(0, space.freeBytes - 2 * minFreeBytes);
+      const { minFree } = this.#options;
+      minFree.update(space);
+      this.#roomBytes = Math.max(0, minFree.artifactRoom(space.freeBytes));
     }
     if (this.#bucket?.outage === undefined) void this.#active?.files.recheck();
     this.#timer = clock.timer(tickMs, () => void this.#tick());

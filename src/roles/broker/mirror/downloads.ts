@@ -11,7 +11,6 @@ import { readMirrorFile } from '../../../net/wire/methods.js';
 import { FileError, type FileHandle } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { parentOf } from '../../../runtime/whole-file.js';
-import { defaultMinFreeBytes } from '../../../storage/log/disk-space.js';
 import { BlockFile } from '../history/block-file.js';
 import { parseBlockName } from '../history/block-ranges.js';
 import type { Lifetime } from './lifetime.js';
@@ -57,14 +56,14 @@ export class Downloads {
   readonly #runtime: Runtime;
   readonly #folder: MirrorFolder;
   readonly #peers: readonly MirrorPeer[];
-  readonly #minFreeBytes: number | undefined;
+  readonly #minFreeBytes: () => number;
   /** The downloads in progress, by name. */
   readonly #running = new Map<string, Promise<Failure | undefined>>();
   /** Monotonic time at which the rate limit allows the next background read. */
   #nextReadMs = 0;
 
-  /** For `minFreeBytes`, see `SpaceOptions`. */
-  constructor(runtime: Runtime, folder: MirrorFolder, peers: readonly MirrorPeer[], minFreeBytes: number | undefined) {
+  /** For `minFreeBytes`, see `DiskSpace`. */
+  constructor(runtime: Runtime, folder: MirrorFolder, peers: readonly MirrorPeer[], minFreeBytes: () => number) {
     this.#minFreeBytes = minFreeBytes;
     this.#runtime = runtime;
     this.#folder = folder;
@@ -166,9 +165,8 @@ export class Downloads {
 
   /** Throws ENOSPC if storing `bytes` more would leave too little disk space for the logs. */
   async #needRoom(folder: string, bytes: number): Promise<void> {
-    const { freeBytes, totalBytes } = await this.#runtime.files.space(folder);
-    if (freeBytes - bytes < (this.#minFreeBytes ?? defaultMinFreeBytes(totalBytes)))
-      throw new FileError('ENOSPC', folder);
+    const { freeBytes } = await this.#runtime.files.space(folder);
+    if (freeBytes - bytes < this.#minFreeBytes()) throw new FileError('ENOSPC', folder);
   }
 
   async #isIntactBlock(path: string): Promise<boolean> {

@@ -19,7 +19,6 @@ import {
   readMirrorFile,
 } from '../../../net/wire/methods.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import type { SpaceOptions } from '../../../storage/log/disk-space.js';
 import { explained } from '../artifacts/artifact-files.js';
 import { blockName } from '../history/block-ranges.js';
 import { Downloads, type MirrorPeer } from './downloads.js';
@@ -43,14 +42,14 @@ export class FileMirror {
   constructor(
     runtime: Runtime,
     services: ServiceRegistry,
-    { dataFolder, space }: { readonly dataFolder: string; readonly space?: SpaceOptions },
+    { dataFolder, minFreeBytes }: { readonly dataFolder: string; readonly minFreeBytes: () => number },
     peers: readonly MirrorPeer[],
     leader: KnownLeader,
     selfId: number,
     isMember: (peer: Peer) => boolean,
   ) {
     const folder = new MirrorFolder(runtime.files, dataFolder);
-    const downloads = new Downloads(runtime, folder, peers, space?.minFreeBytes);
+    const downloads = new Downloads(runtime, folder, peers, minFreeBytes);
     const lifetime = new Lifetime(runtime.clock);
     // Unlike other incarnations, this one is a random number. That is enough, because the leader only checks whether
     // the number has changed, to detect a restart.

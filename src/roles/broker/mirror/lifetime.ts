@@ -80,6 +80,7 @@ export class Lifetime {
       syncFolder: (folder) => files.syncFolder(folder),
       lock: (folder) => files.lock(folder),
       space: (path) => files.space(path),
+      folderBytes: (folder, bytesMax) => files.folderBytes(folder, bytesMax),
     };
   }
 

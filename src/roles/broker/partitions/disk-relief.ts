@@ -4,7 +4,7 @@
  *
  * - On a short disk, it trims taskd.history to the runs that aren't in a file yet. That loses nothing.
  * - On a low disk, it also deletes the oldest run logs and the oldest history. Otherwise these could keep new runs out
- *   until they expire. Each keeps `keptShare` of the minimum free space, so a disk that was filled by something else
+ *   until they expire. Each keeps `DiskPressure.sparedBytes`, so a disk that was filled by something else
  *   doesn't cost a small history.
  */
 import type { Logger } from '../../../base/logger.js';
@@ -12,7 +12,6 @@ import type { DiskSpace } from '../../../storage/log/disk-space.js';
 import type { HistoryStore } from '../history/history-store.js';
 import type { Partition } from './partition.js';
 
-const keptShare = 1 / 2;
 /** A block of the history is closed at the size of a segment, but its last run and its index come on top. */
 const blockSegmentsMax = 2;
 
@@ -30,7 +29,7 @@ export async function relieveDisk(
   /** Returns how many of `bytes` must go. */
   const excessOf = (bytes: number): number => {
     const { pressure } = space;
-    return pressure?.isLow ? Math.min(pressure.missingBytes, bytes - pressure.minFreeBytes * keptShare) : 0;
+    return pressure?.isLow ? Math.min(pressure.missingBytes, bytes - pressure.sparedBytes) : 0;
   };
   const deleted = async (what: string, bytes: number): Promise<void> => {
     if (bytes <= 0) return;

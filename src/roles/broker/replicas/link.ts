@@ -80,6 +80,7 @@ export class Link {
   problemReason: Reason | undefined;
   /** See `ReplicaFrame.missed_free_bytes`. */
   missedFreeBytes = 0;
+  sparedBytes = 0;
   /** See `ReplicaFrame.room_bytes`. */
   roomBytes = 0;
   /** How far the other broker's wall clock is ahead of the local clock. */

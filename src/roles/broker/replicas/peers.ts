@@ -163,6 +163,7 @@ export class Peers implements LinkHost {
       formerSilentMs,
       missedFreeBytes,
       roomBytes,
+      sparedBytes: space.isLow ? space.sparedBytes : 0,
     };
   }
 

@@ -26,6 +26,7 @@ export function lowPeersOf(links: readonly Link[]): LowPeers | undefined {
   const needed = low.slice(0, Math.max(0, majority - (1 + up.length - low.length)));
   return {
     minFreeBytes: Math.min(...low.map(({ missedFreeBytes }) => missedFreeBytes)),
+    sparedBytes: Math.min(...low.map(({ sparedBytes }) => sparedBytes)),
     areNeeded: needed.length > 0,
     roomBytes: needed.at(-1)?.roomBytes ?? Number.POSITIVE_INFINITY,
   };

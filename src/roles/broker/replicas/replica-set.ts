@@ -303,6 +303,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     link.problem = frame.problem;
     link.problemReason = problemIn(frame);
     link.missedFreeBytes = frame.missedFreeBytes;
+    link.sparedBytes = frame.sparedBytes || Math.floor(frame.missedFreeBytes / 2);
     link.roomBytes = frame.roomBytes;
     // The last room of a disk can be gone before the next `#check`.
     if (frame.missedFreeBytes > 0) this.store.space.lowPeers = lowPeersOf(this.#links);

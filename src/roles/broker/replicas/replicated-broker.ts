@@ -105,7 +105,7 @@ export class ReplicatedBroker {
     this.#mirror = new FileMirror(
       runtime,
       services,
-      options,
+      { dataFolder: options.dataFolder, minFreeBytes: () => this.#store?.space.minFreeBytes ?? 0 },
       this.#peers.links.map((link) => ({
         id: link.id,
         caller: options.connections.to(link.address, 'bulk'),

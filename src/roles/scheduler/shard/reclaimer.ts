@@ -124,7 +124,9 @@ export class Reclaimer {
     unitBytes: number,
   ): Promise<boolean> {
     const { shard } = this.#driver;
-    const { wasLow, minFreeBytes, missingBytes } = pressure;
+    const { wasLow, missingBytes } = pressure;
+    // Brokers up to 0.4.0 send only the minimum.
+    const sparedBytes = pressure.sparedBytes || pressure.minFreeBytes / 2;
     const { deleted, others, halfAt } = await this.#forgettable(endedBefore);
     const bytesOf = async ({ count, offsets }: typeof deleted): Promise<number> =>
       count * runBytes + (await this.#sizes.sum(offsets));
@@ -132,8 +134,8 @@ export class Reclaimer {
     const otherBytes = await bytesOf(others);
     // Results are given up only if they are a real part of the trouble. Other programs may have filled the disk.
     const isLarge = wasLow
-      ? otherBytes >= 2 * unitBytes && this.#host.logBytes() >= minFreeBytes
-      : otherBytes >= minFreeBytes / 2;
+      ? otherBytes >= 2 * unitBytes && this.#host.logBytes() >= 2 * sparedBytes
+      : otherBytes >= sparedBytes;
     const before = isLarge && garbageBytes + deletedBytes < missingBytes ? halfAt : 0;
     if (before === 0 && deletedBytes < unitBytes) return false;
     const value = taskd.RunsForgotten.encode({

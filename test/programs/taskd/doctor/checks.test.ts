@@ -35,6 +35,7 @@ const disk: DiskReading = {
   freeBytes: 60 * GIB,
   totalBytes: 100 * GIB,
   freeInodes: 6_000_000,
+  folderBytes: 20 * GIB,
   totalInodes: 6_553_600,
   sync: { timesMs: [0.8, 0.7, 31, 0.9, 1.1] },
 };
@@ -245,6 +246,7 @@ t.test('doctor: the data folder and its disk', async (t) => {
   expect(t, 'disk-sync', onDisk({ sync: { error: 'EACCES' } }), 'unavailable', 'as the user that runs taskd');
 
   expect(t, 'disk-space', onDisk({ freeBytes: 5.5 * GIB }), 'fix', '--min-free is 5.0 GiB');
+  expect(t, 'disk-space', onDisk({ freeBytes: GIB, folderBytes: 0 }), 'ok', '--min-free is 256 MiB');
   expect(t, 'disk-space', onDisk({ freeBytes: 9 * GIB }), 'note', '9.0 GiB of 100 GiB');
   expect(t, 'disk-space', onDisk({ totalBytes: 4_096 * GIB }), 'ok', '--min-free is 10 GiB');
   expect(t, 'disk-space', onDisk({ freeBytes: 0 }), 'fix', '0 B', { minFree: 0 });

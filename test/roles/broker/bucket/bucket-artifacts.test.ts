@@ -14,6 +14,7 @@ import { writeLabel } from '../../../../src/roles/broker/bucket/bucket-label.js'
 import type { Runtime } from '../../../../src/runtime/runtime.js';
 import { SimWorld } from '../../../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../../../src/runtime/waiting.js';
+import { MinFree } from '../../../../src/storage/log/min-free.js';
 import type { TaskLog } from '../../../../src/storage/state-machine/task-log.js';
 import { MemoryBucket } from '../../../support/memory-bucket.js';
 import { MemoryTaskLog } from '../../../support/memory-task-log.js';
@@ -96,7 +97,7 @@ class Cluster {
     const [bucket, link, metrics] = [new MemoryBucket(this.objects), new HeldLog(this.log), new MetricSet()];
     const rpc = new RpcServer(runtime, { nodeId, incarnation: port, roles: ['artifacts'], clusterId: '' });
     const artifacts = new BucketArtifacts(runtime, rpc, {
-      ...{ nodeId, folder: `/var/${port}`, minFreeBytes: 0 },
+      ...{ nodeId, folder: `/var/${port}`, minFree: new MinFree(runtime, '/var', 0) },
       artifacts: { leaseMs, quotas: { perApp: quota, apps: new Map() } },
       findNamed: (...args) => this.findNamed(...args),
       findErased: async () => new Map(),

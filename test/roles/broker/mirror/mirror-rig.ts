@@ -54,7 +54,7 @@ export class MirrorRig {
           isVoter: () => !this.learners.has(other),
         }));
       const leader = () => this.leaders[id];
-      const options = { dataFolder: data, space: this.space };
+      const options = { dataFolder: data, minFreeBytes: () => this.space.minFreeBytes ?? 0 };
       this.mirrors[id] = new FileMirror(
         runtime,
         server,

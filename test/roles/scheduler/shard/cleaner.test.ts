@@ -189,6 +189,7 @@ t.test('on a disk that is short of space, a pass without work ends no failures',
     keptBytes: 0,
     missingBytes: 0,
     minFreeBytes: bytes,
+    sparedBytes: bytes / 2,
     isLow: false,
     wasLow: false,
   };
