@@ -18,6 +18,7 @@ const layers = {
   'programs/taskd': {
     layers: [
       'programs',
+      'programs/hosting',
       'admin',
       'gateway',
       'processors',
@@ -35,9 +36,10 @@ const layers = {
     packages: ['commander', 'lossless-json', 'ical.js', '@rgrove/parse-xml', node],
   },
   'programs/server-thread': {
-    layers: ['admin', 'server', 'embedded', 'runtime', 'runtime/node', 'base'],
+    layers: ['programs/hosting', 'server', 'embedded', 'runtime', 'runtime/node', 'base'],
     packages: [node],
   },
+  'programs/hosting': { layers: ['admin', 'text', 'server', ...roles, ...shared, 'runtime/node'], packages: [node] },
   programs: { layers: ['text', 'follow', 'runtime/node', 'base'], packages: ['commander', 'picomatch', node] },
   admin: {
     layers: ['text', ...library, 'storage/log'],

@@ -16,7 +16,7 @@ const welcome = task({
   },
 });
 
-const { servers } = await startServer({ data: './taskd-data', port: 7400, adminPort: 7401 });
+const { servers } = await startServer({ data: './taskd-data-app', port: 7400, adminPort: 7401 });
 await new Worker({ servers, tasks: [nightly, welcome] }).start();
 const client = new TaskdClient({ servers });
 await client.jobs.sync('hello', [nightly]); // stores the schedule

@@ -1,8 +1,8 @@
 /** `bench console --failures`: how long the data of the page of failures takes, with each shard's dead letters full. */
 import { setTimeout as elapse } from 'node:timers/promises';
 import { silentLogger } from '../../src/base/logger.js';
+import { defaultShards } from '../../src/programs/hosting/config.js';
 import { deadLettersMax } from '../../src/roles/scheduler/core/runs/dead-letters.js';
-import { serverDefaults } from '../../src/server/server-defaults.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
 import { type TemporaryServer, withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
@@ -48,7 +48,7 @@ async function fill({ client, servers }: TemporaryServer, app: string, dead: num
 }
 
 export function measureFailures(args: BenchArguments): Promise<BenchResult> {
-  const shards = Math.min(Number(args['shards'] ?? serverDefaults.shards), serverDefaults.shards);
+  const shards = Math.min(Number(args['shards'] ?? defaultShards), defaultShards);
   const dead = Math.min(Number(args['dead'] ?? deadLettersMax), deadLettersMax);
   const ended = Number(args['ended'] ?? 1_000_000);
   return withServer(async (server) => {

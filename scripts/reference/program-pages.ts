@@ -1,13 +1,15 @@
 /** The pages on taskd and taskctl. They show the help that the programs print. */
+
+import { settings } from '../../src/programs/hosting/settings.js';
 import { type ControlWorld, control } from '../../src/programs/taskctl/control.js';
-import { settings } from '../../src/programs/taskd/settings.js';
 import { runProgram } from '../support/programs.js';
 import { code, helpBlock, type Page, page, plain, table } from './markdown.js';
 
 export async function taskdPage(): Promise<Page> {
-  const rows = Object.values(settings).map(({ flag, env, help, commands }) => [
+  const rows = Object.values(settings).map(({ flag, env, readBy, help, commands }) => [
     code(flag),
     code(env),
+    readBy === 'all' ? readBy : readBy.join(', '),
     `${plain(help)}${commands.includes('standalone') ? '' : ' †'}`,
   ]);
   const others = ['--role=worker', '--role=xxl-gateway', 'agent', 'doctor', 'move', 'keys'].map(async (command) => {
@@ -19,7 +21,7 @@ export async function taskdPage(): Promise<Page> {
     '## Settings of a server',
     '`taskd standalone` and `taskd --role=…` take these settings; those with † are not for `standalone`.\n' +
       '[Running taskd](../operate/operations.md#settings) says how they are read.',
-    table(['flag', 'variable', 'meaning'], rows),
+    table(['flag', 'variable', 'roles', 'meaning'], rows),
     ...(await Promise.all(others)),
   ]);
 }

@@ -13,7 +13,6 @@ import { consolePages, servePage } from './http/pages.js';
 import { HttpProblem, problemOf } from './http/problems.js';
 import { type RequestSource, sourceOf, withoutPublicPath } from './http/request-source.js';
 import { SignInLimiter } from './http/sign-in-limiter.js';
-import { lateCode, loadLateCode } from './late-code.js';
 import { LoopDelays } from './loop-delays.js';
 import type { MetricsPage } from './metrics-page.js';
 
@@ -32,11 +31,6 @@ export interface AdminOptions {
   readonly publicUrl?: string | undefined;
   readonly logger?: Logger;
 }
-
-/** The time from opening the port until the code that no request has needed yet is loaded. */
-const lateCodeMs = 5_000;
-const loadMetricsPage = lateCode('the page of metrics', () => import('./metrics-page.js'));
-lateCode('the console', async () => consolePages());
 
 const noTokens =
   'this port requires a token because other machines can reach it, but no token can be checked. If taskd is still starting, try again. If security is off, start taskd with --security on or with --admin-listen 127.0.0.1:7401';
@@ -64,10 +58,10 @@ export class AdminServer {
   readonly #metrics: MetricSet;
   readonly #health: () => Health;
   readonly #access: () => AccessControl | undefined;
-  readonly #api: () => Promise<HttpApi> | undefined;
+  readonly #api: () => HttpApi | undefined;
   #isReachable = false;
-  #page: Promise<MetricsPage> | undefined;
-  #lateCodeTimer: NodeJS.Timeout | undefined;
+  #page: MetricsPage | undefined;
+  #metricsCode: typeof import('./metrics-page.js') | undefined;
   #closed = false;
 
   /**
@@ -78,7 +72,7 @@ export class AdminServer {
     metrics: MetricSet,
     health: () => Health,
     access: () => AccessControl | undefined = () => undefined,
-    api: () => Promise<HttpApi> | undefined = () => undefined,
+    api: () => HttpApi | undefined = () => undefined,
     options: AdminOptions = {},
   ) {
     const { identity = () => undefined, logger = silentLogger } = options;
@@ -95,10 +89,16 @@ export class AdminServer {
   /** Starts listening, and resolves with the port number. On failure, rejects with the operating system's error. */
   async listen(address: Address): Promise<number> {
     this.#isReachable = !isLoopback(address.host);
+    this.#metricsCode = await import('./metrics-page.js');
+    try {
+      consolePages();
+    } catch (error) {
+      this.#logger.error({ error: thrownMessage(error) }, "the console can't be loaded: install taskd again");
+    }
+    if (this.#closed) return address.port;
     const port = await this.#port.listen(address);
     if (this.#closed) return port;
     this.#delays.start();
-    this.#lateCodeTimer = setTimeout(() => void loadLateCode(this.#logger), lateCodeMs).unref();
     return port;
   }
 
@@ -107,7 +107,6 @@ export class AdminServer {
     this.#closed = true;
     this.#port.close();
     this.#delays.stop();
-    clearTimeout(this.#lateCodeTimer);
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
@@ -135,9 +134,6 @@ export class AdminServer {
       answer(response, 307, 'text/plain', `the console is at ${httpsUrl(source)}\n`);
     } else if (!servePage(path, response)) {
       answer(response, 404, 'text/plain', `${paths}${pathAdvice(path, source)}\n`);
-    } else if (path === '/') {
-      // Load the API while the browser loads the console. If that fails, the first request reports it.
-      this.#api()?.catch(() => {});
     }
   }
 
@@ -154,7 +150,7 @@ export class AdminServer {
     else if (this.#isReachable && this.#access() === undefined) refuse(response, 503, 'NOT_READY', noTokens);
     else {
       api
-        .then((loaded) => loaded.serve(request, response, source, this.#signIns))
+        .serve(request, response, source, this.#signIns)
         .catch((error: unknown) => refuse(response, 500, 'INTERNAL', thrownMessage(error)));
     }
   }
@@ -169,10 +165,8 @@ export class AdminServer {
       answer(response, status, 'text/plain', `${message}\n`);
       return;
     }
-    this.#page ??= loadMetricsPage(this.#logger).then(
-      ({ MetricsPage }) => new MetricsPage(this.#metrics, this.#delays),
-    );
-    const page = await this.#page;
+    this.#page ??= new this.#metricsCode!.MetricsPage(this.#metrics, this.#delays);
+    const page = this.#page;
     answer(response, 200, page.contentType, ...(await page.read()));
   }
 

@@ -3,6 +3,7 @@
  * shares of `transitPools` together fit beside the budget for data (see memory-budget.ts), and `cachePools` inside it.
  */
 import { gatheredBytesMax, produceBytesMax, unreadBytesMax } from './limits.js';
+import { settingName } from './setting-names.js';
 
 const MIB = 1024 * 1024;
 const unlimited = Number.POSITIVE_INFINITY;
@@ -87,7 +88,7 @@ export function poolBytes(server: MemoryLimited, name: PoolName): number {
 /** The remedy for a request that needs `bytes` of a pool. */
 export function raiseLimitFor(name: PoolName, bytes: number): string {
   const mib = 64 * Math.ceil((4 * bytes) / sizes[name][0] / MIB);
-  return `raise the server's memory limit (--memory-max, or that of its container) to ${mib} MiB`;
+  return `raise the server's memory limit (${settingName('--memory-max')}, or that of its container) to ${mib} MiB`;
 }
 
 type Count = 'partitions' | 'artifacts' | 'dueRecords' | 'dueBytes';
@@ -108,5 +109,7 @@ export function countMax(server: MemoryLimited, name: Count, full: number): numb
 
 /** The end of a remedy. It is empty unless memory has lowered the limit from `full` to `most`. */
 export function orRaiseLimit(most: number, full: number): string {
-  return most < full ? ", or raise the server's memory limit (--memory-max, or that of its container)" : '';
+  return most < full
+    ? `, or raise the server's memory limit (${settingName('--memory-max')}, or that of its container)`
+    : '';
 }

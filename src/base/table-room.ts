@@ -4,6 +4,7 @@
  */
 import { ErrorCode, Retry, TaskdError } from './errors.js';
 import { fillOf, type MemoryFill, type MemoryLimits, type MemoryUse } from './memory-budget.js';
+import { settingName } from './setting-names.js';
 
 const MIB = 1024 * 1024;
 
@@ -86,7 +87,7 @@ export class TableRoom {
     const limit =
       source === 'heap'
         ? 'heap limit (--max-old-space-size in NODE_OPTIONS)'
-        : 'memory limit (--memory-max, or that of its container)';
+        : `memory limit (${settingName('--memory-max')}, or that of its container)`;
     const cause = `the server has no memory for more ${table}, with a ${limit} of ${Math.round(limitBytes / MIB)} MiB`;
     const options = isRetried ? { retry: Retry.AFTER, retryAfterMs: 10_000 } : {};
     return new TaskdError(ErrorCode.QUOTA, `${cause}: ${remedy}, or raise that limit`, options);

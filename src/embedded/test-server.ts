@@ -52,7 +52,14 @@ export async function startTestServer(options: { readonly adminPort?: number } =
   const { adminPort } = options;
   checkInteger(adminPort, 'adminPort', 1, 65_535);
   const dataFolder = await mkdtemp(join(tmpdir(), 'taskd-test-'));
-  const thread = new ServerThread({ dataFolder, port: 0, adminPort, isForTests: true });
+  const thread = new ServerThread({
+    dataFolder,
+    port: 0,
+    adminPort,
+    flags: {},
+    workingDirectory: dataFolder,
+    isForTests: true,
+  });
   if (folders.size === 0) process.on('exit', removeFolders);
   folders.add(dataFolder);
   const remove = async (): Promise<void> => {

@@ -1,14 +1,16 @@
 /** What an application and its server's thread send to each other. */
 
 import type { ErrorCode } from '../base/errors.js';
-import type { Release } from '../model/releases.js';
 
 export interface ThreadSettings {
   /** Absolute path. */
   readonly dataFolder: string;
   readonly port: number;
   readonly adminPort: number | undefined;
-  readonly release?: Release | undefined;
+  /** The other settings, each with the text that its flag would have. */
+  readonly flags: Readonly<Record<string, string>>;
+  /** Where the relative paths in `flags` start. */
+  readonly workingDirectory: string;
   /** Only such a server has a clock that can be moved. */
   readonly isForTests: boolean;
 }

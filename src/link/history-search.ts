@@ -11,7 +11,7 @@ export type Ask = Pick<TopicDirectory, 'ask'>;
 
 /** Ends a message about steps or large values that the history lacks. @internal */
 export const detailsRemedy =
-  'steps and large values are removed first when the history is full, so raise --history-detail-size to keep them longer';
+  'steps and large values are removed first when the history is full, so raise --history-detail-size to keep them longer (in startServer, historyDetailSize)';
 
 /** Returns one page of results. */
 export async function askHistory(

@@ -4,6 +4,7 @@
  * server/upgrade.ts says when a cluster begins to use a number.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { settingName } from '../base/setting-names.js';
 import { replayRulesBudgets, replayRulesNewest } from './replay-rules.js';
 
 export interface Release {
@@ -37,7 +38,7 @@ export function releaseFor(rules: number): Release {
 export function newerData(what: string, needed: Release, own: Release = ownRelease): TaskdError {
   const isKnown = needed.rules <= ownRelease.rules;
   const remedy = isKnown
-    ? `its upgrade is complete, so remove --compatible-with. The only way back to ${own.name} is a backup from before that`
+    ? `its upgrade is complete, so remove ${settingName('--compatible-with')}. The only way back to ${own.name} is a backup from before that`
     : `this taskd knows only rules ${ownRelease.rules}, so start that release`;
   const text = `${needs(what, isKnown ? releaseFor(needed.rules) : needed)}: ${remedy}`;
   return new TaskdError(ErrorCode.UNSUPPORTED_VERSION, text);
@@ -49,7 +50,7 @@ export function newerData(what: string, needed: Release, own: Release = ownRelea
  */
 export function olderServer(who: string, rules: number, needed: Release): string | undefined {
   if ((rules || uncheckedRelease.rules) >= needed.rules) return undefined;
-  return `${needs("the cluster's data", needed)}: start ${who} with that release, and without --compatible-with`;
+  return `${needs("the cluster's data", needed)}: start ${who} with that release, and without ${settingName('--compatible-with')}`;
 }
 
 function needs(what: string, { name, rules }: Release): string {
@@ -58,4 +59,4 @@ function needs(what: string, { name, rules }: Release): string {
 }
 
 /** The end of each refusal of a feature that needs newer rules than its shard has. */
-export const completeUpgrade = 'update it first, and remove --compatible-with from all servers that have it';
+export const completeUpgrade: string = `update it first, and remove ${settingName('--compatible-with')} from all servers that have it`;

@@ -27,11 +27,12 @@ import type { BucketUrl } from './bucket/bucket-url.js';
 import { type OpenBucket, openBucket } from './bucket/open-bucket.js';
 import { checkBrokerFolder, connectWithFolder } from './kafka/folder-mark.js';
 import type { KafkaCluster } from './kafka/kafka-cluster.js';
-import { type KafkaUrl, kafkaCluster } from './kafka/open-kafka.js';
 import { sharedKeeper } from './kafka/shared-keys.js';
+import type { KafkaUrl } from './kafka/url-parts.js';
 import { loadPlugin } from './plugins.js';
 import { roleNames } from './role-names.js';
 import { defaultNodeId, type RolesOptions, type RunningRoles, startRoles } from './roles.js';
+import { loadX509 } from './security/authority.js';
 import { adoptSealedKeys } from './security/backup-keys.js';
 import { BrokerKeys } from './security/broker-keys.js';
 import { hasClusterKeys, withoutSelf } from './security/creator.js';
@@ -276,6 +277,7 @@ export class Server {
     const { kafka, roles, dataFolder, release } = this.#config;
     if (roles.includes('broker')) await checkBrokerFolder(this.#runtime.files, dataFolder);
     if (kafka === undefined) return;
+    const { kafkaCluster } = await import('./kafka/open-kafka.js');
     this.#kafka = await kafkaCluster(this.#runtime, kafka, Number.POSITIVE_INFINITY, this.#owner.environment);
     if (release !== undefined) this.#kafka.release = release;
     await connectWithFolder(this.#kafka, dataFolder, bucket);
@@ -317,6 +319,8 @@ export class Server {
     const cluster = await this.#joinOrCreate(nodeId, others, http);
     if (http !== undefined && cluster instanceof ClusterKeeper) await cluster.serveHttp(http);
     const isReplica = others.length > 0;
+    // A replicated broker may get the cluster's keys later.
+    if (isReplica || cluster instanceof ClusterKeeper) await loadX509();
     const keys = isReplica ? new BrokerKeys(runtime, cluster, { dataFolder, nodeId, others }) : cluster;
     this.#protection = new Protection(runtime, keys, certificate);
     const self = { clientId: nodeId, kind: 'node', credentials: keys.credentials };

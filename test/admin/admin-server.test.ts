@@ -99,7 +99,7 @@ t.test('while the server starts, the API answers with a JSON error and Retry-Aft
 });
 
 t.test('without security, a port that other hosts can reach refuses the API on loopback too', async (t) => {
-  const api = async () => ({}) as HttpApi;
+  const api = () => ({}) as HttpApi;
   const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), undefined, api);
   const port = await admin.listen({ host: '127.1', port: 0 });
   t.teardown(() => admin.close());
@@ -128,18 +128,5 @@ t.test('metrics that are replaced or removed disappear', async (t) => {
     if (term !== undefined) included.gauge('term', 'Term.', () => term);
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
     t.equal(/^taskd_term (.*)$/m.exec(text)?.[1], term?.toString());
-  }
-});
-
-t.test("the console's page loads the API, but probes and scrapes don't", async (t) => {
-  let loads = 0;
-  const api = (): Promise<HttpApi> => Promise.reject(new Error(`load ${++loads} failed`));
-  const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), undefined, api);
-  const port = await admin.listen(anyPort);
-  t.teardown(() => admin.close());
-  for (const path of ['/readyz', '/metrics', '/']) {
-    const response = await fetch(`http://127.0.0.1:${port}${path}`);
-    await response.text();
-    t.same([response.status, loads], [200, path === '/' ? 1 : 0], path);
   }
 });

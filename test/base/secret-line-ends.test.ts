@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { silentLogger } from '../../src/base/logger.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { callbackKey } from '../../src/processors/http/callbacks.js';
-import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
+import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { accessToken } from '../../src/programs/taskd/xxl-gateway/gateway-flags.js';
 import type { PasswordLogin } from '../../src/server/kafka/login.js';
 import { kafkaSettings } from '../../src/server/kafka/open-kafka.js';

@@ -9,6 +9,7 @@ import { RpcServer } from '../../src/net/rpc/server.js';
 import { BucketArtifacts } from '../../src/roles/broker/bucket/bucket-artifacts.js';
 import { writeLabel } from '../../src/roles/broker/bucket/bucket-label.js';
 import { elapse } from '../../src/runtime/waiting.js';
+import { MinFree } from '../../src/storage/log/min-free.js';
 import { task } from '../../src/worker/worker.js';
 import { FolderCluster } from '../sim/folder-cluster.js';
 import { MemoryBucket } from '../support/memory-bucket.js';
@@ -211,7 +212,7 @@ class Cluster extends FolderCluster {
     this.host(name).start(async (runtime) => {
       const rpc = new RpcServer(runtime, { nodeId: name, incarnation: 1, roles: ['artifacts'], clusterId: '' });
       const artifacts = new BucketArtifacts(runtime, rpc, {
-        ...{ nodeId: name, folder: '/uploads', minFreeBytes: 0 },
+        ...{ nodeId: name, folder: '/uploads', minFree: new MinFree(runtime, '/var', 0) },
         artifacts: { leaseMs: 3_600_000, quotas: { perApp: undefined, apps: new Map() } },
         findNamed: async (_app, digests) => new Uint8Array(digests.length / digestBytes),
         findErased: async () => new Map(),

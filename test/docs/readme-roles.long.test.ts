@@ -1,16 +1,19 @@
 /**
- * Runs the commands of the README's section on the three roles, on free ports and with a shorter load. A command must
- * print the text that its comment quotes.
+ * Runs the commands of the README's section on the three roles, after its example, in a network namespace and with a
+ * shorter load. A command must print the text that its comment quotes.
  */
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort, Program, root, whenReady } from '../../scripts/support/programs.js';
+import { Program, root, whenReady } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
+import { ownNetwork } from '../support/own-network.js';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
+const skip = spawnSync('unshare', ['--map-root-user', '--net', 'true']).status !== 0 && 'namespaces are refused here';
 
-t.test("the README's three processes serve a client, and its load generator works", async (t) => {
+t.test("the README's three processes serve a client, and its load generator works", { skip }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-readme-'));
   const started: Program[] = [];
   t.teardown(async () => {
@@ -19,9 +22,7 @@ t.test("the README's three processes serve a client, and its load generator work
   });
 
   const section = /^## Three roles.*?^## /ms.exec(read('README.md'))![0];
-  const ports = new Map<string, number>();
-  for (const port of new Set(section.match(/\b74\d\d\b/g))) ports.set(port, await freePort());
-  const environment = { TASKD_SERVER: `127.0.0.1:${ports.get('7400')}` };
+  const launcher = [...(await ownNetwork(t)), 'sh', '-c', 'cd "$0" && exec "$@"', folder];
   // Leave out the script's first command, which would rebuild the code that other tests are running.
   const bench = (JSON.parse(read('package.json')) as { scripts: { bench: string } }).scripts.bench
     .split(' && ')
@@ -30,26 +31,28 @@ t.test("the README's three processes serve a client, and its load generator work
   function start(line: string): Program {
     const [node, script, ...argv] = line
       .replace(/ +#.*/, '')
-      .replace(/\b74\d\d\b/g, (port) => String(ports.get(port)))
       .replace('npm run bench --', bench)
       .replace(/--seconds \d+/, '--seconds 1')
       .split(/ +/);
     t.equal(node, 'node', line);
-    const inFolder = ['sh', '-c', 'cd "$0" && exec "$@"', folder];
-    const program = new Program(line, join(root, script!), argv, environment, inFolder);
+    const program = new Program(line, join(root, script!), argv, {}, launcher);
     started.push(program);
     return program;
   }
   const printedBy = (line: string): string | undefined => /# prints "(.*?)"/.exec(line)?.[1];
 
   const [lasting, ending] = [...section.matchAll(/^```sh\n(.*?)\n```/gms)].map(([, text]) => text!.split('\n'));
-  const running: Program[] = [];
-  for (const line of lasting!) {
-    const program = start(line);
-    running.push(program);
-    if (line.includes('--role=')) await whenReady(program);
-    else await program.waitFor('it worked', (printed) => printed === printedBy(line) || undefined);
-  }
+  const example = start('node examples/app.mjs');
+  await example.waitFor('it greeted', (printed) => printed === 'welcome, Ada' || undefined);
+  await example.stop();
+  const running = lasting!.map(start);
+  await Promise.all(
+    running.map((program) =>
+      program.name.includes('--role=')
+        ? whenReady(program)
+        : program.waitFor('it worked', (printed) => printed === printedBy(program.name) || undefined),
+    ),
+  );
   for (const line of ending!) {
     const program = start(line);
     const { code } = await program.exited;

@@ -6,7 +6,7 @@ import { manifests, withHeader } from '../../scripts/e2e/deploy/manifests.js';
 import { root } from '../../scripts/support/programs.js';
 import { AdminServer } from '../../src/admin/admin-server.js';
 import { MetricSet } from '../../src/base/counters.js';
-import { settings } from '../../src/programs/taskd/settings.js';
+import { settings } from '../../src/programs/hosting/settings.js';
 import { version } from '../../src/text/version.js';
 import t from '../support/tap.js';
 

@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
@@ -12,6 +12,7 @@ import type { Finding } from '../../src/programs/taskd/doctor/report.js';
 import { acceptBacklog } from '../../src/runtime/node/node-net.js';
 import { needs } from '../support/needs.js';
 import t, { type Test } from '../support/tap.js';
+import { ownNetwork } from '../support/own-network.js';
 
 const taskd = join(root, 'bin', 'taskd.cjs');
 const folder = mkdtempSync(join(tmpdir(), 'taskd-doctor-'));
@@ -46,19 +47,13 @@ class Namespace {
   readonly launcher: readonly string[];
   readonly #t: Test;
 
-  private constructor(t: Test, pid: number) {
+  private constructor(t: Test, launcher: readonly string[]) {
     this.#t = t;
-    this.launcher = ['nsenter', '--target', String(pid), '--user', '--net', '--preserve-credentials'];
+    this.launcher = launcher;
   }
 
   static async create(t: Test): Promise<Namespace> {
-    const holder = spawn('unshare', ['--map-root-user', '--net', 'sh', '-c', 'ip link set lo up; echo; read line']);
-    t.teardown(() => void holder.stdin.end());
-    await once(holder.stdout, 'data');
-    if (readlinkSync(`/proc/${holder.pid}/ns/net`) === readlinkSync('/proc/self/ns/net')) {
-      throw new Error('unshare did not create a network namespace');
-    }
-    const namespace = new Namespace(t, holder.pid!);
+    const namespace = new Namespace(t, await ownNetwork(t));
     // A new namespace may inherit values from the machine, so begin with known ones.
     namespace.set('core.somaxconn=4096', 'ipv4.tcp_syncookies=1', 'ipv4.tcp_max_tw_buckets=16384');
     return namespace;

@@ -7,7 +7,7 @@ import type { LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import type { LocalStore } from '../../scripts/e2e/kafka/local-store.js';
 import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { parseBucketUrl } from '../../src/programs/taskd/kafka/parse-bucket-url.js';
+import { parseBucketUrl } from '../../src/programs/hosting/parse-bucket-url.js';
 import { readLabel, writeLabel } from '../../src/roles/broker/bucket/bucket-label.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { openBucket } from '../../src/server/bucket/open-bucket.js';

@@ -9,7 +9,7 @@ import { ErrorCode } from '../../src/base/errors.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { dial } from '../../src/net/rpc/connection.js';
 import { describeTopics, initProducer, produce } from '../../src/net/wire/methods.js';
-import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
+import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { sourceOf } from '../../src/programs/taskd/kafka/log-copy.js';
 import { moveFromKafka, moveToKafka } from '../../src/programs/taskd/kafka/move.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';

@@ -6,7 +6,7 @@ import type { LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import { ErrorCode, type TaskdError } from '../../src/base/errors.js';
 import { recordBytesMax } from '../../src/base/limits.js';
 import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';
-import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
+import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { sourceOf } from '../../src/programs/taskd/kafka/log-copy.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { KafkaCluster } from '../../src/server/kafka/kafka-cluster.js';

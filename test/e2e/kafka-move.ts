@@ -7,7 +7,7 @@ import { root, runProgram } from '../../scripts/support/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';
-import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
+import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { moveFromKafka, moveToKafka } from '../../src/programs/taskd/kafka/move.js';
 import { historyDefaults } from '../../src/roles/broker/history/history-store.js';
 import { formatAddress } from '../../src/runtime/net.js';

@@ -13,7 +13,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { dial } from '../../src/net/rpc/connection.js';
 import { describeTopics, initProducer, produce } from '../../src/net/wire/methods.js';
-import { parseKafkaUrl } from '../../src/programs/taskd/kafka/kafka-url.js';
+import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { kafkaCluster } from '../../src/server/kafka/open-kafka.js';
 import { settingsFor } from '../../src/server/kafka/topic-rules.js';

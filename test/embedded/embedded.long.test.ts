@@ -22,8 +22,22 @@ t.test('bad options are refused by name', async (t) => {
     [{ data, prot: 1 }, /no option prot/],
     [{ data, port: '80' }, /^port is "80"/],
     [{ data, port: 5, adminPort: 5 }, /both 5/],
+    [{ data, minFree: 0.05 }, /^minFree is 0.05: give a whole number of bytes/],
+    [{ data, historyTime: 'long' }, /^startServer's historyTime is "long"/],
+    [{ data, alarms: join(folder, 'none.yaml') }, /^startServer's alarms: /],
   ];
   for (const [options, message] of cases) await t.rejects(startServer(options as ServerOptions), { message });
+});
+
+t.test('a refusal names the option of startServer', async (t) => {
+  const server = await startServer({ data: join(folder, 'full'), minFree: '900TiB', logLevel: 'silent' });
+  const client = new TaskdClient({ servers: server.servers });
+  await t.rejects(client.runs.submit('a', { processor: 'p' }), {
+    codeName: 'STORAGE_FULL',
+    message: /startServer's minFree is/,
+  });
+  await client.close();
+  await server.close();
 });
 
 t.test('a server leaves its host alone, and says why it cannot start or continue', async (t) => {

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { readConfig } from '../../src/programs/taskd/config.js';
+import { readConfig } from '../../src/programs/hosting/config.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { loadPlugin } from '../../src/server/plugins.js';
 import { type RunContext, Worker } from '../../src/worker/worker.js';

@@ -77,7 +77,7 @@ export async function openHttpServer(
     new MetricSet(),
     () => ({ status: 'ready', roles: {} }),
     () => protection?.access,
-    async () => api,
+    () => api,
     { publicUrl },
   );
   const port = await admin.listen(listen);

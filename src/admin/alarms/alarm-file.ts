@@ -4,6 +4,7 @@
 
 import { z } from 'zod';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { settingName } from '../../base/setting-names.js';
 import { minuteMs } from '../../base/typed-numbers.js';
 import {
   type AlarmKind,
@@ -36,7 +37,7 @@ export function readAlarmFile(path: string, environment: Environment): AlarmFile
     return parseAlarmFile(readTextFile(path, fileBytesMax), path, environment);
   } catch (error) {
     if (!(error instanceof InputError)) throw error;
-    throw new TaskdError(ErrorCode.INVALID, `--alarms: ${error.message}`);
+    throw new TaskdError(ErrorCode.INVALID, `${settingName('--alarms')}: ${error.message}`);
   }
 }
 

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
+import { createTransport } from 'nodemailer';
 import { isLoopback } from '../../runtime/net.js';
 import { addressAttempts } from '../../runtime/node/address-attempts.js';
 import { sendRequest } from '../../runtime/node/http-request.js';
@@ -73,7 +74,6 @@ async function sendMail(
   { server, helo, user, password, from, to }: MailReceiver,
   message: LinkedMessage,
 ): Promise<string | undefined> {
-  const { createTransport } = await import('nodemailer');
   // nodemailer can't abort a mail that it is sending. Pass it our own socket, which the timeout can destroy.
   const signal = AbortSignal.timeout(mailTimeoutMs);
   const connection = connect({ host: server.host, port: server.port, signal, ...addressAttempts() });

@@ -288,7 +288,8 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   chartHideTable: '隐藏表格',
   chartNoRuns: '这段时间内没有统计到运行。',
   chartIncomplete: '斜线区域：{0} 之前的历史记录不完整。',
-  chartHistoryOff: '有调度器以 --history off 启动，因此不统计已结束的运行。去掉该参数并重启后，图表才会有数据。',
+  chartHistoryOff:
+    '有调度器以 --history off（startServer 的 history: false）启动，因此不统计已结束的运行。去掉该参数并重启后，图表才会有数据。',
   chartNoBacklog: '无法获取积压数量：{0}',
   lastHours: '最近 6 小时',
   lastMonth: '最近 30 天',
@@ -320,7 +321,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   allAlarms: '全部告警（{0}）',
   moreAlarms: '未显示更早的 {0} 条告警。',
   noAlarms: '当前没有告警。',
-  alarmsOff: '没有接收方：taskd 启动时未指定 --alarms FILE，或当前令牌无权查看。',
+  alarmsOff: '没有接收方：taskd 启动时未指定 --alarms FILE（startServer 的 alarms），或当前令牌无权查看。',
   receivers: '接收方',
   unsent: '待发送',
   noError: '正常',

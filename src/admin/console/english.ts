@@ -288,7 +288,7 @@ export const english = {
   chartNoRuns: 'No runs were counted in this period.',
   chartIncomplete: 'Hatched: the history is incomplete before {0}.',
   chartHistoryOff:
-    'Ended runs are not counted, because a scheduler runs with --history off. Start it without this flag to fill the charts.',
+    'Ended runs are not counted, because a scheduler runs with --history off (in startServer, history: false). Start it without this setting to fill the charts.',
   chartNoBacklog: 'The backlog is unknown: {0}',
   lastHours: 'Last 6 hours',
   lastMonth: 'Last 30 days',
@@ -320,7 +320,8 @@ export const english = {
   allAlarms: 'All alarms ({0})',
   moreAlarms: '{0} older alarms are not shown.',
   noAlarms: 'No active alarms.',
-  alarmsOff: 'No receivers: taskd was started without --alarms FILE, or your token is not allowed to see them.',
+  alarmsOff:
+    'No receivers: taskd was started without --alarms FILE (in startServer, alarms), or your token is not allowed to see them.',
   receivers: 'Receivers',
   unsent: 'Not sent yet',
   noError: 'No error',

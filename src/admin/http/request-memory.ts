@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net';
 import { MemoryPool, Pace, paceCheckMs, type Reservation } from '../../base/memory-pool.js';
 import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
+import { settingName } from '../../base/setting-names.js';
 import type { Clock } from '../../runtime/clock.js';
 import { HttpProblem } from './problems.js';
 
@@ -81,7 +82,11 @@ export class RequestMemory {
     }
     reservation.release();
     const cause = `this server's memory limit leaves ${pools[name].bytesMax} bytes for ${contents[name]}, and they are in use`;
-    throw new HttpProblem(429, 'BUSY', `${cause}: try again, send fewer requests at once, or raise --memory-max`);
+    throw new HttpProblem(
+      429,
+      'BUSY',
+      `${cause}: try again, send fewer requests at once, or raise ${settingName('--memory-max')}`,
+    );
   }
 
   /** Closes the connection if it is too slow while others wait for `pool`. Returns a function that ends the watch. */

@@ -3,6 +3,8 @@ import type { CustomFetch } from 'openid-client';
 import { sendRequest } from '../../runtime/node/http-request.js';
 import type { Proxies } from '../../runtime/node/proxies.js';
 
+// Node.js loads its implementation of fetch when this is first read. That must not wait for the first sign-in.
+const { Response } = globalThis;
 const answerBytesMax = 4 * 1024 * 1024;
 
 /** Doesn't follow redirects. Fails with a TypeError as `fetch` does, which the library passes on unchanged. */

@@ -9,15 +9,12 @@ import { isSignInId } from '../../base/sign-in-ids.js';
 import type { AccessControl } from '../../net/rpc/access.js';
 import type { Clock } from '../../runtime/clock.js';
 import { HttpProblem, problemOf } from '../http/problems.js';
-import { lateCode } from '../late-code.js';
 import type { NameServers } from '../operations/name-servers.js';
 import type { SessionSource } from '../operations/sessions.js';
 import { Cookie } from './cookies.js';
 import type { Person } from './person.js';
 import type { Attempt, Provider } from './provider.js';
 import type { ProviderSettings } from './provider-file.js';
-
-const loadProvider = lateCode('the code for --sign-in', () => import('./provider.js'));
 
 /** The time that a person has on the provider's pages. */
 const attemptMs = 15 * 60_000;
@@ -50,13 +47,15 @@ export class SignIn {
   readonly #options: SignInOptions;
   readonly #session: Cookie;
   readonly #attempt: Cookie;
-  #provider: Promise<Provider> | undefined;
+  readonly #provider: Promise<Provider> | undefined;
 
   constructor(options: SignInOptions) {
     this.#options = options;
     const cluster = options.authority.slice(-8).replace(/\W/g, '_');
     this.#session = new Cookie(`taskd-session-${cluster}`);
     this.#attempt = new Cookie(`taskd-attempt-${cluster}`);
+    const { provider, clock } = options;
+    this.#provider = provider && import('./provider.js').then(({ Provider }) => new Provider(provider, clock));
   }
 
   /** The host of the provider. Undefined if there is none. */
@@ -160,12 +159,10 @@ export class SignIn {
   }
 
   #openProvider(): Promise<Provider> {
-    const { provider, clock, logger } = this.#options;
-    if (provider === undefined) {
+    if (this.#provider === undefined) {
       const remedy = 'sign in with a token, or start each server with --sign-in FILE';
       throw new HttpProblem(400, 'INVALID', `this server has no provider: ${remedy}`);
     }
-    this.#provider ??= loadProvider(logger).then(({ Provider }) => new Provider(provider, clock));
     return this.#provider;
   }
 }

@@ -120,7 +120,7 @@ export class ShardEvents implements Place {
     const remedy = 'begin without a cursor, and look up the runs that you still wait for';
     return new TaskdError(
       ErrorCode.OFFSET_OUT_OF_RANGE,
-      `${what}: ${remedy}. To reach further back, run taskd with the history, and raise --history-time or --history-size`,
+      `${what}: ${remedy}. To reach further back, run taskd with the history, and raise --history-time or --history-size (in startServer, historyTime or historySize)`,
     );
   }
 

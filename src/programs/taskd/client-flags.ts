@@ -4,7 +4,7 @@ import { InputError } from '../../text/input-error.js';
 import { writeError } from '../../text/output.js';
 import { parseCount } from '../../text/quantities.js';
 import { checkFlags, gathering, isGathering } from '../flag-rules.js';
-import type { LogSettings } from './logs.js';
+import type { LogSettings } from '../hosting/config.js';
 
 export interface ClientFlags extends LogSettings {
   readonly server?: string;

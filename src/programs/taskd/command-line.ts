@@ -1,8 +1,9 @@
 import { Command, Option } from 'commander';
+import { allRoleNames } from '../../server/role-names.js';
 import { version } from '../../text/version.js';
 import { checkFlags } from '../flag-rules.js';
-import type { Flags } from './given-settings.js';
-import { type Command as CommandName, settings } from './settings.js';
+import type { Flags } from '../hosting/given-settings.js';
+import { type Command as CommandName, isReadBy, readersText, settings } from '../hosting/settings.js';
 
 const epilogue = `
 Each flag above has an environment variable: TASKD_ followed by the flag's name, such as TASKD_ADMIN_PORT.
@@ -11,9 +12,10 @@ Examples:
   taskd standalone
       everything in one process on 127.0.0.1:7400, data in ./taskd-data
   taskd standalone --data /var/lib/taskd --port 7500 --admin-port 7501
-  taskd --role=nameserver --listen 127.0.0.1:7410 --admin-port 0
-  taskd --role=broker --listen 127.0.0.1:7420 --admin-port 0 --data ./b1 --name-servers 127.0.0.1:7410
-  taskd --role=scheduler --listen 127.0.0.1:7430 --admin-port 0 --name-servers 127.0.0.1:7410
+  taskd --role=nameserver
+  taskd --role=broker
+  taskd --role=scheduler
+      three processes on this machine, started in any order; add --help for the flags of one role
   taskd standalone --log kafka://kafka-1:9092,kafka-2:9092
       jobs and runs in Kafka; see also taskd move --help and taskd keys --help
   taskd --role=worker --app ops --allow-exec /srv/jobs
@@ -37,10 +39,14 @@ export function parseCommandLine(
   write: { out(text: string): void; err(text: string): void },
 ): { command: CommandName; flags: Flags } {
   let parsed: { command: CommandName; flags: Flags } | undefined;
+  const roles = allRoleNames.filter((role) => hasRole(argv, role));
   const prepare = (command: Command, name: CommandName): Command => {
-    for (const { flag, help, commands, standalone, repeated } of Object.values(settings)) {
+    for (const setting of Object.values(settings)) {
+      const { flag, help, readBy, commands, standalone, repeated } = setting;
       const isRefused = name === 'standalone' && standalone === 'refuses';
-      const option = new Option(flag, help).hideHelp(isRefused);
+      const isForOthers = roles.length > 0 && !isReadBy(setting, roles, true);
+      const option = new Option(flag, help).hideHelp(isRefused || isForOthers);
+      if (readBy !== 'all') option.helpGroup(`For ${readersText(readBy)}:`);
       if (repeated === 'joined') option.argParser(joined);
       if (commands.includes(name) || isRefused) command.addOption(option);
     }
@@ -85,4 +91,11 @@ export function parseCommandLine(
   checkFlags(program, argv, (option) => !lists.some(({ long }) => long === option.long));
   program.parse(argv as string[], { from: 'user' });
   return parsed!;
+}
+
+/** True if `--role` includes `role`. */
+export function hasRole(argv: readonly string[], role: string): boolean {
+  const rolesAt = (at: number): string | undefined =>
+    argv[at] === '--role' ? argv[at + 1] : /^--role=(.*)/.exec(argv[at]!)?.[1];
+  return argv.some((_, at) => rolesAt(at)?.split(',').includes(role));
 }

@@ -4,6 +4,7 @@ import type * as Pretty from 'pino-pretty';
 import { loggedError } from '../../base/logged-error.js';
 import { LogOutput } from '../../runtime/node/log-output.js';
 import type { Environment } from '../../runtime/process.js';
+import type { LogSettings } from '../hosting/config.js';
 
 /**
  * Creates a daemon's logger. It writes to standard output, as lines of JSON or as human-readable text. If the program
@@ -38,11 +39,3 @@ function prettyLines(colorize: boolean): (line: string) => string {
   const { prettyFactory }: typeof Pretty = createRequire(import.meta.url)('pino-pretty');
   return prettyFactory({ colorize, translateTime: 'SYS:HH:MM:ss.l' });
 }
-
-export interface LogSettings {
-  readonly logLevel: LogLevel;
-  readonly logFormat: LogFormat;
-}
-
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
-export type LogFormat = 'auto' | 'json' | 'pretty';

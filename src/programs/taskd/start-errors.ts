@@ -6,7 +6,8 @@ import { PluginError } from '../../server/plugins.js';
 import { CertificateError } from '../../server/security/own-certificate.js';
 import { ZeroCopyError } from '../../server/server.js';
 import { ExitCode } from '../exit-codes.js';
-import type { DaemonConfig } from './config.js';
+import type { HostConfig } from '../hosting/config.js';
+import { AdminPortError, SettingsFileError } from '../hosting/hosted-server.js';
 
 /** A failed start. `line` states the cause and how to fix it. */
 export interface StartFailure {
@@ -14,30 +15,7 @@ export interface StartFailure {
   readonly exitCode: ExitCode;
 }
 
-/** The admin port can't be used. `cause` is the error of the operating system. */
-export class AdminPortError extends Error {
-  override readonly name = 'AdminPortError';
-}
-
-/** The file of `--alarms` or `--static-instances` can't be used. */
-class SettingsFileError extends Error {
-  override readonly name = 'SettingsFileError';
-}
-
-/**
- * Calls `read`, which reads a settings file. If `read` throws INVALID, this function throws a `SettingsFileError`
- * instead. Otherwise `explainStart` would treat the error as a problem with the data folder, and choose the wrong exit
- * code.
- */
-export function readSettingsFile<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (cause) {
-    throw isTaskdError(cause, ErrorCode.INVALID) ? new SettingsFileError(cause.message, { cause }) : cause;
-  }
-}
-
-export function explainStart(error: unknown, config: DaemonConfig): StartFailure {
+export function explainStart(error: unknown, config: HostConfig): StartFailure {
   const { listen } = config;
   if (error instanceof AdminPortError) {
     const problem = listenProblem(systemCode(error.cause), '--admin-listen', '--admin-port');

@@ -1,8 +1,8 @@
 import { CommanderError } from 'commander';
 import { withoutTokens } from '../../base/secrets.js';
 import { ExitCode } from '../exit-codes.js';
-import { parseCommandLine } from './command-line.js';
-import { ConfigError, type DaemonConfig, readConfig } from './config.js';
+import { ConfigError, type HostConfig, readConfig } from '../hosting/config.js';
+import { hasRole, parseCommandLine } from './command-line.js';
 import { compiledAtOnce, keepHeapHeadroom } from './v8-tuning.js';
 
 /** Runs the program `taskd`. `argv` excludes the paths of node and the script. */
@@ -16,6 +16,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   process.stderr.on('error', () => {});
   if (argv[0] === 'doctor') return leave(await (await import('./doctor/doctor.js')).doctor(argv.slice(1)));
   if (argv[0] === 'agent') return leave(await (await import('./agent/agent-command.js')).agent(argv.slice(1)));
+  // The worker and the gateway have their own flags.
   if (hasRole(argv, 'worker')) {
     const { commandWorker } = await import('./command-worker/command-worker.js');
     return leave(await commandWorker(argv));
@@ -24,7 +25,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   if (argv[0] === 'move' || argv[0] === 'keys') {
     return leave(await (await import('./kafka/kafka-commands.js')).kafkaCommand(argv[0], argv.slice(1)));
   }
-  let config: DaemonConfig;
+  let config: HostConfig;
   try {
     const { command, flags } = parseCommandLine(argv, {
       out: (text) => process.stdout.write(text),
@@ -44,13 +45,6 @@ export async function main(argv: readonly string[]): Promise<void> {
   const load = (): Promise<typeof import('./daemon.js')> => import('./daemon.js');
   const { Daemon } = await (config.brokers === undefined ? load() : compiledAtOnce(load));
   await new Daemon(config).run();
-}
-
-/** True if `--role` includes `role`. The worker and the gateway have their own flags, which are parsed separately. */
-function hasRole(argv: readonly string[], role: string): boolean {
-  const rolesAt = (at: number): string | undefined =>
-    argv[at] === '--role' ? argv[at + 1] : /^--role=(.*)/.exec(argv[at]!)?.[1];
-  return argv.some((_, at) => rolesAt(at)?.split(',').includes(role));
 }
 
 /**

@@ -16,6 +16,7 @@ import { readU32, writeU32 } from '../../base/bytes.js';
 import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import { settingName } from '../../base/setting-names.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { FileError, type Files, type FolderLock } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -157,27 +158,35 @@ function explain(error: unknown, path: string): unknown {
   if (!(error instanceof FileError)) return error;
   if (error.code === 'LOCKED') {
     const what = `${path} is in use by another name server`;
-    return new TaskdError(ErrorCode.CONFLICT, `${what}; give each one a folder of its own with --data`, {
-      cause: error,
-    });
+    return new TaskdError(
+      ErrorCode.CONFLICT,
+      `${what}; give each one a folder of its own with ${settingName('--data')}`,
+      {
+        cause: error,
+      },
+    );
   }
   if (error.code === 'ENOSPC') {
     const what = `the disk is full, and a name server can't write in ${path}`;
-    return new TaskdError(ErrorCode.STORAGE_FULL, `${what}; free some space, or choose another folder with --data`, {
-      retry: Retry.AFTER,
-      retryAfterMs: fullRetryMs,
-      cause: error,
-    });
+    return new TaskdError(
+      ErrorCode.STORAGE_FULL,
+      `${what}; free some space, or choose another folder with ${settingName('--data')}`,
+      {
+        retry: Retry.AFTER,
+        retryAfterMs: fullRetryMs,
+        cause: error,
+      },
+    );
   }
   if (error.code === 'NO_LOCKS') {
-    const text = `${path} can't be locked; choose a folder on a local disk with --data`;
+    const text = `${path} can't be locked; choose a folder on a local disk with ${settingName('--data')}`;
     return new TaskdError(ErrorCode.STORAGE_FAILED, text, { cause: error });
   }
   const isForbidden = error.code === 'EACCES' || error.code === 'EROFS';
   return new TaskdError(
     ErrorCode.STORAGE_FAILED,
     `a name server keeps its state in ${path}, which can't be used (${error.code}): ` +
-      `${isForbidden ? 'give this user write permission' : 'repair it'}, or choose another folder with --data`,
+      `${isForbidden ? 'give this user write permission' : 'repair it'}, or choose another folder with ${settingName('--data')}`,
     { cause: error },
   );
 }

@@ -1,5 +1,6 @@
 /** Routes each method of the scheduler to the shard and the service that answer it. */
 import { ErrorCode, notReady, Retry, TaskdError } from '../../base/errors.js';
+import { settingName } from '../../base/setting-names.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Routes } from '../../net/rpc/routes.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../net/rpc/service.js';
@@ -17,7 +18,7 @@ import type { ShardDriver } from './shard/shard-driver.js';
 import type { ShardSet } from './shard-set.js';
 import { childShard } from './steps/child-shards.js';
 
-const noAlarms = 'this scheduler has no alarm receivers: start it with --alarms FILE';
+const noAlarms = `this scheduler has no alarm receivers: start it with ${settingName('--alarms')} FILE`;
 
 /** What the routes need to know about the scheduler's lifecycle. */
 interface Lifecycle {

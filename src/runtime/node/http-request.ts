@@ -2,6 +2,8 @@
 import { type Agent, type IncomingMessage, request as requestHttp, STATUS_CODES } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { Readable } from 'node:stream';
+import { HttpProxyAgent } from 'http-proxy-agent';
+import { HttpsProxyAgent } from 'https-proxy-agent';
 import { addressAttempts } from './address-attempts.js';
 import type { Proxies, ProxyServer } from './proxies.js';
 
@@ -30,7 +32,7 @@ export async function sendRequest(
 ): Promise<IncomingMessage> {
   const isSecure = url.protocol === 'https:';
   const proxy = proxies.for(url);
-  const agent = proxy === undefined ? false : await proxyAgent(proxy, isSecure, signal);
+  const agent = proxy === undefined ? false : proxyAgent(proxy, isSecure, signal);
   const options = { method, headers, signal, agent, maxHeaderSize: answerHeaderBytesMax, ...addressAttempts() };
   return new Promise((resolve, reject) => {
     let hasReachedProxy = false;
@@ -54,10 +56,9 @@ export async function sendRequest(
 }
 
 /** The agent needs `signal` too: a request can't abort a connection that the agent has not yet handed over. */
-async function proxyAgent({ url }: ProxyServer, isTunnel: boolean, signal: AbortSignal): Promise<Agent> {
+function proxyAgent({ url }: ProxyServer, isTunnel: boolean, signal: AbortSignal): Agent {
   const options = { signal, ...addressAttempts() };
-  if (isTunnel) return new (await import('https-proxy-agent')).HttpsProxyAgent(url, options);
-  return new (await import('http-proxy-agent')).HttpProxyAgent(url, options);
+  return isTunnel ? new HttpsProxyAgent(url, options) : new HttpProxyAgent(url, options);
 }
 
 function refusal({ url, variable }: ProxyServer, status: number): Error {

@@ -4,31 +4,15 @@ import { readFileSync } from 'node:fs';
 import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { secretVariable } from '../../base/secrets.js';
-import type { Address } from '../../runtime/net.js';
 import { addressAttempts } from '../../runtime/node/address-attempts.js';
 import type { Environment } from '../../runtime/process.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { KafkaCluster, KafkaSettings } from './kafka-cluster.js';
-import type { KafkaLogin, PasswordLogin, TokenLogin } from './login.js';
+import type { KafkaLogin } from './login.js';
 import { LoginTokens } from './login-tokens.js';
-import { commandSource, issuerSource, type TokenIssuer } from './token-sources.js';
+import { commandSource, issuerSource } from './token-sources.js';
+import { type KafkaUrl, passwordRemedy, passwordVariable } from './url-parts.js';
 
-export interface KafkaUrl {
-  readonly servers: readonly Address[];
-  readonly prefix: string;
-  readonly replicas: number;
-  readonly hasTls: boolean;
-  readonly login:
-    | Omit<PasswordLogin, 'password'>
-    | (Omit<TokenLogin, 'tokens'> & { readonly source: TokenIssuer | { readonly command: string } })
-    | undefined;
-  /** Paths, by the name of their option. */
-  readonly files: Readonly<Partial<Record<(typeof fileOptions)[number], string>>>;
-}
-
-export const fileOptions = ['ca', 'cert', 'key', 'password-file'] as const;
-const passwordVariable = 'TASKD_KAFKA_PASSWORD';
-export const passwordRemedy: string = `put the password into ${passwordVariable}, or name a file with password-file=`;
 const library = '@platformatic/kafka';
 
 /**

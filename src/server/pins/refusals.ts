@@ -1,4 +1,6 @@
 /** What an operator reads when a folder is refused. */
+
+import { settingName } from '../../base/setting-names.js';
 import { artifactsService } from '../../discovery/instance.js';
 import { emptyFolderId, type Fault, type Folder, type Pin, type Refusal } from './pin.js';
 
@@ -23,7 +25,7 @@ export function refusalOf(fault: Fault, folder: Folder, pin: Pin, where: string,
   const last = pin.place === '' || pin.isReplicated ? '' : `, last seen in ${pin.place}`;
   const reason =
     `${where} ${what}, but according to ${witness} the ${roleText(pin.service)}'s data is that of cluster ` +
-    `${pin.clusterId}${last}: mount the disk, correct --data or restore a backup, and start this server again. To ` +
+    `${pin.clusterId}${last}: mount the disk, correct ${settingName('--data')} or restore a backup, and start this server again. To ` +
     `give up that data and use this folder instead, ${adopt} (see docs/operate/data-folder.md)`;
   return { pin, folderId, reason, place };
 }

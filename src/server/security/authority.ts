@@ -29,12 +29,15 @@ export const hostsMax = 64;
 
 type X509 = typeof import('@peculiar/x509');
 
-/** Loads the X.509 library on demand, because the import takes half a second. */
-async function load(): Promise<X509> {
+let library: X509 | undefined;
+
+/** Loads the X.509 library. That takes half a second, so only a server that may issue certificates does it. */
+export async function loadX509(): Promise<X509> {
+  if (library !== undefined) return library;
   await import('reflect-metadata');
-  const x509 = await import('@peculiar/x509');
-  x509.cryptoProvider.set(webcrypto as never);
-  return x509;
+  library = await import('@peculiar/x509');
+  library.cryptoProvider.set(webcrypto as never);
+  return library;
 }
 
 /** A key pair: the private key in PEM, the public key as SubjectPublicKeyInfo in DER. */
@@ -52,7 +55,7 @@ export function newServerKey(): ServerKey {
 }
 
 export async function createAuthority(nowMs: number): Promise<TlsIdentity> {
-  const x509 = await load();
+  const x509 = await loadX509();
   const { key, publicKey } = newServerKey();
   const keys = { privateKey: await signingKey(key), publicKey: await importPublic(publicKey) };
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
@@ -81,7 +84,7 @@ export async function issueCertificate(
   nowMs: number,
   hosts: readonly string[] = [],
 ): Promise<string> {
-  const x509 = await load();
+  const x509 = await loadX509();
   const [authorityPem = ''] =
     /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/.exec(authority.certificate) ?? [];
   const issuer = new x509.X509Certificate(authorityPem);

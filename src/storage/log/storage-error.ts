@@ -1,4 +1,5 @@
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { settingName } from '../../base/setting-names.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { FileError } from '../../runtime/files.js';
 
@@ -40,7 +41,7 @@ export const fullRetryMs = 1_000;
 export function storageLow(what: string, { leftBytes, minFreeBytes, isForPeers }: SpaceReading): TaskdError {
   const left = isForPeers
     ? 'the disks of the other brokers are nearly full'
-    : `the disk has ${mib(leftBytes)} free, but user topics accept records only while more than ${mib(minFreeBytes)} is free`;
+    : `the disk has ${mib(leftBytes)} free, but user topics accept records only while more than ${mib(minFreeBytes)} is free (${settingName('--min-free')})`;
   const message = `${what}: ${left}; ${remedyOf('the disk is full')} or delete topics; writing resumes automatically`;
   return new TaskdError(ErrorCode.STORAGE_FULL, message, { retry: Retry.AFTER, retryAfterMs: fullRetryMs });
 }
@@ -52,7 +53,7 @@ export function storageLow(what: string, { leftBytes, minFreeBytes, isForPeers }
 export function workRefused(what: string, { leftBytes, minFreeBytes, isForPeers }: SpaceReading): TaskdError {
   const cause = isForPeers
     ? 'the disks of the other brokers are nearly full'
-    : `the broker's disk is nearly full (${mib(leftBytes)} free, --min-free is ${mib(minFreeBytes)})`;
+    : `the broker's disk is nearly full (${mib(leftBytes)} free, ${settingName('--min-free')} is ${mib(minFreeBytes)})`;
   const remedy = 'free some space, or cancel runs, purge dead letters, or delete apps, topics or artifacts';
   return new TaskdError(ErrorCode.STORAGE_FULL, `${what} are refused, because ${cause}: ${remedy}; then try again`);
 }

@@ -23,7 +23,7 @@ async function open(t: Test) {
     new MetricSet(),
     () => ({ status: 'ready', roles: {} }),
     () => undefined,
-    async () => api,
+    () => api,
     {},
   );
   t.teardown(() => admin.close());

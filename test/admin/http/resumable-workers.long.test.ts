@@ -14,7 +14,7 @@ const admin = new AdminServer(
   new MetricSet(),
   () => ({ status: 'ready', roles: {} }),
   () => undefined,
-  async () => api,
+  () => api,
 );
 const second = await admin.listen({ host, port: 0 });
 t.teardown(async () => {

@@ -1,5 +1,5 @@
-import { ConfigError, readConfig } from '../../../src/programs/taskd/config.js';
-import type { Flags } from '../../../src/programs/taskd/given-settings.js';
+import { ConfigError, readConfig } from '../../../src/programs/hosting/config.js';
+import type { Flags } from '../../../src/programs/hosting/given-settings.js';
 import { otherNameServers } from '../../../src/server/broker-list.js';
 import t from '../../support/tap.js';
 
@@ -37,6 +37,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
     zeroCopy: 'auto',
     adminListen: { host: '127.0.0.1', port: 7401 },
     logLevel: 'info',
+    warnings: [],
     logFormat: 'auto',
   });
 });
@@ -194,7 +195,7 @@ t.test('each error names the setting, its value and the remedy, and all errors a
 t.test('missing or unknown roles and missing name servers are errors', async (t) => {
   t.match(faults('roles', {}), [/^--role \(TASKD_ROLE\) is missing.*taskd standalone/]);
   t.match(faults('roles', { role: 'king' }), [/^--role is "king": "king" is not a role; choose from nameserver/]);
-  t.match(faults('roles', { role: 'scheduler' }), [/^--name-servers \(TASKD_NAME_SERVERS\) is missing/]);
+  t.match(faults('roles', { role: 'scheduler', port: '7400' }), [/^--name-servers \(TASKD_NAME_SERVERS\) is missing/]);
   t.match(faults('roles', { role: 'broker', nameServers: 'here,' }), [
     /^--name-servers is "here,": "here" is not host/,
   ]);

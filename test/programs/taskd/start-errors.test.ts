@@ -1,7 +1,8 @@
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { ExitCode, exitCodeOf } from '../../../src/programs/exit-codes.js';
-import { readConfig } from '../../../src/programs/taskd/config.js';
-import { AdminPortError, explainStart } from '../../../src/programs/taskd/start-errors.js';
+import { readConfig } from '../../../src/programs/hosting/config.js';
+import { AdminPortError } from '../../../src/programs/hosting/hosted-server.js';
+import { explainStart } from '../../../src/programs/taskd/start-errors.js';
 import { FileError } from '../../../src/runtime/files.js';
 import { NetError } from '../../../src/runtime/net.js';
 import { ZeroCopyError } from '../../../src/server/server.js';

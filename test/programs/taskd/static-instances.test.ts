@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ErrorCode } from '../../../src/base/errors.js';
-import { parseStaticInstances, readStaticInstances } from '../../../src/programs/taskd/static-instances.js';
+import { parseStaticInstances, readStaticInstances } from '../../../src/programs/hosting/static-instances.js';
 import t from '../../support/tap.js';
 
 const whole = `

@@ -3,7 +3,7 @@ import { LocalStore } from '../../../scripts/e2e/kafka/local-store.js';
 import { freePort } from '../../../scripts/support/programs.js';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { inParallel } from '../../../src/base/in-parallel.js';
-import { parseBucketUrl } from '../../../src/programs/taskd/kafka/parse-bucket-url.js';
+import { parseBucketUrl } from '../../../src/programs/hosting/parse-bucket-url.js';
 import type { Bucket, ByteRange } from '../../../src/roles/broker/bucket/bucket.js';
 import { OfferedBucket } from '../../../src/server/bucket/artifact-place.js';
 import { openBucket } from '../../../src/server/bucket/open-bucket.js';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { parseBucketUrl } from '../../../src/programs/taskd/kafka/parse-bucket-url.js';
+import { parseBucketUrl } from '../../../src/programs/hosting/parse-bucket-url.js';
 import { labelKey } from '../../../src/roles/broker/bucket/bucket-label.js';
 import { openBucket } from '../../../src/server/bucket/open-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';

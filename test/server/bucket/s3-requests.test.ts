@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { parseBucketUrl } from '../../../src/programs/taskd/kafka/parse-bucket-url.js';
+import { parseBucketUrl } from '../../../src/programs/hosting/parse-bucket-url.js';
 import type { Streamed } from '../../../src/roles/broker/bucket/bucket.js';
 import type { Timer } from '../../../src/runtime/clock.js';
 import type { Environment } from '../../../src/runtime/process.js';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
-import { parseKafkaUrl } from '../../../src/programs/taskd/kafka/kafka-url.js';
+import { parseKafkaUrl } from '../../../src/programs/hosting/kafka-url.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { usedApis, versionProblem } from '../../../src/server/kafka/api-versions.js';
 import { kafkaCluster } from '../../../src/server/kafka/open-kafka.js';

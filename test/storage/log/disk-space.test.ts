@@ -158,22 +158,6 @@ t.test('start on a full disk: records can be read, and appends work once there i
   });
 });
 
-t.test('default minimum of free space: 5 % of a small disk, 10 GiB of a large one', async (t) => {
-  for (const [total, minimum] of [
-    [512 * MIB, 25.6 * MIB],
-    [2 ** 41, 10 * 1024 * MIB],
-  ] as const) {
-    const world = new SimWorld(4);
-    const host = world.process('broker');
-    if (total < 2 ** 40) host.disk.limitBytes = total;
-    await run(world, host, async (runtime) => {
-      const store = await LogStore.open(runtime, folder, { space: { reserveBytesMax: 0 } });
-      t.equal(store.space.minFreeBytes, minimum);
-      await store.close();
-    });
-  }
-});
-
 t.test('a log can be closed while its disk is full, and is recovered as after a crash', async (t) => {
   const world = new SimWorld(8);
   const host = world.process('broker');

@@ -8,17 +8,17 @@ import { OfferedBucket } from '../../../server/bucket/artifact-place.js';
 import type { BucketUrl } from '../../../server/bucket/bucket-url.js';
 import { openBucket } from '../../../server/bucket/open-bucket.js';
 import type { KafkaCluster } from '../../../server/kafka/kafka-cluster.js';
-import type { KafkaUrl } from '../../../server/kafka/open-kafka.js';
 import { kafkaCluster } from '../../../server/kafka/open-kafka.js';
 import { createKeys } from '../../../server/kafka/shared-keys.js';
+import type { KafkaUrl } from '../../../server/kafka/url-parts.js';
 import { writeError } from '../../../text/output.js';
 import { parseNewFolder, parsePath } from '../../../text/paths.js';
 import { parsePeriod } from '../../../text/quantities.js';
 import { ExitCode, exitCodeOf } from '../../exit-codes.js';
 import { checkFlags } from '../../flag-rules.js';
+import { parseKafkaUrl, withoutPassword } from '../../hosting/kafka-url.js';
+import { parseBucketUrl } from '../../hosting/parse-bucket-url.js';
 import { openLog } from '../logs.js';
-import { parseKafkaUrl, withoutPassword } from './kafka-url.js';
-import { parseBucketUrl } from './parse-bucket-url.js';
 
 /** How long a command waits for Kafka at each step. */
 const waitMs = 30_000;

@@ -19,6 +19,7 @@ import { digestAt, digestBytes, digestOf, digestsIn, formatDigest } from '../../
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { inParallel } from '../../../base/in-parallel.js';
 import { countMax, orRaiseLimit } from '../../../base/pool-sizes.js';
+import { settingName } from '../../../base/setting-names.js';
 import { folderListBytesMax } from '../../../model/artifact-limits.js';
 import { FieldReader, range } from '../../../net/wire/fields.js';
 import type { Runtime } from '../../../runtime/runtime.js';
@@ -401,7 +402,10 @@ export class ArtifactStore {
     const used = (tables.get(app)?.usedBytes ?? 0) + (this.#writingBytes.get(app) ?? 0) + this.uploads.usedBytes(app);
     if (used + charged > quota) {
       const what = `the artifacts of the app "${app}" use ${used} of ${quota} bytes, and this upload needs ${charged} more`;
-      throw new TaskdError(ErrorCode.QUOTA, `${what}: delete some with "taskctl artifacts", or raise --artifact-quota`);
+      throw new TaskdError(
+        ErrorCode.QUOTA,
+        `${what}: delete some with "taskctl artifacts", or raise ${settingName('--artifact-quota')}`,
+      );
     }
     const most = countMax(this.#runtime, 'artifacts', artifactsMax);
     if (this.count >= most || (tables.size >= appsMax && !tables.has(app))) {
@@ -417,7 +421,7 @@ export class ArtifactStore {
       return;
     }
     const message = hasInodes
-      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts (uploads stop when free space falls to twice --min-free): free some space`
+      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts (uploads stop when free space falls to twice ${settingName('--min-free')}): free some space`
       : "the broker's disk has too few free inodes for more artifacts (see df -i): delete some files or artifacts";
     if (!this.#hasWarned) this.#runtime.logger.warn({ app }, message);
     this.#hasWarned = true;

@@ -1,8 +1,9 @@
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { limitFor, type MemoryFill } from '../../../base/memory-budget.js';
+import { settingName } from '../../../base/setting-names.js';
 
 const limitNames: Record<MemoryFill['source'], string> = {
-  setting: '--memory-max',
+  setting: settingName('--memory-max'),
   cgroup: 'the memory limit of its container or unit',
   machine: "its machine's memory",
   heap: "Node.js's heap limit, which --max-old-space-size in NODE_OPTIONS raises,",

@@ -2,6 +2,7 @@
 
 import { ByteQueue } from '../../../base/byte-queue.js';
 import { recordBytesMax } from '../../../base/limits.js';
+import { settingName } from '../../../base/setting-names.js';
 import type { Sliced } from '../../../base/sliced.js';
 import { replayRulesAdmission } from '../../../model/replay-rules.js';
 import { readBytesMax } from '../../../net/wire/fields.js';
@@ -27,7 +28,7 @@ const appendPieces = 16;
 export const copyBytesMax: number = recordBytesMax - MIB;
 
 const replayWaitMs = 10;
-const tooLarge = `older releases read checkpoints of at most ${Math.ceil(readBytesMax / MIB)} MiB, and this one is larger: update all servers, and start them without --compatible-with`;
+const tooLarge = `older releases read checkpoints of at most ${Math.ceil(readBytesMax / MIB)} MiB, and this one is larger: update all servers, and start them without ${settingName('--compatible-with')}`;
 
 /** A shard's state, ready to be written. */
 export interface TakenCheckpoint {

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/logger.js';
-import { readConfig } from '../../../../src/programs/taskd/config.js';
-import type { Flags } from '../../../../src/programs/taskd/given-settings.js';
-import { parseKafkaUrl } from '../../../../src/programs/taskd/kafka/kafka-url.js';
+import { readConfig } from '../../../../src/programs/hosting/config.js';
+import type { Flags } from '../../../../src/programs/hosting/given-settings.js';
+import { parseKafkaUrl } from '../../../../src/programs/hosting/kafka-url.js';
 import { kafkaSettings } from '../../../../src/server/kafka/open-kafka.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import t from '../../../support/tap.js';

@@ -1,5 +1,5 @@
-import { readConfig } from '../../../../src/programs/taskd/config.js';
-import { parseBucketUrl } from '../../../../src/programs/taskd/kafka/parse-bucket-url.js';
+import { readConfig } from '../../../../src/programs/hosting/config.js';
+import { parseBucketUrl } from '../../../../src/programs/hosting/parse-bucket-url.js';
 import t from '../../../support/tap.js';
 
 t.test('a bucket URL', async (t) => {

@@ -1,4 +1,5 @@
 import { murmur2 } from '../../../../base/murmur2.js';
+import { settingName } from '../../../../base/setting-names.js';
 import { describeThrown } from '../../../../base/thrown.js';
 import type { Picker } from '../../../../discovery/picker.js';
 import type { WorkerCandidate } from '../../../../discovery/plugin.js';
@@ -146,7 +147,7 @@ export class Router {
       const picker = this.#pickerOf(queue);
       choice.problem =
         picker === undefined
-          ? `${strategy} is unknown: start the scheduler with --plugin and the plugin that defines this strategy`
+          ? `${strategy} is unknown: start the scheduler with ${settingName('--plugin')} and the plugin that defines this strategy`
           : '';
       const id = picker?.pick(key === '' ? undefined : key, candidates)?.id;
       for (const session of free) if (session.info.workerId === id) return session;

@@ -11,21 +11,28 @@ import { noQuota } from '../../roles/broker/client-quota.js';
 import { historyDefaults } from '../../roles/broker/history/history-store.js';
 import type { Environment } from '../../runtime/process.js';
 import type { ServerConfig } from '../../server/server.js';
-import { serverDefaults } from '../../server/server-defaults.js';
 import { type Flags, GivenSettings } from './given-settings.js';
-import { withoutPassword } from './kafka/kafka-url.js';
-import type { LogSettings } from './logs.js';
-import type { Command, Values } from './settings.js';
-import { type Setup, setupFaults, setupOf } from './setup.js';
+import { withoutPassword } from './kafka-url.js';
+import type { Command, LogFormat, LogLevel, Values } from './settings.js';
+import { type Setup, setupFaults, setupOf, setupWarnings } from './setup.js';
 
-/** The settings of a server, and those that only the program `taskd` has. */
-export interface DaemonConfig extends ServerConfig, LogSettings {
+export const defaultShards = 16;
+
+export interface LogSettings {
+  readonly logLevel: LogLevel;
+  readonly logFormat: LogFormat;
+}
+
+/** The settings of a `Server`, and those of the program around it. */
+export interface HostConfig extends ServerConfig, LogSettings {
   /** Absolute path of the file with the instances that name servers list without a registration. */
   readonly staticInstancesFile: string | undefined;
   /** Absolute path of the file with the receivers and rules of alarms. */
   readonly alarmsFile?: string;
   /** Absolute path of the file with the OpenID Connect provider. */
   readonly signInFile?: string;
+  /** One sentence for each flag that has no effect on this server. */
+  readonly warnings: readonly string[];
 }
 
 /** All errors in the settings. Each line gives the setting, its value (with tokens redacted), and what to do. */
@@ -46,18 +53,18 @@ export function readConfig(
   flags: Flags,
   allVariables: Environment,
   workingDirectory: string,
-): DaemonConfig {
+): HostConfig {
   const given = new GivenSettings(command, flags, allVariables);
   const setup = setupOf(command, given);
   const faults = [...given.faults, ...setupFaults(given, setup)];
   if (faults.length > 0) throw new ConfigError(faults);
-  return { ...fieldsOf(given.values, setup), ...pathsOf(given.values, setup, workingDirectory) };
+  const warnings = [...setupWarnings(given, setup)];
+  return { ...fieldsOf(given.values, setup), ...pathsOf(given.values, setup, workingDirectory), warnings };
 }
 
 /** The fields that name files and folders. */
-function pathsOf(values: Partial<Values>, { roles, looksUp }: Setup, workingDirectory: string) {
+function pathsOf(values: Partial<Values>, { roles, looksUp, data }: Setup, workingDirectory: string) {
   const absolute = (path: string | undefined): string | undefined => path && resolve(workingDirectory, path);
-  const data = values.data ?? 'taskd-data';
   // A scheduler-only process uses a data folder only if --data or --log is given. Without a folder, the discovery cache
   // has no default location.
   const hasFolder = values.data !== undefined || values.log !== undefined || roles.some((role) => role !== 'scheduler');
@@ -85,7 +92,7 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
   return {
     ...{ roles, listen, nameServers, needsTokens },
     adminListen: adminListen.port === 0 ? undefined : adminListen,
-    shards: values.shards ?? serverDefaults.shards,
+    shards: values.shards ?? defaultShards,
     nodeId: values.nodeId,
     zone: values.zone ?? '',
     onPeerLoss: values.onPeerLoss ?? 'freeze',
@@ -93,8 +100,8 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
     produceQuota: values.produceQuota ?? noQuota,
     fetchQuota: values.fetchQuota ?? noQuota,
     zeroCopy: values.zeroCopy ?? 'auto',
-    space: { reserveBytesMax: serverDefaults.reserveBytesMax, ...definedFields({ minFreeBytes }) },
-    scrubBytesPerSecond: values.scrubRate ?? serverDefaults.scrubBytesPerSecond,
+    space: { reserveBytesMax: 64 * 1024 ** 2, ...definedFields({ minFreeBytes }) },
+    scrubBytesPerSecond: values.scrubRate ?? 4 * 1024 ** 2,
     writesHistory: values.history ?? true,
     history: {
       retentionMs: values.historyTime ?? historyDefaults.retentionMs,

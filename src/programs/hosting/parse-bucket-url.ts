@@ -1,6 +1,6 @@
-import type { BucketUrl } from '../../../server/bucket/bucket-url.js';
-import { InputError } from '../../../text/input-error.js';
-import { parseSwitch, plainText } from '../../../text/typed-text.js';
+import type { BucketUrl } from '../../server/bucket/bucket-url.js';
+import { InputError } from '../../text/input-error.js';
+import { parseSwitch, plainText } from '../../text/typed-text.js';
 import { bucketOptionNames, parseOptions } from './kafka-url.js';
 
 export function parseBucketUrl(text: string): BucketUrl {

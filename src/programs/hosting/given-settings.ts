@@ -1,3 +1,4 @@
+import { settingName } from '../../base/setting-names.js';
 import type { Environment } from '../../runtime/process.js';
 import { emptyProblem } from '../../text/typed-text.js';
 import { refusalOf } from './setting-parsers.js';
@@ -30,6 +31,11 @@ export class GivenSettings {
     return this.#given.has(name);
   }
 
+  /** The settings that flags give. */
+  get fromFlags(): SettingName[] {
+    return names.filter((name) => this.has(name) && this.origin(name) !== settings[name].env);
+  }
+
   /** The flag or the variable that gives the setting. */
   origin(name: SettingName): string {
     return this.#given.get(name)!.origin;
@@ -49,7 +55,7 @@ export class GivenSettings {
     const { long, env, commands, standalone } = settings[name];
     const text = flag ?? environment[env];
     if (text === undefined) return;
-    const origin = flag === undefined ? env : long;
+    const origin = flag === undefined ? env : settingName(long);
     if (!commands.includes(command)) {
       // Ignore environment variables that don't apply to this command, because they may be meant for other servers in
       // the same environment. The exception is TASKD_JOIN: with `taskd standalone`, it is an error.

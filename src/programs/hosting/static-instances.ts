@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { settingName } from '../../base/setting-names.js';
 import { defaultNamespace } from '../../discovery/instance.js';
 import { defaultWeight, weightFields } from '../../model/instance-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -86,5 +87,5 @@ function orInvalid<T>(read: () => T): T {
 }
 
 function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, `--static-instances: ${message}`);
+  return new TaskdError(ErrorCode.INVALID, `${settingName('--static-instances')}: ${message}`);
 }

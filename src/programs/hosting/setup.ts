@@ -4,7 +4,7 @@ import { brokerListFaults, otherNameServers } from '../../server/broker-list.js'
 import { allRoleNames, type Role, roleNames } from '../../server/role-names.js';
 import { reachable } from '../../server/security/reachable.js';
 import type { GivenSettings } from './given-settings.js';
-import { type Command, type SettingName, settings } from './settings.js';
+import { type Command, isReadBy, readersText, type SettingName, settings } from './settings.js';
 
 export interface Setup {
   readonly command: Command;
@@ -12,6 +12,8 @@ export interface Setup {
   readonly listen: Address;
   /** Its port is 0 if it is off. */
   readonly adminListen: Address;
+  /** The data folder, as it was given. */
+  readonly data: string;
   readonly nameServers: readonly Address[];
   readonly needsTokens: boolean;
   /** The opposite of `needsTokens`, but both may be false if the settings that decide it are invalid. */
@@ -20,23 +22,44 @@ export interface Setup {
   readonly looksUp: boolean;
 }
 
+const loopback = '127.0.0.1';
+const usualDefaults = { port: 7_400, adminPort: 7_401, data: 'taskd-data', nameServers: [] as Address[] };
+const localPorts = { broker: 7_410, scheduler: 7_420 };
+
+/**
+ * A broker or scheduler on loopback that is given no name server joins the one with the usual defaults. Its own defaults
+ * differ, so that all roles can start in one working directory.
+ */
+function defaultsOf(roles: readonly Role[], given: GivenSettings): typeof usualDefaults {
+  const { listen, port = listen?.port } = given.values;
+  const role = roles.find((each) => each === 'broker' || each === 'scheduler');
+  const hasCluster =
+    roles.includes('nameserver') || given.has('nameServers') || given.has('join') || given.has('brokers');
+  const isBeside = isLoopback(listen?.host ?? loopback) && port !== usualDefaults.port;
+  if (role === undefined || hasCluster || !isBeside) return usualDefaults;
+  const nameServers = [{ host: loopback, port: usualDefaults.port }];
+  return { port: localPorts[role], adminPort: localPorts[role] + 1, data: `taskd-data-${role}`, nameServers };
+}
+
 export function setupOf(command: Command, given: GivenSettings): Setup {
   const { values } = given;
   // On Kafka, `standalone` runs the role `artifacts` instead of a broker.
   const roles = allRoleNames.filter((role) =>
     command === 'standalone' ? role !== (given.has('log') ? 'broker' : 'artifacts') : values.role?.includes(role),
   );
-  const listen = values.listen ?? { host: '127.0.0.1', port: values.port ?? 7_400 };
-  const adminListen = values.adminListen ?? { host: '127.0.0.1', port: values.adminPort ?? 7_401 };
+  const defaults = defaultsOf(roles, given);
+  const data = values.data ?? defaults.data;
+  const listen = values.listen ?? { host: loopback, port: values.port ?? defaults.port };
+  const adminListen = values.adminListen ?? { host: loopback, port: values.adminPort ?? defaults.adminPort };
   // If this process also runs a name server, assume that every broker's process does. The list of brokers is then the
   // default list of name servers.
   const withBrokers = roles.includes('nameserver') ? values.brokers : undefined;
-  const nameServers = values.nameServers ?? withBrokers ?? values.join?.servers ?? [];
+  const nameServers = values.nameServers ?? withBrokers ?? values.join?.servers ?? defaults.nameServers;
   const { security = 'auto' } = values;
   const needsTokens = security === 'on' || (security === 'auto' && !isLoopback(listen.host));
   const isUnprotected = !needsTokens && given.areValid('security', 'listen');
   const looksUp = command === 'roles' && roles.some((role) => role !== 'nameserver');
-  return { command, roles, listen, adminListen, nameServers, needsTokens, isUnprotected, looksUp };
+  return { command, roles, listen, adminListen, data, nameServers, needsTokens, isUnprotected, looksUp };
 }
 
 /** Returns the errors in the combination of the settings. */
@@ -45,15 +68,30 @@ export function setupFaults(given: GivenSettings, setup: Setup): string[] {
   return rules.flatMap((rule) => [...rule(given, setup)]);
 }
 
+/** Names the flags that have no effect. Variables get no warning, because the servers of a cluster often share them. */
+export function* setupWarnings(given: GivenSettings, { roles, needsTokens, adminListen }: Setup): Generator<string> {
+  for (const name of given.fromFlags) {
+    const { readBy, needs = [] } = settings[name];
+    const ignored = `${given.origin(name)} is ignored`;
+    if (!isReadBy(settings[name], roles, given.has('log'))) {
+      yield `${ignored}: it is for ${readersText(readBy)}, which this server doesn't have. Give it to a server with that role, or leave it out`;
+    } else if (needs.includes('security') && !needsTokens) {
+      yield `${ignored}, because TLS and tokens are off: add --security on, or leave it out`;
+    } else if (needs.includes('admin port') && adminListen.port === 0) {
+      yield `${ignored}, because the admin port is off: remove --admin-port 0, or leave it out`;
+    }
+  }
+}
+
 const named = (name: SettingName): string => `${settings[name].long} (${settings[name].env})`;
 /** False if the roles are unknown. */
 const lacks = (roles: readonly Role[], role: Role): boolean => roles.length > 0 && !roles.includes(role);
 
-function* missingFaults(given: GivenSettings, { command, roles }: Setup): Generator<string> {
+function* missingFaults(given: GivenSettings, { command, roles, nameServers }: Setup): Generator<string> {
   if (command === 'roles' && !given.has('role')) {
     yield `${named('role')} is missing: use --role=${roleNames.join('|')}, or "taskd standalone"`;
   }
-  if (lacks(roles, 'nameserver') && !given.has('nameServers') && !given.has('join')) {
+  if (lacks(roles, 'nameserver') && nameServers.length === 0 && !given.has('nameServers') && !given.has('join')) {
     yield `${named('nameServers')} is missing: a ${roles.join(' and ')} needs a name server to find the other servers; ` +
       'give the address of a process with --role=nameserver';
   }
@@ -124,7 +162,7 @@ function* clusterFaults(given: GivenSettings, { roles, listen, nameServers, isUn
   }
 }
 
-/** Settings for a role that this process lacks. */
+/** The settings for an absent role that are refused. The others get a warning. */
 function* roleFaults(given: GivenSettings, { roles, looksUp }: Setup): Generator<string> {
   const { staticInstances, artifactBucket, plugin, discoveryCache } = given.values;
   if (staticInstances !== undefined && lacks(roles, 'nameserver')) {

@@ -1,9 +1,9 @@
-import { type Address, isLoopback, parseAddress } from '../../../runtime/net.js';
-import { fileOptions, type KafkaUrl, passwordRemedy } from '../../../server/kafka/open-kafka.js';
-import { InputError } from '../../../text/input-error.js';
-import { parsePath } from '../../../text/paths.js';
-import { parseCount } from '../../../text/quantities.js';
-import { parseChoice, parseSwitch, plainText } from '../../../text/typed-text.js';
+import { type Address, isLoopback, parseAddress } from '../../runtime/net.js';
+import { fileOptions, type KafkaUrl, passwordRemedy } from '../../server/kafka/url-parts.js';
+import { InputError } from '../../text/input-error.js';
+import { parsePath } from '../../text/paths.js';
+import { parseCount } from '../../text/quantities.js';
+import { parseChoice, parseSwitch, plainText } from '../../text/typed-text.js';
 
 const tokenOptions = ['token-url', 'token-command', 'scope', 'audience', 'extensions'];
 const optionNames: readonly string[] = ['replicas', 'tls', 'sasl', 'user', ...fileOptions, ...tokenOptions];
