@@ -35,6 +35,14 @@ const scripts = new Map<string, Script>([
   ['memory', { file: 'e2e-memory.js' }],
   ['outages', { file: 'e2e-outages.js' }],
   ['pools', { file: 'e2e-pools.js' }],
+  [
+    'power',
+    {
+      file: 'power/e2e-power.js',
+      inside: 'unshare --mount',
+      needs: ['unshare --mount losetup --find', 'mkfs.ext4 -V'],
+    },
+  ],
   ['registry', { file: 'e2e-registry.js' }],
   ['replicas', { file: 'replicas/e2e-replicas.js', ...onHosts }],
   ['rollback', { file: 'replicas/e2e-rollback.js' }],
