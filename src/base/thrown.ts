@@ -145,11 +145,3 @@ function pick(value: object, keys: readonly string[]): object {
   if (keys.length > keysMax) picked.push(['…', `${keys.length - keysMax} more`]);
   return Object.fromEntries(picked) as object;
 }
-
-/** Removes the stack trace from an error text of Node.js, Java or Python. */
-export function withoutStack(error: string): string {
-  if (!error.startsWith('Traceback (most recent call last):')) return error.split(/\n[ \t]+at /, 1)[0]!;
-  // Python prints the exception after the indented frames.
-  const lines = error.trimEnd().split('\n');
-  return lines.slice(lines.findLastIndex((line) => line.startsWith('  ')) + 1).join('\n') || error;
-}

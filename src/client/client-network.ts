@@ -1,10 +1,11 @@
+import type { TaskdError } from '../base/errors.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { AskOrder } from '../discovery/ask-order.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { ClusterDialer } from '../discovery/cluster-dialer.js';
 import { brokerService, type Instance, schedulerService } from '../discovery/instance.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
-import { Registry } from '../discovery/registry.js';
+import { lookupRetryMs, Registry } from '../discovery/registry.js';
 import { LeadingBroker } from '../link/leading-broker.js';
 import { Producer } from '../link/producer/producer.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
@@ -14,6 +15,7 @@ import { checkName } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
 import type { ClientIdentity } from '../net/rpc/connection.js';
 import { Connections } from '../net/rpc/connections.js';
+import { throughInterruptions } from '../net/rpc/interruptions.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { ArtifactServers } from './artifacts/artifact-servers.js';
@@ -21,6 +23,7 @@ import type { ArtifactBrokers } from './artifacts/transfers.js';
 import { SchedulerRelay } from './jobs/scheduler-relay.js';
 import type { RecordSender } from './jobs/shard-log.js';
 import { type AnyLogger, runtimeOf } from './logger-option.js';
+import { MissingRoles } from './missing-roles.js';
 
 /** The options of `new TaskdClient`. Without any, the client connects to TASKD_SERVER or to this machine. */
 export interface ClientOptions {
@@ -90,7 +93,8 @@ export interface ClientNetwork extends SchedulerNetwork {
   readonly artifacts: ArtifactBrokers;
   /** Access to brokers for producers and consumers. */
   brokerNetwork(): BrokerNetwork;
-  nodes(): Promise<readonly NodeInfo[]>;
+  /** Retries for `retryMs` after timeouts and lost connections. */
+  nodes(retryMs?: number): Promise<readonly NodeInfo[]>;
   /** Waits up to 5 seconds for pending records to be stored, then closes all connections. */
   close(): Promise<void>;
 }
@@ -111,6 +115,7 @@ export class ClusterNetwork implements ClientNetwork {
   readonly #leading: LeadingBroker;
   readonly #schedulers: AskOrder;
   readonly #discoveryCache: string | undefined;
+  readonly #missing: MissingRoles;
   #registry: Registry | undefined;
   #lastSchedulers: readonly Instance[] = [];
 
@@ -131,6 +136,7 @@ export class ClusterNetwork implements ClientNetwork {
     this.#connections = new Connections(runtime, self, this.dialer);
     this.#brokers = new AskOrder(runtime.random, runtime.clock);
     this.#schedulers = new AskOrder(runtime.random, runtime.clock);
+    this.#missing = new MissingRoles(runtime, () => this.#discovery());
     this.#leading = new LeadingBroker(runtime.clock, this.#connections);
     const brokers: BrokerSource = {
       brokers: async () => this.#brokers.order(await this.#known(brokerService)),
@@ -159,6 +165,10 @@ export class ClusterNetwork implements ClientNetwork {
     this.#schedulers.report(scheduler, error);
   }
 
+  missingBroker(): TaskdError | undefined {
+    return this.#missing.broker();
+  }
+
   callerTo(address: Address): ReturnType<Connections['to']> {
     // The scheduler at `address` might share its process with a replicated broker. `LeadingBroker.watch` detects if
     // such a process hangs, and resets the connection, so that the call can be retried.
@@ -178,8 +188,8 @@ export class ClusterNetwork implements ClientNetwork {
     };
   }
 
-  async nodes(): Promise<readonly NodeInfo[]> {
-    const instances = await this.#discovery().list();
+  async nodes(retryMs: number = lookupRetryMs): Promise<readonly NodeInfo[]> {
+    const instances = await throughInterruptions(this.clock, retryMs, () => this.#discovery().list());
     return instances.map(({ service, instanceId, addresses, health, metadata }) => ({
       service,
       instanceId,
@@ -202,6 +212,7 @@ export class ClusterNetwork implements ClientNetwork {
 
   async #known(service: string): Promise<readonly Instance[]> {
     const instances = await this.#discovery().known(service);
+    this.#missing.check(service, instances.length);
     this.dialer.known.listed(instances);
     return service === brokerService ? this.#leading.learn(instances) : instances;
   }

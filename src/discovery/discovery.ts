@@ -8,7 +8,7 @@ import { Balancer, type BalancerOptions } from './balancer.js';
 import { ClusterDialer } from './cluster-dialer.js';
 import { parseServers, type Servers } from './name-servers.js';
 import { defaultPicker, pickerNamed } from './pickers/picker-names.js';
-import { Registry, type WatchScope } from './registry.js';
+import { lookupRetryMs, Registry, type WatchScope } from './registry.js';
 import { Service } from './service.js';
 
 export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
@@ -118,7 +118,7 @@ export class Discovery {
     this.#zone = options.zone ?? '';
     this.#connections =
       connections ?? new Connections(this.#runtime, self, new ClusterDialer(this.#runtime, self, () => servers));
-    this.registry = new Registry(this.#runtime, this.#connections, servers, self, options.cachePath);
+    this.registry = new Registry(this.#runtime, this.#connections, servers, self, options.cachePath, lookupRetryMs);
   }
 
   /**

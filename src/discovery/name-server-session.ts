@@ -3,7 +3,7 @@
  * connection to one name server. A `NameServerSession` starts a new session whenever the last one has ended.
  *
  *   WAITING ──random wait──▶ TRYING ──the server answers a beat──▶ UP
- *   TRYING ──no answer within 1 s, or NOT_READY──▶ WAITING for the next server
+ *   TRYING ──no answer in time, or NOT_READY──▶ WAITING for the next server
  *   UP ──connection closed, two beats without any answer, or NOT_READY──▶ WAITING for the next server
  *   UP, frozen server ──another server answers and isn't frozen──▶ UP with that server
  *
@@ -15,9 +15,12 @@
  * at each beat it asks all other name servers for their state. It moves to the first one that is ready and not frozen
  * (rule `majMove` of src/roles/nameserver/README.md).
  */
+
+import { doubledMs } from '../base/doubling.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { OwnConnection } from '../net/rpc/caller.js';
 import type { Connections } from '../net/rpc/connections.js';
+import { isInterruption, isSlowAnswer } from '../net/rpc/interruptions.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { beat, listNodes } from '../net/wire/methods.js';
 import type { Timer } from '../runtime/clock.js';
@@ -30,6 +33,8 @@ const beatMs = 3_000;
 const unansweredMax = 2;
 /** Timeout for connecting. The first request gets the same timeout. A live server needs only milliseconds. */
 const tryMs = 1_000;
+/** The timeout doubles up to this value while no name server answers, and some are only slow. */
+const tryMsMax = 4_000;
 
 /** The callbacks of a `NameServerSession`. None of them is called from its constructor. */
 export interface SessionListener {
@@ -39,7 +44,7 @@ export interface SessionListener {
   down(): void;
   /** The beat sent at `sentMs` was answered. */
   beatAnswered(answer: taskd.BeatResponse, sentMs: number): void;
-  /** All name servers were tried without success. `reason` is the error of the last one. The client keeps trying. */
+  /** All name servers were tried without success. `reason` is the error of one of them. The client keeps trying. */
   noneAnswered(reason: Error): void;
 }
 
@@ -55,6 +60,10 @@ export class NameServerSession {
   #next: { readonly server: number; readonly atMs: number; readonly timer: Timer } | undefined;
   #beatTimer: Timer | undefined;
   #unanswered = 0;
+  /** Failed rounds in a row in which a server was too slow. */
+  #slowRounds = 0;
+  /** The timeouts and lost connections of the current round. */
+  #interruptions: Error[] = [];
   #isTryingOthers = false;
   #isClosed = false;
 
@@ -136,23 +145,29 @@ export class NameServerSession {
   /** Tries to start a session: connects and sends one beat. If the name server isn't ready, the beat fails. */
   async #try(server: number): Promise<void> {
     let connection: OwnConnection | undefined;
+    const deadlineMs = doubledMs(tryMs, tryMsMax, this.#slowRounds);
     try {
-      connection = await this.#connections.dial(this.#servers[server]!, tryMs);
-      const { message } = await connection.call(beat, {}, { deadlineMs: tryMs });
+      connection = await this.#connections.dial(this.#servers[server]!, deadlineMs);
+      const { message } = await connection.call(beat, {}, { deadlineMs });
       if (this.#isClosed) connection.close();
       else this.#up(server, connection, message.frozen);
     } catch (error) {
       connection?.close();
       if (this.#isClosed) return;
-      const isOther = isTaskdError(error, ErrorCode.UNKNOWN_METHOD);
-      this.#failed(server, isOther ? notNameServer(this.#servers[server]!, error) : (error as Error));
+      this.#failed(server, forCallers(this.#servers[server]!, error as Error));
     }
   }
 
   #failed(server: number, reason: Error): void {
     this.#log('a name server does not answer', server, { reason: reason.message });
     const isRoundOver = this.#order.failed(server, this.#runtime.clock.monotonicMs());
-    if (isRoundOver) this.#listener.noneAnswered(reason);
+    if (isInterruption(reason)) this.#interruptions.push(reason);
+    if (isRoundOver) {
+      const interruptions = this.#interruptions.splice(0);
+      this.#slowRounds = interruptions.some(isSlowAnswer) ? this.#slowRounds + 1 : 0;
+      // A server that is down must not hide one that is worth another try.
+      this.#listener.noneAnswered(isTaskdError(reason, ErrorCode.NOT_SENT) ? (interruptions.at(-1) ?? reason) : reason);
+    }
     if (!this.#isClosed) this.#tryNext();
   }
 
@@ -161,6 +176,8 @@ export class NameServerSession {
     this.#server = server;
     this.#connection = connection;
     this.#unanswered = 0;
+    this.#slowRounds = 0;
+    this.#interruptions = [];
     this.#order.reached(server, clock.monotonicMs());
     this.#log('a name server answers', server);
     connection.onDrain(() => this.leave(connection, new Error('the name server asked its clients to disconnect')));
@@ -244,7 +261,14 @@ export class NameServerSession {
   }
 }
 
-function notNameServer(address: Address, cause: Error): TaskdError {
+/** Turns the error of the first beat into one for the calls that wait for a session. Their requests were not sent. */
+function forCallers(address: Address, cause: Error): Error {
+  if (isTaskdError(cause, ErrorCode.DEADLINE, ErrorCode.CONNECTION_LOST)) {
+    const what = cause.code === ErrorCode.DEADLINE ? 'did not answer in time' : 'closed the connection';
+    const text = `the name server at ${formatAddress(address)} ${what}: check its load and the network`;
+    return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER, cause });
+  }
+  if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) return cause;
   const text = `${formatAddress(address)} is a server, but not a name server: give the address of a name server`;
   return new TaskdError(ErrorCode.UNKNOWN_METHOD, text, { retry: Retry.OTHER, cause });
 }

@@ -5,6 +5,7 @@ import type { Logger } from '../base/logger.js';
 import type { Caller, OwnConnection } from '../net/rpc/caller.js';
 import type { ClientIdentity } from '../net/rpc/connection.js';
 import type { Connections } from '../net/rpc/connections.js';
+import { throughInterruptions } from '../net/rpc/interruptions.js';
 import { listInstances } from '../net/wire/methods.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
@@ -29,6 +30,9 @@ const useCacheAfterMs = 1_000;
 /** How long `Registry.known` waits for a name server to send a service's list of instances. */
 const firstListMs = 10_000;
 
+/** How long a user's lookup is retried after timeouts and lost connections. @internal */
+export const lookupRetryMs = 10_000;
+
 /** A caller that waits for a connection to a name server, or for a list of instances. */
 interface Waiting {
   readonly reached: (connection: OwnConnection) => void;
@@ -51,6 +55,7 @@ export class Registry {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #servers: readonly Address[];
+  readonly #retryMs: number;
   readonly #cache: CacheFile | undefined;
   readonly #registrations: Registrations;
   readonly #watches: Watches;
@@ -65,7 +70,8 @@ export class Registry {
 
   /**
    * Immediately starts to look for a name server among `servers`. `cachePath` is the absolute path of the file that
-   * caches the instances of each watched service. No other process may use this file.
+   * caches the instances of each watched service. No other process may use this file. `known` and `list` are retried for
+   * `retryMs` after timeouts and lost connections. Callers with their own retries or fallback leave it at 0.
    * @internal
    */
   constructor(
@@ -74,12 +80,14 @@ export class Registry {
     servers: readonly Address[],
     self: ClientIdentity,
     cachePath?: string,
+    retryMs = 0,
   ) {
     if (servers.length === 0) throw invalid(`${self.clientId} needs the address of at least one name server`);
     if (cachePath !== undefined) checkCachePath(cachePath);
     this.#clock = runtime.clock;
     this.#logger = runtime.logger;
     this.#servers = servers;
+    this.#retryMs = retryMs;
     this.#cache = cachePath === undefined ? undefined : new CacheFile(runtime, cachePath);
     this.#registrations = new Registrations(runtime, () => this.#session);
     this.#watches = new Watches(
@@ -104,6 +112,11 @@ export class Registry {
   /** True while a name server answers. */
   get isConnected(): boolean {
     return this.#session.connection !== undefined;
+  }
+
+  /** The roles of the server whose name server is in use, also those that have not registered yet. @internal */
+  get serverRoles(): readonly string[] {
+    return this.#session.connection?.server?.roles ?? [];
   }
 
   /**
@@ -179,7 +192,11 @@ export class Registry {
    * If the list of instances isn't known yet, waits up to 10 s for a name server to send it. Rejects if the list
    * doesn't arrive, or if the name server refuses the watch.
    */
-  async known(service: string, scope: WatchScope & AbortOptions = {}): Promise<readonly Instance[]> {
+  known(service: string, scope: WatchScope & AbortOptions = {}): Promise<readonly Instance[]> {
+    return throughInterruptions(this.#clock, this.#retryMs, () => this.#known(service, scope), scope?.signal);
+  }
+
+  async #known(service: string, scope: WatchScope & AbortOptions): Promise<readonly Instance[]> {
     const { signal } = scope;
     checkSignal(signal);
     const target = targetOf(service, scope);
@@ -229,7 +246,8 @@ export class Registry {
    * `scope.group`. Rejects if no name server answers.
    */
   list(service = '', scope: WatchScope & AbortOptions = {}): Promise<readonly Instance[]> {
-    return abortable(scope?.signal, () => this.#list(service, scope));
+    const read = (): Promise<readonly Instance[]> => abortable(scope?.signal, () => this.#list(service, scope));
+    return throughInterruptions(this.#clock, this.#retryMs, read, scope?.signal);
   }
 
   async #list(service: string, scope: WatchScope): Promise<readonly Instance[]> {

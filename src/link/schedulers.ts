@@ -76,6 +76,8 @@ export interface SchedulerNetwork extends Paging {
   schedulers(): Promise<readonly Address[]>;
   /** Reports the result of a request: `scheduler` answered, or failed with `error`. */
   report?(scheduler: Address, error?: unknown): void;
+  /** The error to show if no broker is registered. A scheduler then holds requests back, or is not ready. */
+  missingBroker?(): TaskdError | undefined;
   callerTo(address: Address): Caller;
 }
 
@@ -318,7 +320,7 @@ export class Schedulers implements Paging {
       try {
         candidates = await this.#candidates(shard, deadline);
       } catch (error) {
-        if (!isTaskdError(error) || !isRetriable(error)) throw error;
+        if (!mayRepeat(error)) throw error;
         deadline.failed(error);
       }
       // Schedulers that could not be reached in this pass over the candidates. Skip them if a hint names them again,
@@ -349,7 +351,7 @@ export class Schedulers implements Paging {
             else if (!isRetriable(error) && error.code !== ErrorCode.DEADLINE)
               throw explainOlderScheduler(method, error);
             const problem = error as TaskdError;
-            deadline.failed(problem);
+            this.#noteFailure(deadline, problem);
             deadline.noteEffect(method, problem);
             if (problem.code === ErrorCode.DEADLINE && leftMs <= tryMs) throw deadline.cause;
             if (problem.code === ErrorCode.NOT_SENT) unreachable.set(formatAddress(next), problem);
@@ -369,6 +371,13 @@ export class Schedulers implements Paging {
       await deadline.pause(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), signal);
       if (deadline.hasPassed) throw deadline.cause ?? noneAnswered(deadline.limitMs);
     }
+  }
+
+  /** Notes a scheduler's error, and adds a missing broker as its likely cause. */
+  #noteFailure(deadline: Deadline, error: TaskdError): void {
+    const { code, message, retry, retryAfterMs, hint } = error;
+    const cause = code === ErrorCode.DEADLINE || code === ErrorCode.NOT_READY ? this.#network.missingBroker?.() : undefined;
+    deadline.failed(cause ? new TaskdError(code, `${message}; ${cause.message}`, { retry, retryAfterMs, hint, cause }) : error);
   }
 
   /**

@@ -414,7 +414,7 @@ async function repeatCall<Q, A, QIn, AIn>(
 function noBroker(): TaskdError {
   return new TaskdError(
     ErrorCode.NOT_READY,
-    'no broker is known: check that a broker is running and registered with the name servers',
+    'no broker is known: start one with "taskd --role=broker", or see its log',
     {
       retry: Retry.AFTER,
       retryAfterMs: 500,

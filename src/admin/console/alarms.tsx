@@ -4,7 +4,7 @@ import { get, pathOf, send } from './api.js';
 import type { Alarm, AlarmList, AlarmReceiver } from './generated/api.js';
 import { ActionButton, Answer, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
-import { firstLine } from './plain-text.js';
+import { shortError } from './plain-text.js';
 import { count } from './quantities.js';
 import { isAdmin, may } from './rights.js';
 import { linkTo } from './router.js';
@@ -139,7 +139,7 @@ export function detailsOf({ kind, server, worker, error, limit, ready }: Alarm):
   const parts = [
     kind !== 'unhealthy' && server,
     worker,
-    error && (kind === 'unhealthy' ? error.split('\n').map(messageText).join(' · ') : firstLine(messageText(error))),
+    error && (kind === 'unhealthy' ? error.split('\n').map(messageText).join(' · ') : shortError(messageText(error))),
     ready && text('readyRuns', count(ready)),
     limit && text('limit', limitText(kind, limit)),
   ];

@@ -9,7 +9,7 @@ import type { AlarmList, ClusterHealth, ProcessorList } from './generated/api.js
 import { type Column, List } from './list.js';
 import { type Loaded, pauseByCost, useLoaded } from './loading.js';
 import { percent } from './percent.js';
-import { firstLine, plainText } from './plain-text.js';
+import { plainText, shortError } from './plain-text.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
 import type { Colour } from './run-states.js';
@@ -160,7 +160,7 @@ function rowOf(trouble: Trouble, causes: Causes | undefined): Row {
         linkTo(['failures'], { app }),
         name,
         share,
-        error && firstLine(messageText(error)),
+        error && shortError(messageText(error)),
       );
     }
     case 'unserved':

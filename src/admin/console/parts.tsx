@@ -4,7 +4,7 @@ import type { Part, PartCounts, PartPage } from './generated/api.js';
 import { jsonText } from './json.js';
 import { Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { firstLine } from './plain-text.js';
+import { shortError } from './plain-text.js';
 import { count } from './quantities.js';
 import type { Place } from './router.js';
 import { State } from './run-facts.js';
@@ -15,7 +15,7 @@ const refreshMs = 3_000;
 const rowsMax = '20';
 
 function outcomeOf({ result, error }: Part): string {
-  return firstLine(error === null ? (result === null ? '' : jsonText(result)) : messageText(error));
+  return shortError(error === null ? (result === null ? '' : jsonText(result)) : messageText(error));
 }
 
 const columns: readonly Column<Part>[] = [

@@ -1,3 +1,5 @@
+import { errorLine } from '../../base/error-text.js';
+
 /** ANSI escape sequences, such as color codes. */
 const escapes = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
 /**
@@ -11,7 +13,7 @@ export function plainText(given: string): string {
   return given.replaceAll('\r\n', '\n').replace(escapes, '').replace(controls, '\ufffd');
 }
 
-/** Returns an error's first line (the message without the stack trace), truncated to fit in a list. */
-export function firstLine(given: string): string {
-  return plainText(given.slice(0, 300)).split('\n', 1)[0]!;
+/** Returns the line that names an error (the message without the stack trace), truncated to fit in a list. */
+export function shortError(given: string): string {
+  return errorLine(plainText(given)).slice(0, 300);
 }

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { cancelRun, eraseRun, purgeRun, replayRun } from './actions.js';
 import { ActionButton, type Column, Fold, List } from './list.js';
 import { pauseByCost, useLoaded } from './loading.js';
-import { firstLine, plainText } from './plain-text.js';
+import { plainText, shortError } from './plain-text.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
 import { Labels, State, Took } from './run-facts.js';
@@ -136,7 +136,7 @@ function Details({ of: row, openParent, linkWith }: DetailsProps): VNode {
   const parent = parentOf(row);
   const notes = [
     row.isErased && text('erased'),
-    row.error && firstLine(messageText(row.error)),
+    row.error && shortError(messageText(row.error)),
     row.waitsFor && text('waitsForJobs', reasonText(row.waitReason, row.waitsFor)),
   ];
   const note = notes.filter(Boolean).join(' · ');

@@ -6,7 +6,7 @@ import type { TimelineStep } from './generated/api.js';
 import { ActionButton } from './list.js';
 import { attempt } from './notices.js';
 import { PauseButton } from './pauses.js';
-import { firstLine, plainText } from './plain-text.js';
+import { plainText, shortError } from './plain-text.js';
 import { may } from './rights.js';
 import { goIfStillHere, linkTo } from './router.js';
 import { isDeadLetter, isOver, type KnownRun, stateColours } from './run-states.js';
@@ -35,7 +35,7 @@ export function RunStatus(props: StatusProps): VNode | null {
   if (run.isErased) return <Panel colour="neutral" title={text('erased')} words={text('erasedNote')} />;
   const colour = stateColours[run.state];
   const error = run.error === null ? '' : plainText(messageText(run.error));
-  const whole = error !== firstLine(error) && (
+  const whole = error !== shortError(error) && (
     <details>
       <summary>{text('wholeError')}</summary>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it. */}
@@ -61,7 +61,7 @@ export function RunStatus(props: StatusProps): VNode | null {
     );
     const title = text(run.state === 'CANCELLED' ? 'reason' : 'error');
     return (
-      <Panel {...{ colour, title, actions }} words={firstLine(error) || text('noErrorText')}>
+      <Panel {...{ colour, title, actions }} words={shortError(error) || text('noErrorText')}>
         {whole}
         {run.isUnlisted && <p class="quiet">{text('unlistedNote')}</p>}
       </Panel>
@@ -85,7 +85,7 @@ export function RunStatus(props: StatusProps): VNode | null {
           {text('due')} <Time at={run.due} withDistance />
         </p>
       )}
-      {error !== '' && <p>{text('lastError', firstLine(error))}</p>}
+      {error !== '' && <p>{text('lastError', shortError(error))}</p>}
       {whole}
     </Panel>
   );

@@ -8,7 +8,7 @@ import { jsonText } from './json.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { Parts } from './parts.js';
-import { firstLine, plainText } from './plain-text.js';
+import { plainText, shortError } from './plain-text.js';
 import { count, size } from './quantities.js';
 import { may } from './rights.js';
 import { linkTo, type Place } from './router.js';
@@ -152,7 +152,7 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
       {run.progress !== undefined && <Pair title={text('progress')}>{Math.floor(run.progress * 100)} %</Pair>}
       {throttles && (
         <Pair title={text('throttled')}>
-          <span title={firstLine(throttles.error)}>{text('throttledTimes', count(throttles.count))}</span>{' '}
+          <span title={shortError(throttles.error)}>{text('throttledTimes', count(throttles.count))}</span>{' '}
           <Time at={throttles.last} />
         </Pair>
       )}

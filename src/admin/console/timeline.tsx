@@ -5,7 +5,7 @@ import type { Run, Timeline, TimelineStep } from './generated/api.js';
 import { type Column, Fold, List } from './list.js';
 import { type Loaded, useLoaded } from './loading.js';
 import { attempt } from './notices.js';
-import { firstLine, plainText } from './plain-text.js';
+import { plainText, shortError } from './plain-text.js';
 import { count } from './quantities.js';
 import { may } from './rights.js';
 import { goIfStillHere } from './router.js';
@@ -270,7 +270,7 @@ function Outcome({ of: row }: { of: TreeRow }): VNode | null {
   const due = row.endMs !== undefined ? undefined : (step?.due ?? ('dueMs' in row ? row.dueMs : undefined));
   const notes = [
     row.kind === 'inbox' && text('inInbox'),
-    row.kind === 'attempt' && row.past && firstLine(messageText(row.past.error)),
+    row.kind === 'attempt' && row.past && shortError(messageText(row.past.error)),
     step?.child?.processor !== step?.name && step?.child?.processor,
     (step?.tries ?? 0) > 1 && text('tries', step!.tries!),
     step && messageText(step.outcome),

@@ -14,13 +14,15 @@ import {
   nameServerService,
   schedulerService,
 } from '../../discovery/instance.js';
-import { type InstancesListener, Registry, type WatchScope } from '../../discovery/registry.js';
+import { type InstancesListener, lookupRetryMs, Registry, type WatchScope } from '../../discovery/registry.js';
 import type { Registered } from '../../link/health/broker-health.js';
 import type { ClientIdentity } from '../../net/rpc/connection.js';
 import { Connections } from '../../net/rpc/connections.js';
+import { throughInterruptions } from '../../net/rpc/interruptions.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
   adoptFolder,
+  drainBroker,
   listConnections,
   listInstances,
   listNodes,
@@ -28,6 +30,7 @@ import {
   listServices,
   locateKeys,
   type Method,
+  moveLeader,
   setOverride,
 } from '../../net/wire/methods.js';
 import { type Address, formatAddress, plainAddress } from '../../runtime/net.js';
@@ -185,7 +188,7 @@ export class NameServerClient implements NameServers {
     this.sessions = new SessionManager((method, request) => patience(() => tokens.askKeeper(method, request)));
     this.tokens = {
       issue: (...token) => patience(() => tokens.issue(...token)),
-      list: () => patience(() => tokens.list()),
+      list: () => patience(() => tokens.list(), true),
       revoke: (...token) => patience(() => tokens.revoke(...token)),
     };
   }
@@ -195,7 +198,7 @@ export class NameServerClient implements NameServers {
   }
 
   nodes(): Promise<readonly NodeAnswer[]> {
-    return this.#patience(() => this.#allNodes());
+    return this.#patience(() => this.#allNodes(), true);
   }
 
   async #allNodes(): Promise<readonly NodeAnswer[]> {
@@ -400,7 +403,7 @@ export class NameServerClient implements NameServers {
    * verification of a certificate, or else with the first error.
    */
   #first<T extends object>(ask: (address: Address) => Promise<T>): Promise<T> {
-    return this.#patience(() => this.#tryEach(ask));
+    return this.#patience(() => this.#tryEach(ask), true);
   }
 
   async #tryEach<T extends object>(ask: (address: Address) => Promise<T>): Promise<T> {
@@ -440,7 +443,11 @@ export class NameServerClient implements NameServers {
     deadlineMs = answerMs,
   ): Promise<A> {
     try {
-      const connection = await this.#connections.dial(address, dialMs);
+      // Only one server can carry these out. For other requests, the caller tries the next server or reports the silence.
+      const retryMs = method.id === drainBroker.id || method.id === moveLeader.id ? lookupRetryMs : 0;
+      const connection = await throughInterruptions(this.#runtime.clock, retryMs, () =>
+        this.#connections.dial(address, dialMs),
+      );
       try {
         const { message } = await connection.call(method, request, { deadlineMs });
         return message;

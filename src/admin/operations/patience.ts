@@ -1,5 +1,6 @@
-/** Lets taskctl wait for a server that is starting, for example directly after `systemctl start taskd`. */
+/** Lets taskctl wait for a server that is starting or slow, for example directly after `systemctl start taskd`. */
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import { isInterruption } from '../../net/rpc/interruptions.js';
 import type { Clock } from '../../runtime/clock.js';
 import { NetError } from '../../runtime/net.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -7,8 +8,11 @@ import { elapse } from '../../runtime/waiting.js';
 const waitMsMax = 15_000;
 const pauseMs = 200;
 
-/** Makes a request, and retries it while the server is starting. Rejects with the error of the last attempt. */
-export type Patience = <T>(ask: () => Promise<T>) => Promise<T>;
+/**
+ * Makes a request, and retries it while the server is starting, and after a timeout or a lost connection before it was
+ * sent. With `isRepeatable`, also after it was sent. Rejects with the error of the last attempt.
+ */
+export type Patience = <T>(ask: () => Promise<T>, isRepeatable?: boolean) => Promise<T>;
 
 export const noPatience: Patience = (ask) => ask();
 
@@ -18,12 +22,13 @@ export const noPatience: Patience = (ask) => ask();
  */
 export function newPatience(clock: Clock, note: (text: string) => void): Patience {
   let endMs: number | undefined;
-  return async (ask) => {
+  return async (ask, isRepeatable = false) => {
     for (;;) {
       try {
         return await ask();
       } catch (error) {
-        const reason = whyNotYet(error);
+        const isSafe = isRepeatable || isTaskdError(error, ErrorCode.NOT_SENT);
+        const reason = whyNotYet(error) ?? (isSafe && isInterruption(error) ? (error as Error).message : undefined);
         const nowMs = clock.monotonicMs();
         if (reason === undefined || nowMs >= (endMs ?? Number.POSITIVE_INFINITY)) throw error;
         if (endMs === undefined) {

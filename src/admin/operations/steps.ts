@@ -1,5 +1,6 @@
 /** The steps of a run as JSON. */
 
+import { errorLine } from '../../base/error-text.js';
 import type { StoredStep } from '../../client/jobs/run-steps.js';
 import type { RunStep } from '../../model/steps.js';
 import { counted } from '../../text/quantities.js';
@@ -37,7 +38,7 @@ export async function stepJson(step: StoredStep): Promise<Record<string, unknown
 /** The beginning of a step's value, or else of the first line of its error. Empty if it has neither. */
 export function stepOutcome({ state, bytes, artifact, error = '' }: StoredStep): string {
   if (artifact !== undefined) return `in the artifact ${artifact}`;
-  const text = state === 'succeeded' ? valueText(bytes) : error.split('\n', 1)[0]!;
+  const text = state === 'succeeded' ? valueText(bytes) : errorLine(error);
   return text.length > outcomeLengthMax ? `${text.slice(0, outcomeLengthMax - 1)}…` : text;
 }
 

@@ -14,7 +14,7 @@ export async function tokenChanges(network: ClientNetwork): Promise<PlacedEntry[
   const asked = new Set<string>();
   const configured = async (): Promise<string[]> => network.brokerNetwork().nameServers?.map(formatAddress) ?? [];
   const registered = async (): Promise<string[]> =>
-    (await network.nodes()).flatMap(({ service, addresses }) => (service.startsWith('taskd.') ? addresses : []));
+    (await network.nodes(0)).flatMap(({ service, addresses }) => (service.startsWith('taskd.') ? addresses : []));
   for (const find of [configured, registered]) {
     for (const address of await find().catch(() => [])) {
       if (asked.has(address)) continue;

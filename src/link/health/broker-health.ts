@@ -96,7 +96,8 @@ async function withoutReplicas(ask: Ask, registered: readonly Registered[]): Pro
   const brokers: BrokerHealth[] = [];
   const problems: Problem[] = [];
   const noBroker = (text: string): number => problems.push({ key: noBrokerKey, text });
-  if (all.length === 0) noBroker('no broker is registered: start one (on Kafka: a scheduler), or see its log');
+  if (all.length === 0)
+    noBroker('no broker is registered: start one with "taskd --role=broker" (on Kafka: a scheduler), or see its log');
   for (const { addresses, isUp, health } of up.length > 0 ? up : all) {
     const address = addresses.map(formatAddress).join(' ');
     const own = health?.brokers[0] as taskd.BrokerHealth | undefined;

@@ -43,6 +43,7 @@ export interface Servers {
 const shardsKey = 'shards';
 const startingKey = 'starting';
 const listedShardsMax = 8;
+const startScheduler = 'no scheduler is registered: to use jobs and runs, start one with "taskd --role=scheduler"';
 
 /** The problem of a cluster on Kafka whose server with the role `artifacts` is away. */
 export function artifactsAway(address: string): Problem {
@@ -104,7 +105,16 @@ export async function judgeHealth(ask: Ask, servers: Servers): Promise<ClusterHe
     problems.every(({ key }) => key === shardsKey || key.startsWith(`${startingKey}@`)) &&
     servers.reports.some(({ shards }) => shards != null) &&
     servers.schedulers.every(({ answer }) => answer !== 'silent');
-  return { ...verdict, problems, isSettling };
+  const lacksScheduler =
+    servers.schedulers.length === 0 &&
+    servers.reports.every(({ shards, isStarting }) => shards == null && !isStarting) &&
+    !problems.some(({ key }) => key === shardsKey);
+  return {
+    ...verdict,
+    problems,
+    steps: lacksScheduler ? [...verdict.steps, startScheduler] : verdict.steps,
+    isSettling,
+  };
 }
 
 /** The problem of a server, or of one of its roles, that is not ready yet. */
@@ -138,7 +148,12 @@ async function shardProblems(ask: Ask, { schedulers, reports }: Servers, broker?
   if (running.length === 0) {
     // A cluster that has never had a scheduler only serves topics, and needs none.
     if (broker !== undefined && schedulers.length === 0 && !(await hasJobsTopic(ask, broker))) return [];
-    return [{ key: shardsKey, text: 'no scheduler answers, so no runs start: start one, or see its log' }];
+    return [
+      {
+        key: shardsKey,
+        text: 'no scheduler answers, so no runs start: start one with "taskd --role=scheduler", or see its log',
+      },
+    ];
   }
   const count = Math.max(...running.map((shards) => shards.count));
   const covered = new Set(running.flatMap(({ owned, failed }) => [...owned, ...failed]));

@@ -72,6 +72,8 @@ export interface Caller {
  * such as a session.
  */
 export interface OwnConnection extends Caller {
+  /** From the server's answer to the hello. */
+  readonly server?: { readonly roles: readonly string[] };
   /** True if calls can be made: the connection is neither closed nor draining. */
   readonly isOpen: boolean;
   /**

@@ -18,6 +18,12 @@ export class WrongProtocolError extends Error {
   }
 }
 
+/** The error for a client that gets an answer in another protocol. */
+function wrongPort(guess = 'an unknown protocol'): Error {
+  const what = guess === 'HTTP' || guess === 'TLS' ? ', so it may be the admin port, which serves the console' : '';
+  return new Error(`this port does not speak taskd's protocol but ${guess}${what}: use the port of taskd's --listen`);
+}
+
 export class PrefaceHandler extends Handler {
   readonly #isServer: boolean;
   readonly #received: Uint8Array = new Uint8Array(prefaceBytes);
@@ -43,7 +49,8 @@ export class PrefaceHandler extends Handler {
     this.#received.set(chunk.subarray(0, count), this.#have);
     this.#have += count;
     if (!isMagic(this.#received.subarray(0, this.#have))) {
-      throw new WrongProtocolError(guessProtocol(this.#received.subarray(0, this.#have)));
+      const guess = guessProtocol(this.#received.subarray(0, this.#have));
+      throw this.#isServer ? new WrongProtocolError(guess ?? 'an unknown protocol, or a port scan') : wrongPort(guess);
     }
     if (this.#have < prefaceBytes) return;
     if (this.#isServer) this.#send();

@@ -20,11 +20,11 @@ export function isMagic(bytes: Uint8Array): boolean {
   return true;
 }
 
-/** Guesses which other protocol a peer speaks, for a log line. */
-export function guessProtocol(bytes: Uint8Array): string {
-  if (bytes[0] === 0x16 && bytes[1] === 0x03) return 'TLS';
+/** Guesses which other protocol a peer speaks, from the start of its request or answer. */
+export function guessProtocol(bytes: Uint8Array): string | undefined {
+  if ((bytes[0] === 0x15 || bytes[0] === 0x16) && bytes[1] === 0x03) return 'TLS';
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.length, 8)).toString('latin1');
-  if (/^(?:GET|POST|PUT|HEAD|PRI|OPTIONS|DELETE|PATCH|CONNECT)/.test(text)) return 'HTTP';
+  if (/^(?:GET|POST|PUT|HEAD|PRI|OPTIONS|DELETE|PATCH|CONNECT|HTTP\/)/.test(text)) return 'HTTP';
   if (text.startsWith('SSH-')) return 'SSH';
-  return 'an unknown protocol, or a port scan';
+  return undefined;
 }

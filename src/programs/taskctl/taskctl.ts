@@ -2,13 +2,13 @@ import { hostname } from 'node:os';
 import { NameServerClient } from '../../admin/operations/name-servers.js';
 import { newPatience, type Patience } from '../../admin/operations/patience.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
-import { causeChain } from '../../base/logged-error.js';
 import { silentLogger } from '../../base/logger.js';
 import { withoutTokens } from '../../base/secrets.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { TaskdClient } from '../../client/client.js';
+import { type ClientNetwork, connect } from '../../client/client-network.js';
 import { type ClusterEntry, formatConnectionString } from '../../discovery/connection-string.js';
-import { HelloTimeout } from '../../net/rpc/connection.js';
+import { isSlowAnswer } from '../../net/rpc/interruptions.js';
 import { formatAddress } from '../../runtime/net.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { Output, type Sink } from '../../text/output.js';
@@ -40,11 +40,11 @@ export async function main(argv: readonly string[]): Promise<void> {
   const wait = newPatience(clock, (text) => new Output(sink, argv.includes('--json')).note(text));
   const patienceFor =
     (cluster: ClusterEntry): Patience =>
-    (ask) =>
+    (ask, isRepeatable) =>
       wait(async () => {
         await admin.refresh(cluster);
         return ask();
-      });
+      }, isRepeatable);
   process.exitCode = await control(argv, {
     sink,
     environment: process.env,
@@ -53,7 +53,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     },
     nowMs: Date.now(),
     lines: () => linesOf(process.stdin),
-    connect: (cluster) => patienceFor(cluster)(() => reach(cluster)),
+    connect: (cluster) => reach(cluster, patienceFor(cluster)),
     nameServers: (cluster) => new NameServerClient(cluster, patienceFor(cluster)),
     screen: process.stdout.isTTY
       ? {
@@ -78,35 +78,42 @@ export async function main(argv: readonly string[]): Promise<void> {
 
 /** Kept short, so that the user sees the error quickly if the broker doesn't accept a record. */
 const deliveryTimeoutMs = 10_000;
-/** Discovery gives a name server only a second to answer, which a busy one can miss. */
-const helloTriesMax = 5;
 
 /** Creates a client, and waits until a server has answered. */
-async function reach(cluster: ClusterEntry, tries = 1): Promise<TaskdClient> {
-  const servers = cluster.credentials === undefined ? cluster.servers : formatConnectionString(cluster);
-  const client = new TaskdClient({
-    servers,
-    clientId: `taskctl-${Math.random().toString(36).slice(2, 9)}`,
-    deliveryTimeoutMs,
-    runtime: nodeRuntime(silentLogger),
+async function reach(cluster: ClusterEntry, patience: Patience): Promise<TaskdClient> {
+  const clientId = `taskctl-${Math.random().toString(36).slice(2, 9)}`;
+  const options = { clientId, deliveryTimeoutMs, runtime: nodeRuntime(silentLogger) };
+  let network: ClientNetwork | undefined;
+  /** The connection string of the last try, if the server was only slow. The same network gives it more time. */
+  let slow: string | undefined;
+  await patience(async () => {
+    const addresses = cluster.servers.map(formatAddress).join(', ');
+    const servers = cluster.credentials === undefined ? addresses : formatConnectionString(cluster);
+    if (network === undefined || servers !== slow) {
+      await network?.close();
+      network = connect({ ...options, servers });
+    }
+    await network.nodes(0).catch((cause: unknown) => {
+      slow = isSlowAnswer(cause) ? servers : undefined;
+      throw notReached(addresses, cause);
+    });
+  }).catch(async (error: unknown) => {
+    await network?.close();
+    throw error;
   });
+  const client = new TaskdClient(options, network!);
   const user = process.env['USER'] ?? process.env['USERNAME'];
   client.shardLog.via = `taskctl ${user ? `${user}@` : ''}${hostname()}`;
-  try {
-    await client.nodes();
-    return client;
-  } catch (cause) {
-    await client.close();
-    const isBusy = causeChain(cause).some((each) => each instanceof HelloTimeout);
-    if (isBusy && tries < helloTriesMax) return reach(cluster, tries + 1);
-    if (isTaskdError(cause, ErrorCode.UNKNOWN_METHOD))
-      throw new TaskdError(ErrorCode.NOT_FOUND, cause.message, { cause });
-    // These three codes mean that no server answered. Rethrow any other `TaskdError`.
-    const isSilent = isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
-    if (isTaskdError(cause) && !isSilent) throw cause;
-    const why = thrownMessage(cause);
-    const remedy = 'is taskd running? specify a different server with --server or TASKD_SERVER';
-    const where = cluster.servers.map(formatAddress).join(', ');
-    throw new TaskdError(ErrorCode.NOT_SENT, `no server answers at ${where}: ${remedy} (${why})`, { cause });
-  }
+  return client;
+}
+
+function notReached(addresses: string, cause: unknown): TaskdError {
+  if (isTaskdError(cause, ErrorCode.UNKNOWN_METHOD))
+    return new TaskdError(ErrorCode.NOT_FOUND, cause.message, { cause });
+  // These three codes mean that no server answered.
+  const isSilent = isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
+  if (isTaskdError(cause) && !isSilent) return cause;
+  const remedy = 'is taskd running? specify a different server with --server or TASKD_SERVER';
+  const text = `no server answers at ${addresses}: ${remedy} (${thrownMessage(cause)})`;
+  return new TaskdError(ErrorCode.NOT_SENT, text, { cause });
 }

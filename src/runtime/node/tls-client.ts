@@ -148,7 +148,13 @@ function handshake(
     const timeout = setTimeout(() => {
       secured.destroy();
       const problem = `did not answer the TLS handshake within ${timeoutMs} ms`;
-      reject(handshakeFailed(address, `${problem}: check the network and the server's load; ${withoutTls}`));
+      reject(
+        handshakeFailed(
+          address,
+          `${problem}: check the network and the server's load; ${withoutTls}`,
+          ErrorCode.DEADLINE,
+        ),
+      );
     }, timeoutMs);
     secured.once('error', (error: NodeJS.ErrnoException) => {
       clearTimeout(timeout);
@@ -156,7 +162,13 @@ function handshake(
     });
     const closed = (): void => {
       clearTimeout(timeout);
-      reject(handshakeFailed(address, 'did not finish the TLS handshake before the connection was closed'));
+      reject(
+        handshakeFailed(
+          address,
+          'did not finish the TLS handshake before the connection was closed',
+          ErrorCode.CONNECTION_LOST,
+        ),
+      );
     };
     secured.once('close', closed);
     secured.once('secureConnect', () => {
@@ -203,7 +215,11 @@ function explain(address: Address, error: NodeJS.ErrnoException, hasCaFile: bool
     return foreign(address, why, 'give the server a file with the whole chain, or set the authority with ca=FILE');
   }
   if (/CERT|SIGNATURE|ISSUER/.test(code)) return foreign(address, `its certificate is refused (${code})`);
-  if (code === 'ECONNRESET' || code.startsWith('ERR_SSL') || code === 'EPROTO')
+  if (code === 'ECONNRESET') {
+    const problem = `closed the connection, or does not speak TLS (${code}): ${withoutTls}`;
+    return handshakeFailed(address, problem, ErrorCode.CONNECTION_LOST);
+  }
+  if (code.startsWith('ERR_SSL') || code === 'EPROTO')
     return handshakeFailed(address, `does not speak TLS (${code}): ${withoutTls}`);
   return toNetError(`connect to ${formatAddress(address)}`, error);
 }
@@ -222,7 +238,9 @@ function foreign(address: Address, why: string, remedy = `use ${printed}`, cause
   return unverifiedServer(`${formatAddress(address)} could not be verified: ${why}; ${remedy}`, cause);
 }
 
-function handshakeFailed(address: Address, problem: string): TaskdError {
+/** `interruption` becomes the code of the cause, by which callers know that another try may succeed. */
+function handshakeFailed(address: Address, problem: string, interruption?: ErrorCode): TaskdError {
   const text = `${formatAddress(address)} ${problem}`;
-  return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
+  const cause = interruption === undefined ? undefined : new TaskdError(interruption, text);
+  return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER, cause });
 }

@@ -1,3 +1,4 @@
+import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { describeThrown, isRetryError, retryErrorKey, throttledIn } from '../../base/thrown.js';
@@ -76,7 +77,7 @@ export class ReportedFailure extends Error {
 
   constructor(report: Report, thrown?: ErrorCopy) {
     const text = report.error ?? '';
-    super(text.split('\n', 1)[0]);
+    super(errorLine(text));
     this.stack = text;
     this.#report = report;
     this.#thrown = thrown;

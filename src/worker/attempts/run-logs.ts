@@ -1,4 +1,4 @@
-import { withoutStack } from '../../base/thrown.js';
+import { withoutStack } from '../../base/error-text.js';
 import {
   logFloodSendBytes,
   logPartBytesMax,

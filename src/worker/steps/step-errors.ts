@@ -1,7 +1,8 @@
 /** Turns what a step's function has thrown into an entry of the journal, and such an entry into an error. */
 
+import { withoutStack } from '../../base/error-text.js';
 import { shareClass } from '../../base/package-copies.js';
-import { describeThrown, withoutStack } from '../../base/thrown.js';
+import { describeThrown } from '../../base/thrown.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type ErrorCopy, errorFromCopy, namedCopy } from '../attempts/error-copy.js';
 import { errorTextMax } from '../attempts/run-error.js';

@@ -1,5 +1,5 @@
 /** Decides what the error of a processor with steps means for its run: another attempt, a dead letter, or its cancel. */
-import { withoutStack } from '../../base/thrown.js';
+import { withoutStack } from '../../base/error-text.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';

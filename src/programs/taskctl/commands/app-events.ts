@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { appEventJson } from '../../../admin/operations/runs.js';
+import { errorLine } from '../../../base/error-text.js';
 import type { AppEvent } from '../../../client/events/app-events.js';
 import { parseCount } from '../../../text/quantities.js';
 import { isoInstant } from '../../../text/shown-instants.js';
@@ -48,6 +49,6 @@ Examples:
 }
 
 function eventText({ run }: AppEvent): string {
-  const [error] = run.error.split('\n');
+  const error = errorLine(run.error);
   return `${isoInstant(run.endedMs)} ${run.id} ${run.processor} ${run.state} ${error}`.trimEnd();
 }

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { deadJson } from '../../../admin/operations/groups.js';
+import { errorLine } from '../../../base/error-text.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { type DeadRecord, parseDeadId } from '../../../client/dead-records/dead-record.js';
 import type { DeadFilter } from '../../../client/dead-records/dead-topic.js';
@@ -72,7 +73,7 @@ export async function listDeadRecords(
     ['KEY', ({ key }) => cut(key?.toString() ?? '', 24)],
     ['TRIES', ({ attempts }) => attempts],
     ['FAILED', ({ lastFailedAtMs }) => distance(lastFailedAtMs, nowMs)],
-    ['ERROR', ({ lastError }) => cut(lastError.split('\n', 1)[0]!, 80), 'prose'],
+    ['ERROR', ({ lastError }) => cut(errorLine(lastError), 80), 'prose'],
   ];
   output.list(list, columns, deadJson, `no dead letters in group ${group}`);
   output.noteLimit(list.length, limit);

@@ -1,5 +1,6 @@
 import { Argument, type Command } from 'commander';
 import { logLineJson, runEventJson } from '../../../admin/operations/runs.js';
+import { errorLine } from '../../../base/error-text.js';
 import type { RunLogLine } from '../../../client/jobs/run-logs.js';
 import type { RunOutput } from '../../../client/jobs/run-output.js';
 import type { Run } from '../../../model/run.js';
@@ -90,8 +91,7 @@ function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result 
     return `RUNNING: attempt ${attempt}${isResumed ? ' resumed' : ''} on ${workerId}${wait}`;
   }
   if (endedMs === 0) return waitsFor === '' ? state : `${state}: waits for ${waitsFor}`;
-  const outcome =
-    state !== 'SUCCEEDED' ? error.split('\n', 1)[0]! : result.length === 0 ? '' : jsonText(payloadValue(result));
+  const outcome = state !== 'SUCCEEDED' ? errorLine(error) : result.length === 0 ? '' : jsonText(payloadValue(result));
   return outcome === '' ? state : `${state}: ${cut(outcome.slice(0, 1_000), 200)}`;
 }
 

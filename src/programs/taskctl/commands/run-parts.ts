@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import { partJson } from '../../../admin/operations/runs.js';
+import { errorLine } from '../../../base/error-text.js';
 import { mapItemsMax } from '../../../model/policy-rules.js';
 import type { Part, RunState } from '../../../model/run.js';
 import { runStates } from '../../../model/run.js';
@@ -92,7 +93,7 @@ If the command fails or is stopped, repeat it with the same --idempotency-key: i
 }
 
 function outcomeText({ result, error }: Part): string {
-  const text = result.length === 0 ? error.split('\n', 1)[0]! : jsonText(payloadValue(result));
+  const text = result.length === 0 ? errorLine(error) : jsonText(payloadValue(result));
   return cut(text.slice(0, 200), 80);
 }
 

@@ -1,6 +1,7 @@
 /** The commands `taskctl runs steps` and `taskctl runs signal`. */
 import type { Command } from 'commander';
 import { stepJson, stepOutcome } from '../../../admin/operations/steps.js';
+import { errorLine } from '../../../base/error-text.js';
 import type { StoredStep } from '../../../client/jobs/run-steps.js';
 import type { RunStep } from '../../../model/steps.js';
 import { InputError } from '../../../text/input-error.js';
@@ -50,7 +51,7 @@ Examples:
         if (throttles !== undefined) {
           const { count, lastMs, error } = throttles;
           const when = `${counted(count, 'time')}, last ${pastDistance(lastMs, nowMs)}`;
-          output.note(`the run was throttled ${when}: ${error.split('\n', 1)[0]}`);
+          output.note(`the run was throttled ${when}: ${errorLine(error)}`);
         }
         return undefined;
       }),

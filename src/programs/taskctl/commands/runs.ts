@@ -1,5 +1,6 @@
 import { Argument, type Command } from 'commander';
 import { runJson } from '../../../admin/operations/runs.js';
+import { errorLine } from '../../../base/error-text.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import type { Debounce } from '../../../model/debounce.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
@@ -340,7 +341,7 @@ export function runColumns(nowMs: number, runs: readonly Run[]): Column<Run>[] {
     ['TOOK', (run) => (run.endedMs === 0 || run.startedMs === 0 ? '-' : duration(run.endedMs - run.startedMs))],
     ['WORKER', (run) => run.workerId || '-'],
     ...(runs.some((run) => run.labels ?? run.isErased) ? [['LABELS', labelsCell, 'prose'] as const] : []),
-    ['ERROR', (run) => firstLine(run.error), 'prose'],
+    ['ERROR', (run) => shortError(run.error), 'prose'],
   ];
 }
 
@@ -386,7 +387,7 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
   };
 }
 
-function firstLine(text: string): string {
-  const line = text.split('\n', 1)[0]!;
+function shortError(text: string): string {
+  const line = errorLine(text);
   return line.length > 60 ? `${line.slice(0, 59)}…` : line;
 }

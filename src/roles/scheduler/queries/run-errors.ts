@@ -1,4 +1,4 @@
-import { withoutStack } from '../../../base/thrown.js';
+import { withoutStack } from '../../../base/error-text.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes, tryDecode } from '../core/hot-records.js';
 import type { RunError } from '../core/queries/failure-groups.js';

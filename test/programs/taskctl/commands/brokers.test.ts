@@ -79,10 +79,11 @@ t.test('cluster health says what is left to do while the cluster grows', async (
     report(id, 2, [], { brokers: [...report(id, 2).brokers!, added(4, true), added(5, isUp)], hasKeys: true });
   const begun = await taskctl('health', five, long(1, false), report(2, 2), long(3, false));
   t.equal(begun.code, 0);
-  t.same(begun.out.split('\n').slice(-4, -1), [
+  t.same(begun.out.split('\n').slice(-5, -1), [
     'healthy: each of 3 brokers has all 7 partitions',
     `to do: start broker 5 with an empty folder and --brokers ${five.brokers}`,
     `to do: restart broker 2 with --brokers ${five.brokers}`,
+    'to do: no scheduler is registered: to use jobs and runs, start one with "taskd --role=scheduler"',
   ]);
   const keyless = { ...long(4, true), brokers: long(4, true).brokers!.map((each) => ({ ...each, isAwaited: false })) };
   const waiting = await taskctl('health', five, long(2, true), { ...keyless, hasKeys: false });
@@ -157,7 +158,7 @@ t.test('cluster health names a zone whose loss would stop the cluster', async (t
       await new BrokerClient(ask as AskServer, async (service) =>
         service === brokerService ? registered : [],
       ).health()
-    ).steps;
+    ).steps.filter((step) => !step.startsWith('no scheduler'));
   };
   t.match(await stepsFor('a', 'b', 'a'), [/a has 2 of 3/]);
   for (const zones of ['a,b,c', 'a,a,a', ',,a', 'a,b']) t.same(await stepsFor(...zones.split(',')), [], zones);

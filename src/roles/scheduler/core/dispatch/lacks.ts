@@ -1,4 +1,5 @@
 import { doubledMs } from '../../../../base/doubling.js';
+import { errorLine } from '../../../../base/error-text.js';
 
 /** The pause before a worker is asked again for a processor. It doubles with each probe that fails. */
 const pauseMsMin = 1_000;
@@ -34,7 +35,7 @@ export class Lacks {
     if (known === undefined && !this.#makeRoom(monoMs)) return false;
     const failedProbes = known === undefined ? 0 : known.failedProbes + 1;
     const dueMs = monoMs + doubledMs(pauseMsMin, pauseMsMax, failedProbes);
-    const line = error.slice(0, errorLengthMax).split('\n', 1)[0]!;
+    const line = errorLine(error).slice(0, errorLengthMax);
     this.#byName.set(processor, { error: line, failedProbes, dueMs, probedMs: undefined });
     return true;
   }

@@ -12,6 +12,8 @@
  *
  * Only the owner has this state. A new owner learns it again from the next few failures.
  */
+
+import { errorLine } from '../../../../base/error-text.js';
 import type { EffectQueue } from '../effects.js';
 import type { ShardState } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
@@ -103,7 +105,7 @@ export class WorkerHealth {
     if (standing.failuresInRow++ === 0 || queue === standing.queue || this.#isShared(queue, session))
       standing.queue = queue;
     standing.isFinal = report.nonRetryable === true && report.unfit !== true;
-    standing.error = (report.error ?? '').slice(0, errorLengthMax).split('\n', 1)[0]!;
+    standing.error = errorLine(report.error ?? '').slice(0, errorLengthMax);
     standing.errorRun = report.run ?? 0;
   }
 
