@@ -376,8 +376,11 @@ export class Schedulers implements Paging {
   /** Notes a scheduler's error, and adds a missing broker as its likely cause. */
   #noteFailure(deadline: Deadline, error: TaskdError): void {
     const { code, message, retry, retryAfterMs, hint } = error;
-    const cause = code === ErrorCode.DEADLINE || code === ErrorCode.NOT_READY ? this.#network.missingBroker?.() : undefined;
-    deadline.failed(cause ? new TaskdError(code, `${message}; ${cause.message}`, { retry, retryAfterMs, hint, cause }) : error);
+    const cause =
+      code === ErrorCode.DEADLINE || code === ErrorCode.NOT_READY ? this.#network.missingBroker?.() : undefined;
+    deadline.failed(
+      cause ? new TaskdError(code, `${message}; ${cause.message}`, { retry, retryAfterMs, hint, cause }) : error,
+    );
   }
 
   /**

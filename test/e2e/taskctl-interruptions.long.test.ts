@@ -13,7 +13,8 @@ t.test('taskctl', async (t) => {
   const flags = ['--listen', `127.0.0.1:${port}`, '--admin-port', `${adminPort}`, '--log-format', 'json'];
   const { program } = await startTaskd(['standalone', '--data', folder, '--shards', '1', ...flags]);
   t.teardown(() => program.stop().then(() => rmSync(folder, { recursive: true })));
-  const taskctl = (at: number, command: string) => runProgram('taskctl', ['--server', `127.0.0.1:${at}`, ...command.split(' ')]);
+  const taskctl = (at: number, command: string) =>
+    runProgram('taskctl', ['--server', `127.0.0.1:${at}`, ...command.split(' ')]);
 
   async function check(command: string, fault: string, passed: number): Promise<void> {
     let answers = 0;

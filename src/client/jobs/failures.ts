@@ -1,5 +1,6 @@
 /** Asks the shards for their groups of dead letters, and merges the answers. */
-import { invalid } from '../../base/errors.js';
+import { invalid, mayRepeat } from '../../base/errors.js';
+import { lacksRoute } from '../../base/no-route.js';
 import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { thrownMessage } from '../../base/thrown.js';
@@ -12,6 +13,8 @@ import { listApps, listFailures } from '../../net/wire/methods.js';
 const groupsMax = 100;
 /** How long to wait for one shard. The other shards' failures matter most while one is down. */
 const shardDeadlineMs = 4_000;
+/** A shorter try would only replace the error with a timeout. */
+const lastTryMsMin = 500;
 
 /** Selects the dead letters that `dead.failures` groups. */
 export interface FailureFilter {
@@ -92,7 +95,13 @@ export async function failuresOf(schedulers: Schedulers, filter: FailureFilter):
       errors.set(shard, error);
     }
   };
-  await Promise.all(apps.map(({ shard }) => ask(shard ?? 0)));
+  // A shard's short limit keeps it from delaying the others' answers. While there are none, use the call's whole limit.
+  const isPassing = (error: unknown): boolean => mayRepeat(error) && !lacksRoute(error);
+  do {
+    asked.clear();
+    errors.clear();
+    await Promise.all(apps.map(({ shard }) => ask(shard ?? 0)));
+  } while (answers.size === 0 && [...errors.values()].some(isPassing) && deadline.leftMs > lastTryMsMin);
   if (answers.size === 0 && errors.size > 0) throw [...errors.values()][0];
   const problems = [...errors].map(([shard, error]) => `shard ${shard}: ${thrownMessage(error)}`);
   return mergeFailures(answers, problems);

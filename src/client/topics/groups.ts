@@ -228,14 +228,16 @@ export class Groups {
    */
   async removeAndListKept(name: string): Promise<readonly string[]> {
     checkName(name, 'the group');
+    const deadline = new Deadline(this.#network.runtime.clock, deadlineMs);
     try {
-      await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadlineMs);
+      await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadline);
     } catch (error) {
       // An earlier call may have been interrupted after it deleted the group. If retry topics are left, delete them and
       // report success.
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
       const { removed, kept } = await this.#removeRetries(name);
-      if (removed === 0) throw error;
+      // A try whose answer was lost may have deleted the group too.
+      if (removed === 0 && !deadline.mayHaveChanged) throw error;
       return kept;
     }
     return (await this.#removeRetries(name)).kept;

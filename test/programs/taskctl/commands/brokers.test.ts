@@ -52,7 +52,10 @@ async function taskctl(argv: string, metadata: Record<string, string> | undefine
 
 t.test("cluster health shows the leader's view", async (t) => {
   const healthy = await taskctl('health', three, report(1, 2, [3]), report(2, 2));
-  t.match(healthy, { code: 0, out: /2 +h:2 +leader +up\n.*\nhealthy: each of 3 brokers has all 7 partitions\n$/ });
+  t.match(healthy, {
+    code: 0,
+    out: /2 +h:2 +leader +up\n.*\nhealthy: each of 3 brokers has all 7 partitions\nto do: no scheduler/,
+  });
   const { code, out } = await taskctl(
     'health --json',
     three,
