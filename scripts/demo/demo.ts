@@ -7,23 +7,27 @@
  * compares all results with those of the same code without taskd.
  */
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Run } from '../../src/model/run.js';
-import { root } from '../support/programs.js';
+import { type Program, root } from '../support/programs.js';
 import { beginCheckouts, endCheckouts } from './checkouts.js';
 import { Cluster, type Shape, WorkerFleet } from './cluster.js';
 import { type FileFacts, findFiles, inspectFile, type Totals, totalsOf } from './files.js';
 import { percentile, Screen } from './screen.js';
 import { readStarts, type Start } from './starts.js';
+import { stalledLine, victimName } from './victim.js';
 
 const app = 'demo';
 const submitsInFlight = 1_000;
 const questionsInFlight = 1_000;
 const calmRuns = 200;
+/** A lost run may wait behind all others, and a virus scanner can slow down the reading of each file. */
+const allFilesMsMax = 600_000;
 
 /** One row of the final report. */
 interface Proof {
@@ -54,7 +58,7 @@ class Demo {
     if (this.#cluster.kafkaUrl !== undefined) screen.step(`its log is on ${this.#cluster.kafkaUrl}`);
     const fleet = new WorkerFleet(this.#cluster, this.#files, this.#folder);
     this.#fleet = fleet;
-    await Promise.all(['worker-1', 'worker-2', 'worker-3'].map((name) => fleet.add(name)));
+    await Promise.all([victimName, 'worker-2', 'worker-3'].map((name) => fleet.add(name)));
     const client = new TaskdClient({ servers: [this.#cluster.servers] });
 
     await client.jobs.put(app, 'every-second', { processor: 'tick', cron: '* * * * * *' });
@@ -79,17 +83,18 @@ class Demo {
 
     await client.close();
     await fleet.stop();
-    this.#prove('stop in good order (SIGTERM)', 'exit 0', await this.#cluster.stop());
+    this.#prove('stop in good order', 'exit 0', await this.#cluster.stop());
     this.#report(totals, expected, calm);
     const isSame = totals.digest === expected.digest && totals.files === expected.files;
     return isSame && this.#proofs.every((proof) => proof.isRight);
   }
 
   /** Kills the remaining processes and removes the folder. */
-  clean(): void {
+  clean(): Promise<void> {
     this.#fleet?.kill();
     this.#cluster.kill();
-    rmSync(this.#folder, { recursive: true, force: true });
+    // Windows can't remove the folder until the killed processes have closed their files.
+    return rm(this.#folder, { recursive: true, force: true, maxRetries: 10 });
   }
 
   #prove(what: string, seen: string, isRight: boolean): void {
@@ -184,9 +189,13 @@ class Demo {
       ids.set(path, (await client.runs.submit(app, { processor: 'inspect', arguments: { path } })).id);
     };
     const third = Math.floor(paths.length / 3);
-    const killed = inParallel(paths.slice(0, third), submitsInFlight, submit).then(() => this.#killWorker(client));
-    await inParallel(paths.slice(third, 2 * third), submitsInFlight, submit);
-    const held = await killed;
+    const victim = this.#fleet!.programs.get(victimName)!;
+    const stalled = victim.waitFor('it got a run', (line) => line === stalledLine || undefined);
+    const firstThird = inParallel(paths.slice(0, third), submitsInFlight, submit);
+    const [held] = await Promise.all([
+      Promise.all([stalled, firstThird]).then(() => this.#killWorker(client, victim)),
+      inParallel(paths.slice(third, 2 * third), submitsInFlight, submit),
+    ]);
 
     const restarted = this.#cluster.killAndRestart();
     const began = performance.now();
@@ -198,7 +207,7 @@ class Demo {
     const runs: Run[] = [];
     const found = new Map<string, FileFacts>();
     const collect = inParallel(paths, questionsInFlight, async (path) => {
-      const run = await client.runs.result(ids.get(path)!, 45_000);
+      const run = await client.runs.result(ids.get(path)!, allFilesMsMax);
       runs.push(run);
       if (run.state === 'SUCCEEDED') found.set(path, run.value as FileFacts);
     });
@@ -224,21 +233,12 @@ class Demo {
   }
 
   /** Kills a worker while it holds leases. Resolves with their number and with the worker's capacity. */
-  async #killWorker(client: TaskdClient): Promise<{ leases: number; capacity: number }> {
-    const victim = this.#fleet!.programs.get('worker-1')!;
-    for (;;) {
-      // SIGSTOP keeps the worker from finishing its runs between the query and the kill.
-      victim.process.kill('SIGSTOP');
-      const { workers } = await client.apps.stats(app);
-      const { leases = 0, capacity = 0 } = workers.find((worker) => worker.workerId === victim.name) ?? {};
-      if (leases > 0) {
-        await victim.stop('SIGKILL');
-        this.#screen.step(`kill -9 of ${victim.name}, which holds ${leases} leases`);
-        return { leases, capacity };
-      }
-      victim.process.kill('SIGCONT');
-      await pause(20);
-    }
+  async #killWorker(client: TaskdClient, victim: Program): Promise<{ leases: number; capacity: number }> {
+    const { workers } = await client.apps.stats(app);
+    const { leases = 0, capacity = 0 } = workers.find((worker) => worker.workerId === victim.name) ?? {};
+    await victim.stop('SIGKILL');
+    this.#screen.step(`kill -9 of ${victim.name}, which holds ${leases} leases`);
+    return { leases, capacity };
   }
 
   async #checkLater(client: TaskdClient, id: string): Promise<void> {
@@ -337,10 +337,9 @@ if (shape === undefined) {
   process.exit(2);
 }
 const demo = new Demo(shape);
-const interrupted = (): void => {
-  demo.clean();
-  process.exit(130);
-};
+/** Exits although the client and the progress bar are still at work. */
+const abort = (code: number): Promise<void> => demo.clean().finally(() => process.exit(code));
+const interrupted = (): void => void abort(130);
 process.on('SIGINT', interrupted);
 process.on('SIGTERM', interrupted);
 try {
@@ -349,7 +348,6 @@ try {
   process.exitCode = isRight ? 0 : 1;
 } catch (error) {
   process.stderr.write(`\nthe demo failed: ${error instanceof Error ? error.stack : error}\n`);
-  process.exitCode = 1;
-} finally {
-  demo.clean();
+  await abort(1);
 }
+await demo.clean();

@@ -8,6 +8,7 @@ import type { RunContext } from '../../src/worker/processors/processor.js';
 import { Worker } from '../../src/worker/worker.js';
 import { checkout } from './checkouts.js';
 import { inspectFile } from './files.js';
+import { stalledLine, victimName } from './victim.js';
 
 const [name, servers, folder, startsPath] = process.argv.slice(2) as [string, string, string, string];
 const starts = openSync(startsPath, 'a');
@@ -15,6 +16,8 @@ const starts = openSync(startsPath, 'a');
 function noteStart(context: RunContext): void {
   writeSync(starts, `${context.runId} ${context.leaseToken} ${Date.now()}\n`);
 }
+
+let hasStalled = false;
 
 const worker = new Worker({
   servers,
@@ -25,6 +28,12 @@ const worker = new Worker({
     /** The main work of the demo: reads a file and describes it. */
     inspect: (args: { readonly path: string }, context) => {
       noteStart(context);
+      if (name === victimName && !hasStalled) {
+        // This run never ends, so the worker still holds a lease when it is killed, however fast it is.
+        hasStalled = true;
+        process.stdout.write(`${stalledLine}\n`);
+        return new Promise(() => {});
+      }
       return inspectFile(join(folder, args.path));
     },
     /** Fired by a cron job every second. */

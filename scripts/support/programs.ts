@@ -12,6 +12,8 @@ import { fileURLToPath } from 'node:url';
 /** The root folder of the clone. This file is in build/scripts/support/. */
 export const root: string = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 
+const signalReceiver = `--import=${new URL('./signal-receiver.js', import.meta.url)}`;
+
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -37,10 +39,17 @@ export class Program {
     launcher: readonly string[] = [],
   ) {
     this.name = name;
-    const [command, ...rest] = [...launcher, process.execPath, script, ...argv];
+    const hasReceiver = process.platform === 'win32' && launcher.length === 0;
+    const [command, ...rest] = [
+      ...launcher,
+      process.execPath,
+      ...(hasReceiver ? [signalReceiver] : []),
+      script,
+      ...argv,
+    ];
     this.process = spawn(command!, rest, {
       env: { ...cleanEnvironment(), ...environment },
-      stdio: ['ignore', 'pipe', 'pipe'],
+      stdio: ['ignore', 'pipe', 'pipe', ...(hasReceiver ? (['ipc'] as const) : [])],
     });
     for (const stream of [this.process.stdout!, this.process.stderr!]) {
       createInterface({ input: stream }).on('line', (line) => {
@@ -78,9 +87,10 @@ export class Program {
     });
   }
 
-  /** Sends a signal and waits until the process has ended. */
+  /** Sends a signal and waits until the process has ended. For Windows, see signal-receiver.ts. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> {
-    if (this.isRunning) this.process.kill(signal);
+    if (this.process.connected && signal !== 'SIGKILL') this.process.send(signal, () => {});
+    else if (this.isRunning) this.process.kill(signal);
     return this.exited;
   }
 
