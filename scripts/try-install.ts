@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { npmCommand } from './support/npm.js';
 import { freePort, Program, startTaskd } from './support/programs.js';
 
 const project = mkdtempSync(join(tmpdir(), 'taskd-install-'));
@@ -15,14 +16,17 @@ const programs: Program[] = [];
 /** Installs the package, and starts a server, a worker and a client. Returns the output of the job's program. */
 async function firstJob(): Promise<string> {
   writeFileSync(join(project, 'package.json'), '{ "private": true }\n');
-  const { status } = spawnSync('npm', ['install', '--no-audit', '--no-fund', ...process.argv.slice(2)], {
+  const [npm, ...first] = npmCommand();
+  const { status } = spawnSync(npm, [...first, 'install', '--no-audit', '--no-fund', ...process.argv.slice(2)], {
     cwd: project,
     stdio: ['ignore', 'inherit', 'inherit'],
   });
   if (status !== 0) throw new Error(`npm install ended with ${status}`);
 
   const argv = ['standalone', '--data', join(project, 'data'), '--port', '0', '--admin-port', '0'];
-  const server = await startTaskd(argv, {}, join(project, 'node_modules', '.bin', 'taskd'));
+  // On Windows, npm puts shell scripts into .bin instead of links.
+  const command = process.platform === 'win32' ? 'taskd/bin/taskd.cjs' : '.bin/taskd';
+  const server = await startTaskd(argv, {}, join(project, 'node_modules', command));
   programs.push(server.program);
   const example = (name: string): Program => {
     const script = join(project, name);
@@ -72,5 +76,5 @@ try {
   process.exitCode = 1;
 } finally {
   await Promise.all(programs.map((program) => program.stop('SIGKILL')));
-  rmSync(project, { recursive: true, force: true });
+  rmSync(project, { recursive: true, force: true, maxRetries: 10 });
 }

@@ -18,7 +18,7 @@ assert b"<script" in build_opener(ProxyHandler({})).open(os.environ["TASKD_HTTP"
 assert version("taskd-server") in subprocess.check_output(["taskd", "--version"], text=True)
 
 os.environ["TASKD_SERVER"] = sys.argv[1]
-for taskctl in (["taskctl"], ["python", "-m", "taskd", "taskctl"]):
+for taskctl in (["taskctl"], [sys.executable, "-m", "taskd", "taskctl"]):
     assert "SUCCEEDED" in subprocess.check_output([*taskctl, "runs", "ls", "hello"], text=True)
     assert subprocess.run([*taskctl, "no-such-command"], capture_output=True).returncode == 2
 

@@ -3,7 +3,7 @@
  *   npm run package [-- NAME…]
  * A file that has passed is in build/packages/NAME/. Each has its own folder, because npm and helm choose the same name.
  */
-import { chmodSync, cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
 import { thrownMessage } from '../../src/base/thrown.js';
@@ -31,7 +31,8 @@ for (const name of names) {
     const [built, wanted] = [basename(file), version()].map((text) => /\d+\.\d+\.\d+/.exec(text)?.[0]);
     if (built !== wanted) throw new Error(`its version is ${built}, but package.json has ${wanted}: make them equal`);
     const target = join(out, basename(file));
-    cpSync(file, target);
+    mkdirSync(out, { recursive: true });
+    copyFileSync(file, target);
     // pip makes the wheel readable only for its owner.
     chmodSync(target, 0o644);
     process.stdout.write(`${relative(root, target)}: ${seen}\n`);
@@ -39,6 +40,6 @@ for (const name of names) {
     process.stderr.write(`${name} failed: ${thrownMessage(error)}\n`);
     process.exitCode = 1;
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
   }
 }

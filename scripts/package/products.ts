@@ -1,19 +1,11 @@
 /** How each file of a release is built and checked. */
-import {
-  copyFileSync,
-  cpSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { cp } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { freePort, Program, root, startTaskd, type Taskd, whenReady } from '../support/programs.js';
+import { freePort, root, startTaskd, type Taskd, whenReady } from '../support/programs.js';
 import { writeClientPackage } from './client-package.js';
 import { writeServerWheel } from './server-wheel.js';
-import { installOptions, run } from './tools.js';
+import { installOptions, launch, run } from './tools.js';
 
 export interface Product {
   /** Writes one file into `out`. Both folders are empty. */
@@ -22,6 +14,7 @@ export interface Product {
   check(file: string, project: string): Promise<string>;
 }
 
+const isWindows = process.platform === 'win32';
 const clientPackagesMax = 4;
 const clientBytesMax = 12_000_000;
 
@@ -54,11 +47,10 @@ async function runScripts(
 
 /** Compiles an `.mts` file in `project`, with this repository's TypeScript, zod and types of Node.js. */
 async function compile(project: string, file: string): Promise<void> {
-  mkdirSync(join(project, 'node_modules', '@types'), { recursive: true });
-  for (const name of ['@types/node', 'zod']) {
-    symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
-  }
-  const options = ['--strict', '--module', 'nodenext', '--target', 'es2022', '--types', 'node'];
+  // A link would need special rights on Windows.
+  await cp(join(root, 'node_modules', 'zod'), join(project, 'node_modules', 'zod'), { recursive: true });
+  const types = ['--typeRoots', join(root, 'node_modules', '@types'), '--types', 'node'];
+  const options = ['--strict', '--module', 'nodenext', '--target', 'es2022', ...types];
   await run(project, process.execPath, join(root, 'node_modules/typescript/bin/tsc'), ...options, file);
 }
 
@@ -105,8 +97,8 @@ export const client: Product = {
 
 /** Creates a virtual environment in `folder`, and returns its interpreter. */
 async function newPython(folder: string): Promise<string> {
-  await run(folder, 'python3', '-m', 'venv', 'venv');
-  return join(folder, 'venv', 'bin', 'python');
+  await run(folder, isWindows ? 'python' : 'python3', '-m', 'venv', 'venv');
+  return join(folder, 'venv', isWindows ? 'Scripts/python.exe' : 'bin/python');
 }
 
 function pipWheel(python: string, folder: string, out: string): Promise<string> {
@@ -114,9 +106,9 @@ function pipWheel(python: string, folder: string, out: string): Promise<string> 
   return run(folder, python, '-m', 'pip', 'wheel', '--no-deps', '--wheel-dir', out, '.');
 }
 
-function buildClientWheel(python: string, work: string, out: string): Promise<string> {
+async function buildClientWheel(python: string, work: string, out: string): Promise<string> {
   for (const name of ['pyproject.toml', 'README.md', 'src']) {
-    cpSync(join(root, 'clients', 'python', name), join(work, name), { recursive: true });
+    await cp(join(root, 'clients', 'python', name), join(work, name), { recursive: true });
   }
   return pipWheel(python, work, out);
 }
@@ -139,6 +131,13 @@ function examplesIn(language: string): string[] {
     .map((block) => block[2]!);
 }
 
+/** Splits a command line that has no quotes, and expands `*.whl` as a shell in `cwd` would. */
+function wordsOf(line: string, cwd: string): [command: string, ...args: string[]] {
+  const [command, ...args] = line.split(' ');
+  const filesIn = (folder: string): string[] => readdirSync(folder).map((name) => join(folder, name));
+  return [command!, ...args.flatMap((word) => (basename(word) === '*.whl' ? filesIn(join(cwd, dirname(word))) : word))];
+}
+
 export const server: Product = {
   async build(out, work) {
     await writeServerWheel(work);
@@ -149,7 +148,7 @@ export const server: Product = {
     const python = await newPython(project);
     const packages = join(project, 'build', 'packages');
     await buildClientWheel(python, join(project, 'client'), join(packages, 'wheel'));
-    cpSync(file, join(packages, 'server', basename(file)));
+    await cp(file, join(packages, 'server', basename(file)));
     const [install, start] = examplesIn('sh')[0]!.replaceAll('/path/to/the/clone', '.').split('\n');
     const [worker, submit] = examplesIn('python');
     writeFileSync(join(project, 'hello.py'), worker!);
@@ -157,25 +156,30 @@ export const server: Product = {
     copyScript(project, 'from_pip.py');
 
     const port = await freePort();
-    const variables = [`PATH=${dirname(python)}`, `TASKD_HTTP=http://127.0.0.1:${port}`, 'PIP_COMPILE=false'];
-    const shell = (command: string): string[] => [...variables, '/bin/sh', '-c', `cd "$0" && exec ${command}`, project];
-    const output = async (command: string): Promise<string> => (await run(project, 'env', ...shell(command))).trim();
-    // The shell ignores the arguments that `Program` appends to its launcher.
-    const launch = (command: string): Program => new Program(command, '', [], {}, ['env', ...shell(command)]);
+    const variables = { PATH: dirname(python), TASKD_HTTP: `http://127.0.0.1:${port}`, PIP_COMPILE: 'false' };
+    const place = { cwd: project, variables };
+    const output = async (line: string): Promise<string> => (await run(place, ...wordsOf(line, project))).trim();
 
     await output(install!);
-    const program = launch(`${start} --port 0 --admin-port ${port}`);
+    const program = launch(place, ...wordsOf(`${start} --port 0 --admin-port ${port}`, project));
     const programs = [program];
+    let serverPid: number | undefined;
     try {
-      const { listen } = await whenReady(program);
-      programs.push(launch('python hello.py'));
+      const { listen, ready } = await whenReady(program);
+      serverPid = Number(ready['pid']);
+      programs.push(launch(place, 'python', 'hello.py'));
       const greeting = await output('python main.py');
       if (greeting !== 'hello you') throw new Error(`the first job printed "${greeting}" instead of "hello you"`);
       const seen = await output(`python from_pip.py ${listen}`);
-      const { code, signal } = await program.stop('SIGTERM');
-      if (code !== 0) throw new Error(`after SIGTERM, the server ended with ${signal ?? code} instead of 0`);
+      // On Windows, SIGTERM kills at once.
+      if (!isWindows) {
+        const { code, signal } = await program.stop('SIGTERM');
+        if (code !== 0) throw new Error(`after SIGTERM, the server ended with ${signal ?? code} instead of 0`);
+      }
       return `${(statSync(file).size / 1e6).toFixed(1)} MB; ran the first job without Node.js; ${seen}`;
     } finally {
+      // On Windows the server is a child of Python, and would outlive it.
+      if (isWindows && serverPid !== undefined && program.isRunning) process.kill(serverPid);
       await Promise.all(programs.map((each) => each.stop('SIGKILL')));
     }
   },

@@ -1,5 +1,6 @@
 /** Makes the source of the wheel `taskd-server`: the built programs, and their dependencies from the lock file. */
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { root } from '../support/programs.js';
 import { installOptions, run } from './tools.js';
@@ -14,16 +15,16 @@ const parts = [
   'package.json',
   'package-lock.json',
 ];
-const unused = /\.[cm]?[jt]s\.map$|\.d\.[cm]?ts$|\/runtime\/sim$/;
+const unused = /\.[cm]?[jt]s\.map$|\.d\.[cm]?ts$|[\\/]runtime[\\/]sim$/;
 
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 
 /** Writes the wheel's files into `folder`, ready for `pip wheel`. */
 export async function writeServerWheel(folder: string): Promise<void> {
-  cpSync(join(root, 'scripts', 'package', 'server-wheel'), folder, { recursive: true });
+  await cp(join(root, 'scripts', 'package', 'server-wheel'), folder, { recursive: true });
   const target = join(folder, 'taskd_server', 'taskd');
   for (const part of parts) {
-    cpSync(join(root, part), join(target, part), { recursive: true, filter: (path) => !unused.test(path) });
+    await cp(join(root, part), join(target, part), { recursive: true, filter: (path) => !unused.test(path) });
   }
   // This omits koffi, the only native code, so that one wheel fits all platforms. The server works without it.
   await run(target, 'npm', 'ci', '--omit=dev', '--omit=optional', '--no-bin-links', ...installOptions);

@@ -19,8 +19,8 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A program that runs until it is stopped. Its output is read line by line. */
-export class Program {
+/** A process that runs until it is stopped. Its output is read line by line. */
+export class WatchedProcess {
   readonly name: string;
   readonly process: ChildProcess;
   /** Resolves when the process has ended and all its output was read. Never rejects. */
@@ -30,27 +30,10 @@ export class Program {
   #exit: Exit | undefined;
   readonly #waiting: Set<(line: string | undefined) => void> = new Set();
 
-  /** `launcher`: a command that runs the program, such as `ip netns exec host`. */
-  constructor(
-    name: string,
-    script: string,
-    argv: readonly string[],
-    environment: Record<string, string> = {},
-    launcher: readonly string[] = [],
-  ) {
+  /** `child` has pipes for its output. */
+  constructor(name: string, child: ChildProcess) {
     this.name = name;
-    const hasReceiver = process.platform === 'win32' && launcher.length === 0;
-    const [command, ...rest] = [
-      ...launcher,
-      process.execPath,
-      ...(hasReceiver ? [signalReceiver] : []),
-      script,
-      ...argv,
-    ];
-    this.process = spawn(command!, rest, {
-      env: { ...cleanEnvironment(), ...environment },
-      stdio: ['ignore', 'pipe', 'pipe', ...(hasReceiver ? (['ipc'] as const) : [])],
-    });
+    this.process = child;
     for (const stream of [this.process.stdout!, this.process.stderr!]) {
       createInterface({ input: stream }).on('line', (line) => {
         this.lastLines.push(line);
@@ -101,6 +84,32 @@ export class Program {
   }
 }
 
+/** A script that Node.js runs. */
+export class Program extends WatchedProcess {
+  /** `launcher`: a command that runs the program, such as `ip netns exec host`. */
+  constructor(
+    name: string,
+    script: string,
+    argv: readonly string[],
+    environment: Record<string, string> = {},
+    launcher: readonly string[] = [],
+  ) {
+    const hasReceiver = process.platform === 'win32' && launcher.length === 0;
+    const [command, ...rest] = [
+      ...launcher,
+      process.execPath,
+      ...(hasReceiver ? [signalReceiver] : []),
+      script,
+      ...argv,
+    ];
+    const child = spawn(command!, rest, {
+      env: { ...cleanEnvironment(), ...environment },
+      stdio: ['ignore', 'pipe', 'pipe', ...(hasReceiver ? (['ipc'] as const) : [])],
+    });
+    super(name, child);
+  }
+}
+
 /** A `taskd` process that is ready. */
 export interface Taskd {
   readonly program: Program;
@@ -121,7 +130,7 @@ export function startTaskd(
 }
 
 /** Waits until a `taskd` that was just started is ready. */
-export async function whenReady(program: Program): Promise<Taskd> {
+export async function whenReady(program: WatchedProcess): Promise<Taskd> {
   const ready = await program.waitFor('it was ready', (line) => {
     if (!line.startsWith('{')) return undefined;
     const fields = JSON.parse(line) as Record<string, unknown>;
