@@ -6,7 +6,7 @@
 import { type FileInfo, fileInfo, type Listed, linkTarget, listFolder } from '../runtime/node/log-files.js';
 import { parentOf } from '../runtime/whole-file.js';
 
-/** Which files to follow. All paths are absolute. */
+/** Which files to follow. All paths are absolute, and have / between their names, also on Windows. */
 export interface Selection {
   /** The folders that can contain matching files. Calls `failed` for a folder that can't be read. */
   folders(failed: (path: string, error: unknown) => void): Iterable<string>;
@@ -43,7 +43,8 @@ const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
 
 export const isGzip = (path: string): boolean => path.endsWith('.gz');
 export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
-const inFolder = (folder: string, name: string): string => (folder === '/' ? `/${name}` : `${folder}/${name}`);
+const inFolder = (folder: string, name: string): string =>
+  /^(?:[a-z]:)?\/$/i.test(folder) ? folder + name : `${folder}/${name}`;
 
 /** The readable files in one folder. */
 class Listing {
@@ -125,7 +126,8 @@ export function listFiles(
   /** Returns the rotated files of `log` that are in `folder` or in `selection.oldFolder`. */
   const rotatedOf = (log: string, folder?: string): string[] => {
     const { oldFolder } = selection;
-    const old = oldFolder === undefined || oldFolder.startsWith('/') ? oldFolder : inFolder(parentOf(log), oldFolder);
+    const old =
+      oldFolder === undefined || /^(?:[a-z]:)?\//i.test(oldFolder) ? oldFolder : inFolder(parentOf(log), oldFolder);
     const folders = [...new Set([folder, old === parentOf(log) ? undefined : old])].filter(
       (each) => each !== undefined,
     );

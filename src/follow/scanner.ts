@@ -13,6 +13,7 @@
 
 import type { Clock } from '../runtime/clock.js';
 import { type FileInfo, fileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
+import { withSlashes } from '../runtime/node/slashes.js';
 import { parentOf } from '../runtime/whole-file.js';
 import { type Found, findInode, isGzip, listFiles, nameOf, type Selection, unreadableFiles } from './listing.js';
 import { Source } from './source.js';
@@ -203,7 +204,7 @@ export class Scanner {
     const isDeleted = source.file?.state().isDeleted === true;
     const info = isDeleted
       ? undefined
-      : findInode([path, source.saved.realPath, realPath(group)].map(parentOf), device, inode);
+      : findInode([path, source.saved.realPath, withSlashes(realPath(group))].map(parentOf), device, inode);
     if (info !== undefined) return info;
     if (source.file === undefined) this.#sources.detach(source, 'missing');
     else source.isListed = false;

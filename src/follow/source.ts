@@ -5,6 +5,7 @@
  */
 import { crc32 } from '../base/crc32.js';
 import { type FileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
+import { withSlashes } from '../runtime/node/slashes.js';
 import { type Emit, type Flush, splitBytes, splitLines } from './lines.js';
 import { isGzip } from './listing.js';
 
@@ -93,7 +94,7 @@ export class Source {
     const head = withoutEndNuls(await file.read(start, markBytes)).toString('latin1');
     if (head === '' || head[0] === '\0') return undefined;
     const { size, modifiedMs } = file.state();
-    const place = { path, realPath: realPath(path), device, inode, bornMs, modifiedMs, size };
+    const place = { path, realPath: withSlashes(realPath(path)), device, inode, bornMs, modifiedMs, size };
     const read = { start, head, offset: start, tail: 0 };
     return new Source({ number: 0, group, name, state: 'found', goneMs: 0, isCopy: false, ...place, ...read }, nowMs);
   }

@@ -1,8 +1,9 @@
 /** Selects files by shell patterns: `*`, `?`, `[…]`, `{…,…}`, and `**` for any number of folders. */
-import { posix } from 'node:path';
+import { join, posix, resolve } from 'node:path';
 import picomatch from 'picomatch';
 import type { Selection } from '../follow/listing.js';
 import { listFolder } from '../runtime/node/log-files.js';
+import { withSlashes } from '../runtime/node/slashes.js';
 import { InputError } from '../text/input-error.js';
 
 const rangeValuesMax = 10_000;
@@ -41,7 +42,7 @@ export function pathTest(patterns: readonly string[]): (path: string) => boolean
     const whole = (pattern.startsWith('/') ? pattern.slice(1) : `**/${pattern}`).replace(/\/$/, '');
     return [whole, `${whole}/**`].map((each) => {
       const test = compile(each || '**', true);
-      return (path: string) => test(path.slice(1));
+      return (path: string) => test(path.replace(/^\//, ''));
     });
   });
   return (path) => tests.some((test) => test(path));
@@ -79,7 +80,9 @@ const hasWildcard = (part: string): boolean => /[*?[{]/.test(part.replace(/\\./g
 
 /** Resolves `pattern` against `folder`. Escapes the pattern characters in `folder`, so that they match literally. */
 export function absolutePattern(pattern: string, folder: string): string {
-  return posix.resolve(folder.replace(/[*?[\]{}\\]/g, '\\$&'), pattern);
+  // On Windows a backslash separates names, so NUL marks the escapes until the path is resolved.
+  const marked = withSlashes(folder).replace(/[*?[\]{}\\]/g, '\0$&');
+  return withSlashes(resolve(marked, pattern)).replaceAll('\0', '\\');
 }
 
 /**
@@ -96,7 +99,8 @@ export function selectionOf(patterns: readonly string[], isExcluded: (path: stri
     const steps = /\{[^}]*\//.test(rest.join('/'))
       ? ['**']
       : rest.filter((step, i) => step === '**' || i < rest.length - 1);
-    const root = parts.slice(0, first).join('/').replace(/\\(.)/g, '$1') || '/';
+    const start = parts.slice(0, first).join('/').replace(/\\(.)/g, '$1');
+    const root = /^(?:[a-z]:)?$/i.test(start) ? `${start}/` : start;
     return { root, steps: steps.map((step) => (step === '**' ? undefined : compile(step))) };
   });
   return {
@@ -112,7 +116,7 @@ export function selectionOf(patterns: readonly string[], isExcluded: (path: stri
           for (const { name, kind } of listFolder(folder)) {
             const isEntered =
               step === undefined ? kind === 'folder' && name[0] !== '.' : kind !== 'other' && step(name);
-            if (isEntered) walk(posix.join(folder, name), step === undefined ? steps : rest);
+            if (isEntered) walk(withSlashes(join(folder, name)), step === undefined ? steps : rest);
           }
         } catch (error) {
           failed(folder, error);

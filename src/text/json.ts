@@ -130,5 +130,7 @@ export function checkedJson(text: string, where: string): Uint8Array {
 function remedy(json: string, position: number, where: string): string {
   if (/[\u201c-\u201f]/.test(json[position] ?? '')) return 'type plain double quotes instead of typographic ones';
   if (where !== '') return 'correct the file';
-  return `write it as '{"to":"me"}': without the single quotes, the shell removes the double quotes`;
+  const quoting = `write it as '{"to":"me"}': without the single quotes, the shell removes the double quotes`;
+  if (process.platform !== 'win32') return quoting;
+  return `${quoting}. cmd and PowerShell before 7.3 remove them anyway: there, save the JSON in a file, and give "@FILE"`;
 }

@@ -233,6 +233,6 @@ t.test('get fills a folder in place after an interrupted get', async (t) => {
     const argv = ['--server', servers, 'artifacts', 'get', 'shop', digest, '.'];
     t.match(await runProgram('taskctl', argv, { cwd: here, environment: { XDG_CACHE_HOME: folder } }), { code: 0 });
   }
-  t.equal(interrupted.publish(), false, 'a slower get does not write into the filled folder');
+  t.equal(await interrupted.publish(), false, 'a slower get does not write into the filled folder');
   t.equal(fs.readFileSync(join(here, 'a'), 'utf8'), 'whole');
 });

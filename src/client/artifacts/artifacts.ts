@@ -9,8 +9,9 @@ import { checkName } from '../../model/job-definition.js';
 import { newNameProblem } from '../../model/name-rules.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { addArtifactFolder, collectArtifacts, listArtifacts, verifyArtifacts } from '../../net/wire/methods.js';
-import { absolutePath, pathExists, readRange, Staged } from '../../runtime/node/local-files.js';
+import { absolutePath, hasExecutableBits, pathExists, readRange, Staged } from '../../runtime/node/local-files.js';
 import { realPath } from '../../runtime/node/log-files.js';
+import { withSlashes } from '../../runtime/node/slashes.js';
 import { decodeFolder, encodeFolder, type FolderEntry, firstDifference, hasContent } from './folder-list.js';
 import { LocalTrees } from './local-trees.js';
 import {
@@ -186,7 +187,7 @@ export class Artifacts {
     checkOptions(options, 'artifacts.get', cacheNames);
     const root = realPath(checkedPath(path, 'for bytes, use artifacts.read'));
     const info = await this.#stat(app, digest, { renews: true });
-    if (!info.isFolder && /\/\.?$/.test(path)) {
+    if (!info.isFolder && /\/\.?$/.test(withSlashes(path))) {
       throw invalid(`${path} names a folder, but the artifact is a file without a name: add a file name to the path`);
     }
     if (await this.#isThere(app, root, info, options)) return artifactOf(info);
@@ -194,8 +195,12 @@ export class Artifacts {
     try {
       if (info.isFolder) await this.#getFolder(app, digest, staged);
       else await this.#getFile(app, { ...info, path: '', kind: 'file' }, staged);
-      // Another process may have fetched the same folder meanwhile.
-      if (!staged.publish() && !(await this.#isThere(app, root, info, options))) throw occupied(root, 'another folder');
+      // Another process may have fetched the same artifact meanwhile. Windows can't replace it while it is in use.
+      const isPublished = await staged.publish().catch(async (error: unknown) => {
+        if (await this.#isThere(app, root, info, options).catch(() => false)) return true;
+        throw error;
+      });
+      if (!isPublished && !(await this.#isThere(app, root, info, options))) throw occupied(root, 'another folder');
     } finally {
       await staged.discard();
     }
@@ -326,7 +331,9 @@ export class Artifacts {
     const isSame = Buffer.compare(isFolder ? digestOf(encodeFolder(entries)) : own!.digest, info.digest) === 0;
     if (isSame || entries.length === 0) return isSame;
     const stored = decodeFolder(await this.#transfers.load(app, formatDigest(info.digest), folderListBytesMax));
-    throw occupied(root, `a folder with other content (${firstDifference(entries, stored)})`);
+    const [found, wanted] = [entries.map(comparable), stored.map(comparable)];
+    if (Buffer.compare(encodeFolder(found), encodeFolder(wanted)) === 0) return true;
+    throw occupied(root, `a folder with other content (${firstDifference(found, wanted)})`);
   }
 
   async #getFolder(app: string, digest: string, staged: Staged): Promise<void> {
@@ -347,6 +354,11 @@ export class Artifacts {
     staged.create(file.path, new Uint8Array(0), file.kind === 'executable');
     for await (const chunk of this.#transfers.read(app, file)) await staged.append(file.path, chunk);
   }
+}
+
+/** Drops the executable bit if this system doesn't keep it. */
+function comparable(entry: FolderEntry): FolderEntry {
+  return entry.kind === 'executable' && !hasExecutableBits ? { ...entry, kind: 'file' } : entry;
 }
 
 function fileSource(path: string, { digest, size }: Sized): Source {

@@ -76,7 +76,7 @@ async function writeCache(path: string, known: Known): Promise<void> {
   try {
     const content = { stamps, digests: bytes.toString('base64'), check: checkOf(stamps, bytes) };
     staged.create('', Buffer.from(JSON.stringify(content)));
-    staged.publish();
+    await staged.publish();
   } finally {
     await staged.discard();
   }

@@ -68,6 +68,8 @@ function createKey(path: string): void {
   try {
     writeFileSync(draft, `${randomBytes(32).toString('base64url')}\n`, { mode: 0o600, flag: 'wx', flush: true });
     linkSync(draft, path);
+    // Windows can't sync a folder: see `syncFolder`.
+    if (process.platform === 'win32') return;
     const folder = openSync(dirname(path), 'r');
     fsyncSync(folder);
     closeSync(folder);

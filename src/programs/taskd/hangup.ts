@@ -10,14 +10,15 @@ export interface HangupListener {
 
 /**
  * Handles SIGHUP, which means either that the terminal has closed or that a reload is requested. If no standard stream
- * is attached to the terminal (as with `nohup`), every SIGHUP counts as a reload request.
+ * is attached to the terminal (as with `nohup`), every SIGHUP counts as a reload request. On Windows, only a closed
+ * console causes one, and the system ends the process some seconds later.
  */
 export function onHangup({ closed, received }: HangupListener): void {
   const usesTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor)) && hasTerminal();
   let isClosed = false;
   process.on('SIGHUP', () => {
     if (isClosed) return;
-    isClosed = usesTerminal && !hasTerminal();
+    isClosed = process.platform === 'win32' || (usesTerminal && !hasTerminal());
     if (isClosed) closed();
     else received();
   });
@@ -28,6 +29,8 @@ export function onHangup({ closed, received }: HangupListener): void {
 
 /** Exits by raising SIGHUP, because `process.exit` crashes in Node.js 20 once the terminal has closed. */
 export function endByHangup(): void {
+  // Windows can't raise this signal. 129 is the code that shells report for it.
+  if (process.platform === 'win32') process.exit(129);
   process.removeAllListeners('SIGHUP');
   process.kill(process.pid, 'SIGHUP');
 }

@@ -6,11 +6,18 @@
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
-import { basename, dirname, join, resolve, sep } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { digestOf, newHasher } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { busyRetries, retryWhileBusy } from './busy-files.js';
+import { realPath } from './log-files.js';
 import { performanceNow } from './real-timers.js';
+import { withSlashes } from './slashes.js';
 import { nextTurn } from './turn.js';
+
+const isWindows = process.platform === 'win32';
+/** False if `scan` reports an executable as a plain file. */
+export const hasExecutableBits: boolean = !isWindows;
 
 const stepBytes = 1024 * 1024;
 /** Files up to this size are read synchronously, which is several times faster than the thread pool. */
@@ -43,6 +50,10 @@ const reasons: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOENT: [ErrorCode.NOT_FOUND, 'it does not exist'],
   ENOTDIR: [ErrorCode.NOT_FOUND, 'a part of the path is not a folder'],
   EACCES: [ErrorCode.INVALID, 'this user lacks the permission'],
+  ...(isWindows && {
+    EPERM: [ErrorCode.STORAGE_FAILED, 'another program has it open, or this user lacks the permission'],
+    EBUSY: [ErrorCode.STORAGE_FAILED, 'another program uses it; close that program'],
+  }),
   EROFS: [ErrorCode.INVALID, 'the file system is read-only'],
   ENOSPC: [ErrorCode.STORAGE_FULL, 'the disk is full'],
 };
@@ -91,7 +102,7 @@ export async function scan(root: string, entriesMax: number): Promise<LocalEntry
         const target = fs.readlinkSync(full, 'buffer');
         if (!isUtf8(target))
           throw new TaskdError(ErrorCode.INVALID, `the target of the link ${full} is not UTF-8: rename it`);
-        entries.push({ path, kind: 'link', size: 0, stamp: '', target: target.toString() });
+        entries.push({ path, kind: 'link', size: 0, stamp: '', target: withSlashes(target.toString()) });
       } else if (stats.isDirectory()) {
         entries.push({ path, kind: 'folder', size: 0, stamp: '', target: '' });
         const names = path === '' ? namesWithoutStaged(full) : fs.readdirSync(full);
@@ -152,6 +163,15 @@ function namesWithoutStaged(folder: string): string[] {
   return fs.readdirSync(folder).filter((name) => !isStaged(name));
 }
 
+/** Throws ENOTEMPTY if the folder has content. Does nothing if it is missing. */
+function removeEmptyFolder(folder: string): void {
+  try {
+    fs.rmdirSync(folder);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+  }
+}
+
 /**
  * A file or folder that is built under a temporary name, so that incomplete content never appears at the target path.
  *
@@ -163,6 +183,8 @@ export class Staged {
   readonly #replaced: fs.Stats | undefined;
   /** True if the target is an existing empty folder that must be filled in place, instead of being replaced. */
   readonly #isInside: boolean;
+  /** True once the first entry is in the target. */
+  #hasMoved = false;
 
   constructor(target: string) {
     this.#target = target;
@@ -171,26 +193,27 @@ export class Staged {
     // replacing it would leave the user's shell in a deleted folder.
     this.#isInside =
       this.#replaced?.isDirectory() === true &&
-      (target === process.cwd() || this.#replaced.dev !== fs.statSync(dirname(target)).dev);
+      (target === realPath(process.cwd()) || this.#replaced.dev !== fs.statSync(dirname(target)).dev);
     this.#temporary = join(
       this.#isInside ? target : dirname(target),
       `${stagedPrefixOf(target)}${randomBytes(6).toString('hex')}.part`,
     );
-    this.#guard(() => fs.mkdirSync(dirname(target), { recursive: true }));
+    // Windows refuses `mkdir` for the root of a drive, even with `recursive`.
+    if (!pathExists(dirname(target))) this.#guard(() => fs.mkdirSync(dirname(target), { recursive: true }));
   }
 
   /** Creates an empty folder. Its parent must exist. */
   makeFolder(path: string): void {
-    this.#guard(() => fs.mkdirSync(this.#pathOf(path)));
+    this.#add(path, (full) => fs.mkdirSync(full));
   }
 
   link(path: string, target: string): void {
-    this.#guard(() => fs.symlinkSync(target, this.#pathOf(path)));
+    this.#add(path, (full) => fs.symlinkSync(target, full));
   }
 
   create(path: string, bytes: Uint8Array, isExecutable = false): void {
     const options = { flag: 'wx', mode: isExecutable ? 0o777 : 0o666 };
-    this.#guard(() => fs.writeFileSync(this.#pathOf(path), bytes, options));
+    this.#add(path, (full) => fs.writeFileSync(full, bytes, options));
   }
 
   async append(path: string, bytes: Uint8Array): Promise<void> {
@@ -200,14 +223,9 @@ export class Staged {
   }
 
   /** Moves the staged content to the target path. Returns false if a non-empty folder is already there. */
-  publish(): boolean {
+  async publish(): Promise<boolean> {
     try {
-      if (this.#isInside && namesWithoutStaged(this.#target).length > 0) return false;
-      if (this.#replaced !== undefined) fs.chmodSync(this.#temporary, this.#replaced.mode);
-      for (const name of this.#isInside ? fs.readdirSync(this.#temporary) : ['']) {
-        fs.renameSync(join(this.#temporary, name), join(this.#target, name));
-      }
-      return true;
+      return await retryWhileBusy(() => this.#move());
     } catch (error) {
       if (['ENOTEMPTY', 'EEXIST'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
       throw explained(`${this.#target} can't be written`, error);
@@ -216,12 +234,48 @@ export class Staged {
 
   /** Deletes what was not published. */
   discard(): Promise<void> {
-    return fs.promises.rm(this.#temporary, { recursive: true, force: true });
+    return fs.promises.rm(this.#temporary, { recursive: true, force: true, ...busyRetries });
+  }
+
+  /** Synchronous, so that two downloads in one process can't both fill a folder. Can be repeated after a failure. */
+  #move(): boolean {
+    if (this.#isInside && !this.#hasMoved && namesWithoutStaged(this.#target).length > 0) return false;
+    if (this.#replaced !== undefined) fs.chmodSync(this.#temporary, this.#replaced.mode);
+    // On Windows, a rename doesn't replace even an empty folder.
+    if (isWindows && !this.#isInside && fs.statSync(this.#temporary).isDirectory()) removeEmptyFolder(this.#target);
+    for (const name of this.#isInside ? fs.readdirSync(this.#temporary) : ['']) {
+      fs.renameSync(join(this.#temporary, name), join(this.#target, name));
+      this.#hasMoved = true;
+    }
+    return true;
   }
 
   #pathOf(path: string): string {
-    if (sep === '/' || !path.includes(sep)) return join(this.#temporary, path);
-    throw new TaskdError(ErrorCode.INVALID, `${this.#target} can't be written: the name ${path} contains ${sep}`);
+    // A backslash could lead out of the folder, and a colon would write a hidden stream of another file.
+    // biome-ignore lint/suspicious/noControlCharactersInRegex: Windows forbids control characters
+    const forbidden = isWindows ? /[\\:*?"<>|\u0000-\u001f]/.exec(path) : null;
+    if (forbidden === null) return join(this.#temporary, path);
+    throw this.#unfit(`the name ${path} contains ${forbidden[0]}, which Windows forbids; store it under another name`);
+  }
+
+  /** Creates an entry. Explains the failures of entries that were stored on another system. */
+  #add(path: string, create: (full: string) => void): void {
+    try {
+      create(this.#pathOf(path));
+    } catch (error) {
+      const { code, syscall } = error as NodeJS.ErrnoException;
+      if (code === 'EEXIST') {
+        throw this.#unfit(`this file system takes ${path} and another name for the same, as with a and A; rename one`);
+      }
+      if (isWindows && code === 'EPERM' && syscall === 'symlink') {
+        throw this.#unfit(`${path} is a symbolic link; turn on Windows' Developer Mode, or store a copy in its place`);
+      }
+      throw explained(`${this.#target} can't be written`, error);
+    }
+  }
+
+  #unfit(why: string): TaskdError {
+    return new TaskdError(ErrorCode.INVALID, `${this.#target} can't be written: ${why}`);
   }
 
   #guard(work: () => unknown): void {

@@ -5,6 +5,7 @@
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createGunzip } from 'node:zlib';
+import { withSlashes } from './slashes.js';
 
 /** Number of bytes that `GzipSummary` keeps from each end of the decompressed content. */
 const endBytes = 512;
@@ -87,7 +88,7 @@ export const realPath = (path: string): string => unlessAbsent(() => fs.realpath
 /** Returns the path that a link leads to, even if no file is there at the moment. */
 export function linkTarget(link: string): string | undefined {
   try {
-    return realPath(resolve(realPath(dirname(link)), fs.readlinkSync(link)));
+    return withSlashes(realPath(resolve(realPath(dirname(link)), fs.readlinkSync(link))));
   } catch {
     // Ignore the error here, because `fileInfo` reports it.
     return undefined;

@@ -8,6 +8,7 @@
  * ```
  */
 import * as fs from 'node:fs';
+import { writeOutput } from './write-output.js';
 
 const waitingBytesMax = 1024 * 1024;
 /** Retry delay when the reader is slow. */
@@ -53,7 +54,7 @@ export class LogOutput {
     this.#timer = undefined;
     try {
       for (let line = this.#waiting[0]; line !== undefined; line = this.#waiting[0]) {
-        const count = fs.writeSync(this.#fd, line);
+        const count = writeOutput(this.#fd, line);
         this.#waitingBytes -= count;
         if (count < line.length) this.#waiting[0] = line.subarray(count);
         else this.#waiting.shift();
@@ -76,6 +77,8 @@ export class LogOutput {
  * the output is a regular file, descriptor 1 is used unchanged.
  */
 function openWithoutWaiting(): number {
+  // Windows has no such mode.
+  if (process.platform === 'win32') return 1;
   // `bigint` works around a Node 20 bug: after a plain `fstatSync` on a pipe, the next `import()` doesn't follow
   // symbolic links.
   if (fs.fstatSync(1, { bigint: true }).isFile()) return 1;

@@ -1,6 +1,5 @@
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { assert } from '../../base/errors.js';
 import { PrioritySemaphore } from '../../base/priority-semaphore.js';
 import {
@@ -16,6 +15,7 @@ import {
 } from '../files.js';
 import { backgroundReadBytesMax } from '../read-pace.js';
 import { backgroundReads } from './background-reads.js';
+import { busyRetries, retryWhileBusy } from './busy-files.js';
 import { isLockFile, lockFolder } from './folder-lock.js';
 import { countMoved } from './garbage-limit.js';
 import type { KernelCalls } from './kernel-calls.js';
@@ -64,14 +64,6 @@ function call<T>(path: string, start: (done: Done<T>) => void): Promise<T> {
  * Windows Node.js lacks the flag. There, a write in mode `through` is followed by a sync.
  */
 const hasDsync = process.platform === 'linux';
-
-/**
- * Windows refuses to replace an open file, or to rename a folder that contains one. Readers, virus scanners and the
- * search indexer hold files only briefly, so a refused rename or removal is retried.
- */
-const busyRetries = process.platform === 'win32' ? 10 : 0;
-/** Each retry waits this much longer than the one before. */
-const busyStepMs = 50;
 
 const openFlags: Readonly<Record<OpenMode, number>> = {
   read: fs.constants.O_RDONLY,
@@ -280,16 +272,10 @@ export class NodeFiles implements Files {
     }
   }
 
-  async rename(from: string, to: string): Promise<void> {
-    for (let retry = 1; ; retry++) {
-      try {
-        return await call<void>(from, (done) => fs.rename(from, to, done as fs.NoParamCallback));
-      } catch (error) {
-        const code = ((error as Error).cause as NodeJS.ErrnoException | undefined)?.code;
-        if (retry > busyRetries || (code !== 'EPERM' && code !== 'EBUSY')) throw error;
-        await setTimeout(retry * busyStepMs);
-      }
-    }
+  rename(from: string, to: string): Promise<void> {
+    return retryWhileBusy(() => fs.promises.rename(from, to)).catch((error) => {
+      throw toFileError(from, error);
+    });
   }
 
   remove(path: string): Promise<void> {
@@ -297,7 +283,7 @@ export class NodeFiles implements Files {
   }
 
   removeFolder(path: string): Promise<void> {
-    const options = { recursive: true, maxRetries: busyRetries, retryDelay: busyStepMs };
+    const options = { recursive: true, ...busyRetries };
     return call<void>(path, (done) => fs.rm(path, options, done as fs.NoParamCallback));
   }
 

@@ -1,7 +1,7 @@
 import { Console } from 'node:console';
-import { writeSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { isNodeJs } from './engine.js';
+import { writeOutput } from './write-output.js';
 
 type Write = typeof process.stdout.write;
 export type OnOutput = (stream: 'stdout' | 'stderr', text: string) => void;
@@ -55,7 +55,7 @@ export function watchOutput(onText: OnOutput, onEnd: () => void): void {
 function writeAll(fd: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length; ) {
     try {
-      at += writeSync(fd, bytes, at);
+      at += writeOutput(fd, bytes.subarray(at));
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);

@@ -15,6 +15,8 @@ const readyMessage = 'taskd script is ready';
  * kills the programs that the child has started.
  */
 const hasGroups = process.platform !== 'win32';
+/** Without `windowsHide`, each child of a process that has no console, as under pm2, opens a window. */
+const background = { detached: hasGroups, windowsHide: true };
 
 export interface SideScriptOptions {
   readonly runIn: 'thread' | 'process';
@@ -49,7 +51,7 @@ export class SideScript {
       runIn === 'thread'
         ? startThread(script, args)
         : fork(fileURLToPath(script), args, {
-            detached: hasGroups,
+            ...background,
             serialization: 'advanced',
             stdio: ['inherit', 'pipe', 'pipe', 'ipc', ...(isNodeJs ? [1, 2] : [])],
             execArgv: processOptions(),

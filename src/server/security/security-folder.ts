@@ -28,6 +28,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import type { TlsIdentity } from '../../runtime/net.js';
+import { retryWhileBusy } from '../../runtime/node/busy-files.js';
 import { syncFolder } from '../../runtime/node/shared-folders.js';
 
 export type SecretName =
@@ -87,7 +88,7 @@ export class SecurityFolder {
     await writing(this.#path, async () => {
       await mkdir(fresh, { mode: 0o700 });
       for (const [name, text] of Object.entries(files)) await replace(fresh, name, text);
-      await rename(fresh, this.#path);
+      await retryWhileBusy(() => rename(fresh, this.#path));
       await syncFolder(this.dataFolder);
     });
   }
@@ -175,7 +176,7 @@ async function replace(folder: string, name: string, text: string): Promise<void
   await chmod(`${path}.new`, 0o600);
   // The old checksum must not undo a change of one bit.
   await rm(path + checksumSuffix, { force: true });
-  await rename(`${path}.new`, path);
+  await retryWhileBusy(() => rename(`${path}.new`, path));
   const checksum = Buffer.alloc(4);
   checksum.writeUInt32BE(crc32(Buffer.from(text)));
   // The file is usable without it.

@@ -4,6 +4,7 @@ import { shown } from '../../base/options.js';
 import { Follower } from '../../follow/follower.js';
 import { absolutePath } from '../../runtime/node/local-files.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
+import { withSlashes } from '../../runtime/node/slashes.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import { parentOf } from '../../runtime/whole-file.js';
 import type { RunContext } from '../processors/processor.js';
@@ -30,7 +31,7 @@ export async function followLog<T>(context: Pick<RunContext, 'log'>, path: strin
   if (typeof path !== 'string' || path === '' || typeof work !== 'function') {
     throw invalid(`followLog got ${shown(path)} and ${shown(work)}: give a path and a function`);
   }
-  const file = absolutePath(path);
+  const file = withSlashes(absolutePath(path));
   const { clock } = nodeRuntime(silentLogger);
   const logger: Logger = Object.create(silentLogger, {
     warn: { value: (_fields: unknown, message: string) => context.log(`${file}: ${message}`) },

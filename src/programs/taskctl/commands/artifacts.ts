@@ -17,7 +17,10 @@ const parseKeep = (text: string): number => (/^forever$/i.test(text) ? keepMsMax
 
 /** Adds the commands for artifacts. */
 export function addArtifacts(program: Command, withSession: WithSession, environment: Environment): void {
-  const home = environment['XDG_CACHE_HOME'] || (environment['HOME'] && `${environment['HOME']}/.cache`);
+  const home =
+    environment['XDG_CACHE_HOME'] ||
+    (environment['HOME'] && `${environment['HOME']}/.cache`) ||
+    environment['LOCALAPPDATA'];
   const cache = home ? { digestCache: `${home}/taskd/digests` } : {};
   const artifacts = program
     .command('artifacts')

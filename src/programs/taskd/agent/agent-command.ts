@@ -9,6 +9,7 @@ import type { Logger } from '../../../base/logger.js';
 import { type ClientNetwork, connect } from '../../../client/client-network.js';
 import { FileError } from '../../../runtime/files.js';
 import { nodeRuntime } from '../../../runtime/node/node-runtime.js';
+import { withSlashes } from '../../../runtime/node/slashes.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { InputError } from '../../../text/input-error.js';
 import { parsePath } from '../../../text/paths.js';
@@ -80,15 +81,17 @@ function parse(argv: readonly string[]): Command {
       'matches the first line of a record; other lines, such as a stack trace, join the previous record',
       parseRegExp,
     )
-    .option('--old-folder <folder>', "where rotated files are moved, like logrotate's olddir", parsePath)
+    .option('--old-folder <folder>', "where rotated files are moved, like logrotate's olddir", parseSlashed)
     .option('--host <name>', "the name of this machine in the records (default: the system's host name)", parseHost)
     .addOption(adminPortOption('/metrics'));
   return parseCommand(command, 'agent', epilogue, argv);
 }
 
+const parseSlashed = (text: string): string => withSlashes(parsePath(text));
+
 function parseExcluded(text: string): string[] {
-  const path = parsePath(text);
-  return existsSync(path) ? [path] : listedPatterns(text).map((each) => parsePath(each));
+  const path = parseSlashed(text);
+  return existsSync(path) ? [path] : listedPatterns(withSlashes(text)).map(parseSlashed);
 }
 
 function parseHost(text: string): string {
@@ -108,7 +111,10 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
   const absolute = (pattern: string): string => absolutePattern(pattern, process.cwd());
   const excluded = (flags.exclude ?? []).map((each) => (/^\.\.?\//.test(each) ? absolute(each) : each));
   const isExcluded = exclusionTest(excluded, given.map(absolute));
-  const selection = selectionOf(given.map(absolute), (path) => path.startsWith(`${folder}/`) || isExcluded(path));
+  const selection = selectionOf(
+    given.map(absolute),
+    (path) => path.startsWith(`${withSlashes(folder)}/`) || isExcluded(path),
+  );
   const logger: Logger = openLog(flags);
   const runtime = nodeRuntime(logger);
   const { host = hostname() } = flags;
