@@ -7,7 +7,7 @@
  * `--rounds N` runs the benchmark N times, so its sides take turns, and prints the median of each figure.
  */
 import { readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { inOwnProcess, medianOfRounds } from './rounds.js';
@@ -70,7 +70,7 @@ if (!names().includes(name)) {
   );
   process.exit(2);
 }
-const module = (await import(join(here, `bench-${name}.js`))) as BenchModule;
+const module = (await import(`./bench-${name}.js`)) as BenchModule;
 const oneRound = withValues(process.argv.slice(2)).filter((arg) => !/^--rounds(=|$)/.test(arg));
 const result =
   values['rounds'] === undefined || withOwnRounds.includes(name)
