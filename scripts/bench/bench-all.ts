@@ -2,8 +2,6 @@
  * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 45
  * minutes, and needs a machine that does nothing else. The page is written after each section. A section that fails
  * keeps its earlier figures.
- *   --only REGEXP   renews only the sections whose title matches
- *   --out FILE      updates another file
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
@@ -33,15 +31,9 @@ function machine(): string {
   return `${cores}, ${Math.round(totalmem() / 2 ** 30)} GiB of memory, Node ${process.versions.node}`;
 }
 
-function textOf(args: BenchArguments, name: string): string | undefined {
-  const value = args[name];
-  if (typeof value === 'boolean') throw new Error(`--${name} needs a value`);
-  return value;
-}
-
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const out = textOf(args, 'out') ?? join(root, 'docs', 'internals', 'benchmarks.md');
-  const only = new RegExp(textOf(args, 'only') ?? '', 'i');
+  const out = String(args['out'] ?? join(root, 'docs', 'internals', 'benchmarks.md'));
+  const only = new RegExp(String(args['only'] ?? ''), 'i');
   const chosen = sections.filter(({ title }) => only.test(title));
   if (chosen.length === 0) throw new Error(`--only matches none of: ${sections.map(({ title }) => title).join('; ')}`);
   const beganMs = performance.now();

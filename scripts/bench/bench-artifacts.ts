@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- artifacts [--count N] [--folder PATH]`: uploads a folder twice, by default node_modules. Then asks a
- * broker with a million artifacts about 10,000 digests, of which it has half.
+ * Uploads a folder twice, by default node_modules. Then asks a broker with a million artifacts about 10,000 digests, of
+ * which it has half.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -43,7 +43,7 @@ async function fill(dataFolder: string, count: number): Promise<Uint8Array> {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const count = Number(args['count'] ?? 1_000_000);
+  const count = Number(args['count']);
   const folder = String(args['folder'] ?? join(root, 'node_modules'));
   const data = mkdtempSync(join(tmpdir(), 'taskd-bench-artifacts-'));
   const digests = await fill(data, count);

@@ -1,19 +1,6 @@
 /**
  * Measures runs whose caller waits for the result: 1 KB of arguments, a result of 200 B, and every result checked.
  * Client and worker share one process, and everything is synced to disk.
- *   --concurrency N      runs in flight; default 256. With 1, the percentiles are those of a run that is alone
- *   --seconds S          length of the warm-up, and of the measured phase; default 5
- *   --keys               each run has an idempotency key, and one of 1,000 concurrency keys
- *   --labels             each run has two labels: one of 100 tenants, and a unique one. Also measures runs without them
- *   --options            each run has those labels, an idempotency key, one of 1,000 ordered keys, and uses a budget. Also
- *                        measures plain runs. BullMQ on Redis then gives each job an id
- *   --tasks              submits a task with `client.run`. Also measures runs that are submitted by name
- *   --replicas 3         three brokers, each with a scheduler, instead of one server
- *   --tls                the servers demand TLS and tokens
- *   --kafka [N]          the server keeps its log on N local Kafka nodes; default 3. Their CPU time counts too
- *   --warm-up S          with --kafka: seconds of load that warm Kafka's JVMs up first; default 100
- *   --base BUILT_CLONE   also puts the same load, without labels and tasks, on the server and the library of that clone
- *   --peer bullmq,bullmq-postgres,restate  also measures these, always without keys and TLS, and on one server
  */
 import { join, resolve } from 'node:path';
 import { LocalKafka } from '../e2e/kafka/local-kafka.js';
@@ -84,21 +71,19 @@ async function measureOnKafka(clone: string, shape: Shape, side: KafkaSide): Pro
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const shape: Shape = {
-    concurrency: Number(args['concurrency'] ?? 256),
-    seconds: Number(args['seconds'] ?? 5),
+    concurrency: Number(args['concurrency']),
+    seconds: Number(args['seconds']),
     keys: args['options'] ? 'options' : args['keys'] === undefined ? 'plain' : 'keys',
     labels: args['labels'] === undefined ? 'none' : 'labels',
     form: args['tasks'] === undefined ? 'name' : 'task',
-    replicas: Number(args['replicas'] ?? 1),
+    replicas: Number(args['replicas']),
     security: args['tls'] === undefined ? 'off' : 'on',
   };
-  if (shape.replicas !== 1 && shape.replicas !== 3) throw new Error('--replicas takes 1 or 3');
-  if (args['base'] === true) throw new Error('--base needs the folder of a built clone');
   const kafka = kafkaSideOf(args);
   if (kafka !== undefined && (shape.replicas > 1 || shape.security === 'on')) {
     throw new Error('--kafka measures one server without TLS: leave out --replicas and --tls');
   }
-  const peers = peersOf(args, ['bullmq', 'bullmq-postgres', 'restate']);
+  const peers = peersOf(args);
   const measureTaskd = (clone: string, its: Shape): Promise<AwaitedFigures> =>
     kafka === undefined ? measure(clone, its) : measureOnKafka(clone, its, kafka);
   const mine = await measureTaskd(root, shape);

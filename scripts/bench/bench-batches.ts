@@ -1,8 +1,6 @@
 /**
  * Measures the runs per second of a worker with one slot, whose processor takes 20 ms for each call: with single runs,
  * and with batches. Each side works off a backlog, and is timed from its first call to the result of its last run.
- *   --seconds S   how long each side would take if only its calls cost time; default 3
- *   --size N      runs in a batch; default 100
  */
 import { setTimeout } from 'node:timers/promises';
 import { type Processors, Worker } from '../../src/worker/worker.js';
@@ -13,8 +11,8 @@ const callMs = 20;
 const submittedAtOnce = 1_000;
 
 export function run(args: BenchArguments): Promise<BenchResult> {
-  const seconds = Number(args['seconds'] ?? 3);
-  const size = Number(args['size'] ?? 100);
+  const seconds = Number(args['seconds']);
+  const size = Number(args['size']);
   const calls = Math.ceil((seconds * 1_000) / callMs);
   return withServer(async ({ servers, client }) => {
     let firstCallMs: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- budgets [--waiting N] [--runs N] [--only NAME]`: what runs that wait for a budget cost other runs. Each
- * case has a new server, and one process that is its client and worker. All runs have the same app and processor.
+ * What runs that wait for a budget cost other runs. Each case has a new server, and one process that is its client and
+ * worker. All runs have the same app and processor.
  *
  * - `others`: the rate of `--runs` runs without a budget, with no waiting run and with `--waiting` runs behind an exhausted
  *   budget. Goal: ratios of at least 0.85.
@@ -10,7 +10,6 @@
  * - `tenantStart`: the same for a budget with `per`, where each waiting run has a tenant of its own. Goal: at most 1.3.
  *
  * A `cpuRatio` compares the runs for each second of the server's CPU time, which a busy machine changes less.
- * Defaults: 100,000 waiting runs, and 100,000 measured ones.
  */
 import { type Submission, TaskdClient } from '../../src/client/client.js';
 import { manyRunsMax } from '../../src/client/jobs/submit-many.js';
@@ -151,7 +150,7 @@ const cases: Readonly<Record<string, (sizes: Sizes) => Promise<Metrics>>> = {
 };
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const sizes = { waiting: Number(args['waiting'] ?? 100_000), runs: Number(args['runs'] ?? 100_000) };
+  const sizes = { waiting: Number(args['waiting']), runs: Number(args['runs']) };
   if (!Object.values(sizes).every((count) => count > 0 && count % 10 === 0))
     throw new Error('--waiting and --runs must be multiples of 10 above 0');
   const chosen = Object.entries(cases).filter(([name]) => name === (args['only'] ?? name));

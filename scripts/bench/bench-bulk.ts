@@ -1,9 +1,6 @@
 /**
  * Submits many runs of 100 bytes, and then executes them. The time ends when the last result is stored. Client and
  * worker share one process, and everything is synced to disk.
- *   --runs N                 default 100,000
- *   --peer graphile,pg-boss  also measures these, which need PostgreSQL's initdb and postgres. They also need Node.js
- *                            22.18: if this one is older, all sides run on one that micromamba installs.
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -20,9 +17,8 @@ async function nodeForPeers(): Promise<string> {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const runs = Number(String(args['runs'] ?? 100_000));
-  if (!Number.isInteger(runs) || runs < 1) throw new Error('--runs must be a whole number above 0');
-  const peers = peersOf(args, ['graphile', 'pg-boss']);
+  const runs = Number(args['runs']);
+  const peers = peersOf(args);
   const node = peers.length > 0 ? await nodeForPeers() : process.execPath;
   const load = join(root, 'build', 'scripts', 'bench', 'bulk-load.js');
   const mine = await measureSide<BulkFigures>('taskd', [node, load, String(runs)]);

@@ -1,7 +1,6 @@
 /**
  * Performs ten actions of an administrator in the console, each from the overview. Counts the clicks, and measures the
  * time until the result is shown. Typing is not counted, and takes no time.
- *   --jobs N   number of jobs; default 100,000
  */
 import type { Locator, Page } from 'playwright-core';
 import { inEnglish } from '../../src/base/reason-sentences.js';
@@ -57,7 +56,7 @@ export function actionsOn(page: Page): Record<string, readonly Step[]> {
 
 export function run(args: BenchArguments): Promise<BenchResult> {
   if (browserMissing !== undefined) throw new Error(browserMissing);
-  const jobs = Number(args['jobs'] ?? 100_000);
+  const jobs = Number(args['jobs']);
   return withSampleApps(jobs, async ({ url }) => {
     const browser = await startBrowser();
     try {

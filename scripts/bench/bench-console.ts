@@ -3,13 +3,6 @@
  * visible windows: the overview, the runs of the busy app, and a job of that app without runs, for which the server
  * checks all runs that it has in memory. The two phases alternate. Each figure is the median of the rounds.
  * The same phases without runs follow. They show the console's own cost, which is less than the noise under load.
- *   --seconds S   length of a phase; default 6
- *   --rounds N    default 7
- *   --jobs N      instead, measure the pages of jobs with N jobs: see job-pages.ts
- *   --backlog [N] instead, times a count by tenant of N waiting runs (default 1,000,000) and of a tenth of them. Then
- *                 it compares the rate of awaited runs with and without a console that shows the overview and these runs
- *   --failures    instead, times the page of failures, with --dead N dead letters (default 100,000) in each of
- *                 --shards N (default 16), and --ended N other ended runs (default 1,000,000)
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as elapse } from 'node:timers/promises';
@@ -40,7 +33,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['failures']) return measureFailures(args);
   if (browserMissing !== undefined) throw new Error(browserMissing);
   if (args['backlog']) return measureBacklog(args);
-  const seconds = Number(args['seconds'] ?? 6);
+  const seconds = Number(args['seconds']);
   const rounds = Number(args['rounds'] ?? 7);
   return withServer(async ({ servers, url, pid, client }) => {
     const worker = new Worker({ servers, app, slots: 256, processors: { noop: () => {} } });

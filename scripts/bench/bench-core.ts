@@ -1,6 +1,5 @@
 /**
- * Measures the scheduler's core alone, in this process, without log, disk or network. Options: `--runs N` (1,000,000),
- * `--workers N` (8), `--credit N` (4,096), `--bytes B` of arguments (64).
+ * Measures the scheduler's core alone, in this process, without log, disk or network.
  *
  * - `runUs`: time per run: replay of its three records, decision, report and effects.
  * - `replayPerSec`: records of the same log, replayed by a core that does not own the shard.
@@ -71,10 +70,10 @@ function whole(log: Log, core: ShardCore, batches: readonly CommittedBatch[]): R
 }
 
 export function run(args: BenchArguments): Promise<BenchResult> {
-  const runs = Number(args['runs'] ?? 1_000_000);
-  const workers = Number(args['workers'] ?? 8);
-  const credit = Number(args['credit'] ?? 4_096);
-  const bytes = Number(args['bytes'] ?? 64);
+  const runs = Number(args['runs']);
+  const workers = Number(args['workers']);
+  const credit = Number(args['credit']);
+  const bytes = Number(args['bytes']);
 
   const warm = new Log();
   whole(warm, owner(warm, workers, credit), [...submits(warm, 50_000, bytes)]);

@@ -5,9 +5,6 @@
  *
  * Restarts would hide a leak. So each start is measured on a copy of the data folder, which is taken while the server is
  * paused, and so looks as after `kill -9`. Only the last start follows a real `kill -9`.
- *   --minutes M   default 60
- *   --every S     seconds between two lines; default 300
- *   --rate R      runs per second; default 20,000
  */
 import { existsSync, linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
@@ -80,9 +77,9 @@ async function copyPaused({ program }: Taskd, from: string, to: string): Promise
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const config = {
-    minutes: Number(args['minutes'] ?? 60),
-    every: Number(args['every'] ?? 300),
-    rate: Number(args['rate'] ?? 20_000),
+    minutes: Number(args['minutes']),
+    every: Number(args['every']),
+    rate: Number(args['rate']),
   };
   const parent = mkdtempSync(join(tmpdir(), 'taskd-endurance-'));
   const [folder, copy] = [join(parent, 'data'), join(parent, 'copy')];

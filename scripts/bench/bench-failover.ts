@@ -1,7 +1,5 @@
 /**
  * Kills the servers of a cluster one after another with `kill -9`.
- *   --role nameserver, or --role scheduler (see scheduler-failover.ts)
- *   --kills N    default 10
  *
  * With `--role nameserver`, runs three name servers, 200 clients with 10,000 instances, and 100 watchers.
  * - `gapMs`: the longest time from a kill until all instances of the killed server are registered at another one.
@@ -22,8 +20,8 @@ const settleMs = 20_000;
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const role = args['role'];
-  const kills = Number(args['kills'] ?? 10);
-  if (role === 'scheduler') return schedulerFailover(kills, Number(args['pause'] ?? 0));
+  const kills = Number(args['kills']);
+  if (role === 'scheduler') return schedulerFailover(kills, Number(args['pause']));
   if (role !== 'nameserver') throw new Error('bench failover: --role must be nameserver or scheduler');
   const names = await NameServers.start(3);
   try {

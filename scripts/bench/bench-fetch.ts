@@ -1,19 +1,17 @@
 /**
- * One consumer, in its own process, reads a partition from the page cache over loopback and checks every CRC. Options:
- * `--gb N` (0.5) of log, records of `--size B` (1024) in batches of 64 KiB, fetches of `--bytes B` (4 MiB), and
- * `--seconds S` (5) per method.
+ * One consumer, in its own process, reads a partition from the page cache over loopback and checks every CRC.
  *
  * The same broker first reads files into memory and writes them to the socket, then uses sendfile. `ratio` is the
  * broker's CPU time per gigabyte of the first method divided by that of the second. `--tls` also measures an
  * encrypted connection, and node:tls alone as its floor. For `--cold` see fetch-cold.ts.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { runCold } from './fetch-cold.js';
-import { LoadProcess } from './load-process.js';
+import { LoadProcess, withLoadProcess } from './load-process.js';
+import { inFolder } from './load-program.js';
+import { addressesOf, withOwnTopic } from './running-cluster.js';
 
 const here = dirname(fileURLToPath(import.meta.url));
 
@@ -60,16 +58,35 @@ async function bareTls(folder: string, seconds: number): Promise<Record<string, 
   }
 }
 
+/** For `settings`, see fetch-client.ts. */
+function onCluster(cluster: string, settings: readonly number[]): Promise<Record<string, number>> {
+  return withOwnTopic(cluster, { partitions: 1 }, (topic) =>
+    withLoadProcess(
+      join(here, 'fetch-client.js'),
+      [JSON.stringify({ cluster, topic }), ...settings],
+      async (client) => {
+        await client.message();
+        const { bytes, cpuSec, seconds } = await client.message<Read>();
+        return { mbPerSec: bytes / 1e6 / seconds, clientCpuSecPerGb: (cpuSec * 1e9) / bytes };
+      },
+    ),
+  );
+}
+
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const seconds = Number(args['seconds'] ?? 5);
+  const seconds = Number(args['seconds']);
   const isCold = args['cold'] === true;
   const gigabytes = Number(args['gb'] ?? (isCold ? 10 : 0.5));
-  const size = Number(args['size'] ?? 1_024);
-  const bytesMax = Number(args['bytes'] ?? 4 * 1024 * 1024);
+  const size = Number(args['size']);
+  const bytesMax = Number(args['bytes']);
+  const { server: cluster } = args;
+  if (typeof cluster === 'string') {
+    const metrics = await onCluster(cluster, [seconds, bytesMax, gigabytes, size]);
+    const config = { server: addressesOf(cluster).join(), gigabytes, size, bytesMax, seconds };
+    return { name: 'fetch', metrics, config };
+  }
   process.env['UV_THREADPOOL_SIZE'] ??= '32';
-  const folder = mkdtempSync(join(tmpdir(), 'taskd-bench-fetch-'));
-  const broker = new LoadProcess(join(here, 'fetch-server.js'), [folder, String(gigabytes), String(size)]);
-  try {
+  const measure = async (broker: LoadProcess, folder: string): Promise<BenchResult> => {
     const serving = await broker.message<Serving>();
     if (isCold) {
       const way = args['zero-copy'] === 'off' ? 'copying' : 'sending';
@@ -78,7 +95,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     const read = async (way: 'copying' | 'sending' | 'encrypted') => {
       await broker.ask<Used>(way);
       const server = { copying: serving.copyingPort, sending: serving.sendingPort, encrypted: serving.invitation }[way];
-      const load = [server, serving.topicId, seconds, bytesMax].map(String);
+      const load = [JSON.stringify({ broker: String(server) }), seconds, bytesMax].map(String);
       const client = new LoadProcess(join(here, 'fetch-client.js'), load);
       await client.message();
       const before = await broker.ask<Used>(way);
@@ -110,8 +127,8 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     };
     const zeroCopy = serving.zeroCopy === '' ? 'sendfile' : `none: ${serving.zeroCopy}`;
     return { name: 'fetch', metrics, config: { gigabytes, size, bytesMax, seconds, zeroCopy } };
-  } finally {
-    broker.stop();
-    rmSync(folder, { recursive: true, force: true });
-  }
+  };
+  return inFolder((folder) =>
+    withLoadProcess(join(here, 'fetch-server.js'), [folder, gigabytes, size], (broker) => measure(broker, folder)),
+  );
 }

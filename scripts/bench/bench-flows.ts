@@ -1,9 +1,6 @@
 /**
  * Takes one app with millions of sleeping flows through the phases of `Trial.run`, on a broker and two schedulers with
  * Node.js's default heap. Fails if a flow is lost, has a wrong result or repeats a step, or if a checkpoint causes a takeover.
- *   --flows N        default 3,000,000. Measures a tenth first, and the growth of each figure; linear growth is 10
- *   --single         leaves out the tenth
- *   --node="FLAGS"   flags of Node.js for the servers, such as --cpu-prof
  *
  * The figures of a phase:
  *   ms          its duration
@@ -184,10 +181,9 @@ async function measure(flows: number, nodeFlags: readonly string[]): Promise<Fig
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const flows = Number(args['flows'] ?? 3_000_000);
+  const flows = Number(args['flows']);
   if (!Number.isInteger(flows) || flows < 100) throw new Error('--flows must be a whole number, at least 100');
-  const { node = '' } = args;
-  if (typeof node !== 'string') throw new Error('--node needs its flags after "=", as in --node=--cpu-prof');
+  const node = String(args['node'] ?? '');
   const nodeFlags = node.split(' ').filter((flag) => flag !== '');
   const tenth = args['single'] === undefined ? await measure(Math.round(flows / 10), nodeFlags) : {};
   const metrics = await measure(flows, nodeFlags);

@@ -1,5 +1,5 @@
 /**
- * Measures a consumer group in this process, without network or disk: `--members N` (100), `--partitions P` (1,000).
+ * Measures a consumer group in this process, without network or disk.
  *
  * Ten members join one after another, then ten leave. Each step checks that no partition has two owners. Prints the
  * number of moved partitions next to the minimum possible, the number of paused partitions, and the time to plan and
@@ -93,8 +93,8 @@ function largest(isMixed: boolean): Record<string, number> {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const members = Number(args['members'] ?? 100);
-  const partitions = Number(args['partitions'] ?? 1_000);
+  const members = Number(args['members']);
+  const partitions = Number(args['partitions']);
   const metrics = { ...rebalances(members, partitions), ...largest(false), ...largest(true) };
   return { name: 'groups', metrics, config: { members, partitions, changes } };
 }

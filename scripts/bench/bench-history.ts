@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- history [--runs N] [--dir DIR] [--labels]`: fills the history of a broker with ended runs, restarts the broker,
- * and measures whole charts and single pages of searches. The first ones after the start read from the disk. The runs
- * belong to 100,000 jobs, and span 30 days. With `--labels`, each has two labels, one of them unique.
+ * Fills the history of a broker with ended runs, restarts the broker, and measures whole charts and single pages of
+ * searches. The first ones after the start read from the disk. The runs belong to 100,000 jobs, and span 30 days. With
+ * `--labels`, each has two labels, one of them unique.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -83,7 +83,7 @@ async function fill(broker: SingleBroker, runs: number, { hasLabels }: { hasLabe
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const runs = Number(args['runs'] ?? 1_000_000);
+  const runs = Number(args['runs']);
   const folder = String(args['dir'] ?? mkdtempSync(join(tmpdir(), 'taskd-bench-history-')));
   const metrics: Record<string, number> = {};
   if (!existsSync(join(folder, 'history'))) {

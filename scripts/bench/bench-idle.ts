@@ -1,9 +1,6 @@
 /**
  * Measures `taskd standalone` at rest: the time until it is ready with a new and with an existing data folder, the time
  * of one call of `taskctl`, and its CPU time and wake-ups, alone and with one idle worker.
- *
- * Options: `--seconds S` (20), `--starts N` (3), and `--base BUILT_CLONE`, which is measured in turns with this clone.
- * Each figure is the median of N servers. With `--partitions N`, measures three idle brokers instead.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -20,8 +17,8 @@ const settleMs = 130_000;
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['partitions'] !== undefined) return idlePartitions(args);
-  const seconds = Number(args['seconds'] ?? 20);
-  const starts = Number(args['starts'] ?? 3);
+  const seconds = Number(args['seconds']);
+  const starts = Number(args['starts']);
   const clones = [{ clone: root, prefix: '' }];
   if (typeof args['base'] === 'string') clones.push({ clone: resolve(args['base']), prefix: 'base' });
   const samples: Record<string, number[]> = {};

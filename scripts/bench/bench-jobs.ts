@@ -1,26 +1,15 @@
 /**
  * Measures durable runs from submit to the end of the processor, and the time from submit to start.
- *   --concurrency N   outstanding runs, for taskd and the peer; default 512
- *   --seconds S       length of the saturated phase; default 5
- *   --server ADDRESS  puts the load on this running cluster, in the app `bench`, and measures nothing else
- *   --base CLONE      also measures the server and the library of this built clone
- *   --tls             also measures a server that demands TLS and tokens, with a client that submits through the scheduler
- *   --history off     the server doesn't copy ended runs to the history
- *   --compute MS      each run computes for this long in a separate process (BullMQ: sandboxed processors)
- *   --replicas 3      also measures three brokers, each with a scheduler
- *   --kafka [N]       also measures taskd with its log on N local Kafka nodes; default 3
- *   --warm-up S       with --kafka: seconds of load that warm Kafka's JVMs up first; default 100
- *   --peer bullmq     also measures BullMQ on Redis with appendonly, with appendfsync always and everysec
- *   --steady S        with --peer bullmq: measures only the starts, for S seconds each and in turns, after a minute of
- *                     warm-up; also measures a server that does nothing but one synced write
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { join, resolve as resolvePath } from 'node:path';
 import { LocalKafka } from '../e2e/kafka/local-kafka.js';
 import { freePort, isListening, Program, root, startTaskd } from '../support/programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { measurablePids } from './cpu-time.js';
 import { kafkaSideOf, warmUpConcurrency } from './kafka-side.js';
 import { figuresOf, inFolder } from './load-program.js';
+import { addressesOf, withOwnApp } from './running-cluster.js';
 import { metricsOf } from './sides.js';
 import { steadyStarts } from './steady-starts.js';
 import { adminOf, threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
@@ -52,7 +41,16 @@ function ours(
   options: ServerOptions = {},
 ): Promise<Figures> {
   return withTaskd(history, options, (server, pid) =>
-    load('jobs-load', loadScript, [options.clone ?? root, server, concurrency, seconds, lightSeconds, computeMs, pid]),
+    load('jobs-load', loadScript, [
+      options.clone ?? root,
+      server,
+      'bench',
+      concurrency,
+      seconds,
+      lightSeconds,
+      computeMs,
+      ...measurablePids(pid),
+    ]),
   );
 }
 
@@ -125,7 +123,7 @@ async function steady(seconds: number, concurrency: number, history: string): Pr
       withEcho((echo) =>
         steadyStarts(
           {
-            '': () => new Program('jobs-load', loadScript, [root, server, ...settings]),
+            '': () => new Program('jobs-load', loadScript, [root, server, 'bench', ...settings]),
             'bullmq.always.': () => new Program('bullmq', bullmqScript, [String(port), ...settings]),
             'echo.': () => new Program('sync-echo', echoScript, echo),
           },
@@ -143,23 +141,24 @@ async function steady(seconds: number, concurrency: number, history: string): Pr
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const concurrency = Number(args['concurrency'] ?? 512);
-  const seconds = Number(args['seconds'] ?? 5);
-  const computeMs = Number(args['compute'] ?? 0);
-  const history = String(args['history'] ?? 'on');
+  const concurrency = Number(args['concurrency']);
+  const seconds = Number(args['seconds']);
+  const computeMs = Number(args['compute']);
+  const history = String(args['history']);
   if (args['steady'] !== undefined) {
-    if (!/^[1-9]\d*$/.test(String(args['steady'])) || args['peer'] !== 'bullmq') {
+    if (args['peer'] !== 'bullmq') {
       throw new Error('--steady needs a number of seconds and --peer bullmq, such as --steady 60 --peer bullmq');
     }
     return steady(Number(args['steady']), concurrency, history);
   }
   const { server } = args;
-  if (server !== undefined) {
-    if (typeof server !== 'string') throw new Error('--server needs an address, such as --server 127.0.0.1:7400');
-    const figures = await load('jobs-load', loadScript, [root, server, concurrency, seconds, lightSeconds, computeMs]);
-    return { name: 'jobs', metrics: { ...figures }, config: { concurrency, seconds } };
+  if (typeof server === 'string') {
+    const figures = await withOwnApp(server, (app) =>
+      load('jobs-load', loadScript, [root, server, app, concurrency, seconds, lightSeconds, computeMs]),
+    );
+    const config = { server: addressesOf(server).join(), concurrency, seconds, computeMs };
+    return { name: 'jobs', metrics: { ...figures }, config };
   }
-  if (args['base'] === true) throw new Error('--base needs the folder of a built clone');
   const kafkaSide = kafkaSideOf(args);
   const mine = await ours(concurrency, seconds, computeMs, history);
   const metrics: Record<string, number> = { ...mine };
@@ -173,10 +172,9 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     metrics['ratios.tls'] = safe.runsPerSec / mine.runsPerSec;
   }
   if (args['replicas'] !== undefined) {
-    if (Number(args['replicas']) !== 3) throw new Error('bench jobs: --replicas takes only 3');
     const replicated = await inFolder((folder) =>
       withThreeBrokers(folder, ['scheduler'], ({ server }) =>
-        load('jobs-load', loadScript, [root, server, concurrency, seconds, lightSeconds, computeMs]),
+        load('jobs-load', loadScript, [root, server, 'bench', concurrency, seconds, lightSeconds, computeMs]),
       ),
     );
     for (const name of ['runsPerSec', 'startP50ms', 'startP99ms'] as const) {

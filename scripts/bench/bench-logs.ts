@@ -2,8 +2,6 @@
  * Measures the time from submit to start at 200 runs per second, with and without a run that logs 10 MB/s in lines of
  * 100 bytes. That run shares the event loop and the connection of the measured runs' worker. The two phases alternate.
  * Each figure is the median of the rounds.
- *   --seconds S   length of a phase; default 2
- *   --rounds N    default 31
  */
 import { type RunContext, Worker } from '../../src/worker/worker.js';
 import { withServer } from '../support/temporary-server.js';
@@ -24,8 +22,8 @@ async function flood(seconds: number, { log }: RunContext): Promise<number> {
 }
 
 export function run(args: BenchArguments): Promise<BenchResult> {
-  const seconds = Number(args['seconds'] ?? 2);
-  const rounds = Number(args['rounds'] ?? 31);
+  const seconds = Number(args['seconds']);
+  const rounds = Number(args['rounds']);
   return withServer(async ({ servers, client }) => {
     let latencies: number[] = [];
     const probe = (submittedMs: number): void => void latencies.push(performance.now() - submittedMs);

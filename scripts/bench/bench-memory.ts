@@ -1,7 +1,6 @@
 /**
  * Measures the memory of pending runs in the core of a shard's owner: the growth of the heap and of buffers, after a
- * garbage collection, in bytes per run. Options: `--runs N` (1,000,000), `--bytes B` of arguments (64). The figures
- * include the cache of arguments, which has a fixed maximum size.
+ * garbage collection, in bytes per run. The figures include the cache of arguments, which has a fixed maximum size.
  *
  * - `readyBytes`: runs that wait for a worker.
  * - `delayedBytes`: runs that wait for their time.
@@ -42,8 +41,8 @@ function suspend(log: Log, core: ShardCore, run: number): void {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const runs = Number(args['runs'] ?? 1_000_000);
-  const bytes = Number(args['bytes'] ?? 64);
+  const runs = Number(args['runs']);
+  const bytes = Number(args['bytes']);
   const measure = async (fieldsOf: (index: number) => taskd.IRunSubmit, isSleeping = false): Promise<number> => {
     const count = isSleeping ? Math.ceil(runs / 10) : runs;
     const log = new Log();

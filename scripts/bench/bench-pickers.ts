@@ -1,5 +1,5 @@
 /**
- * Measures the pickers (load-balancing strategies) in this process: `--candidates N` (1,000), `--seconds S` (15).
+ * Measures the pickers (load-balancing strategies) in this process.
  *
  * Each picker picks from one list. The end of each call is reported to it after 200 more picks. `picksPerSec` counts
  * picks, including these reports, per second of this process's CPU time, so that other load on the machine matters less.
@@ -68,8 +68,8 @@ function changeUs(picker: Picker, list: readonly Candidate[], keys: readonly str
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const count = Number(args['candidates'] ?? 1_000);
-  const seconds = Number(args['seconds'] ?? 15);
+  const count = Number(args['candidates']);
+  const seconds = Number(args['seconds']);
   const { random, clock } = nodeRuntime(silentLogger);
   const deps = { random, clock, callers: { zone: 'zone-0' } };
   const list = candidates(count, (i) => weights[i % weights.length]!);

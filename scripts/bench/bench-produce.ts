@@ -1,23 +1,24 @@
 /**
- * Measures producing to one topic. Every call is durable (fdatasync) before it is answered. Options: `--size B` (100)
- * bytes per record, `--batch N` (200) records per call, `--inflight N` (32) concurrent calls, `--partitions N` (1),
- * `--seconds S` (5). Broker and producer are two processes on loopback. With `--replicas 3`, taskd, NATS and
- * Kafka each run three servers; the CPU time is then that of one of them.
+ * Measures producing to one topic. Every call is durable (fdatasync) before it is answered. Broker and producer are two
+ * processes on loopback. With `--replicas 3`, taskd, NATS and Kafka each run three servers; the CPU time is then that
+ * of one of them.
  *
  * `--peer redis,nats,kafka` also runs the same load on these systems and prints their durability. A script in
  * scripts/peers/ starts each of them. If one is not available on this machine, the output says how to install it.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { BenchArguments, BenchResult } from './bench.js';
-import { LoadProcess } from './load-process.js';
+import { measurablePids } from './cpu-time.js';
+import { interruption } from './interruption.js';
+import { LoadProcess, withLoadProcess } from './load-process.js';
+import { inFolder } from './load-program.js';
 import type { LoadFigures } from './produce-load.js';
+import { addressesOf, withOwnTopic } from './running-cluster.js';
 import { threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
+import type { TopicTarget } from './topic-link.js';
 
 const here = dirname(fileURLToPath(import.meta.url));
-const peerNames = ['redis', 'nats', 'kafka'];
 
 /** The message from a peer's process. */
 type PeerMessage = (LoadFigures & { server: string; durability: string }) | { readonly unavailable: string };
@@ -30,24 +31,31 @@ interface Load {
   readonly replicas: number;
 }
 
-async function ours({ size, batch, inFlight, seconds, replicas }: Load, partitions: number): Promise<LoadFigures> {
-  const produce = (port: number, pid: number): Promise<LoadFigures> => {
-    const load = [port, pid, size, batch, inFlight, partitions, seconds].map(String);
-    return new LoadProcess(join(here, 'produce-client.js'), load).message<LoadFigures>();
-  };
-  if (replicas > 1) {
-    const folder = await mkdtemp(join(tmpdir(), 'taskd-bench-'));
-    return withThreeBrokers(folder, [], ({ ports, programs }) => produce(ports[0]!, programs[0]!.pid)).finally(() =>
-      rm(folder, { recursive: true, force: true }),
-    );
-  }
-  const serving = new LoadProcess(join(here, 'produce-server.js'), []);
-  try {
-    const { port, pid } = await serving.message<{ port: number; pid: number }>();
-    return await produce(port, pid);
-  } finally {
-    serving.stop();
-  }
+function produce(target: TopicTarget, load: Load, partitions: number, pids: readonly number[]): Promise<LoadFigures> {
+  const argv = [JSON.stringify(target), load.size, load.batch, load.inFlight, partitions, load.seconds, ...pids];
+  return withLoadProcess(join(here, 'produce-client.js'), argv, (client) => client.message());
+}
+
+function ours(load: Load, partitions: number): Promise<LoadFigures> {
+  const at = (port: number, pid: number): Promise<LoadFigures> =>
+    produce({ broker: String(port) }, load, partitions, measurablePids(pid));
+  return inFolder((folder) => {
+    if (load.replicas > 1)
+      return withThreeBrokers(folder, [], ({ ports, programs }) => at(ports[0]!, programs[0]!.pid));
+    return withLoadProcess(join(here, 'produce-server.js'), [folder], async (serving) => {
+      const { port, pid } = await serving.message<{ port: number; pid: number }>();
+      return at(port, pid);
+    });
+  });
+}
+
+async function onCluster(cluster: string, load: Load, partitions: number): Promise<BenchResult> {
+  // The lowest limit, so that a long load doesn't fill the cluster's disks.
+  const options = { partitions, retentionBytes: 1024 * 1024 };
+  const figures = await withOwnTopic(cluster, options, (topic) => produce({ cluster, topic }, load, partitions, []));
+  const { replicas: _, ...shape } = load;
+  const config = { server: addressesOf(cluster).join(), ...shape, partitions };
+  return { name: 'produce', metrics: metricsOf(figures, load), config };
 }
 
 async function theirs(name: string, { size, batch, inFlight, seconds, replicas }: Load): Promise<PeerMessage> {
@@ -56,6 +64,7 @@ async function theirs(name: string, { size, batch, inFlight, seconds, replicas }
   try {
     return await new LoadProcess(script, [size, batch, inFlight, seconds, replicas].map(String)).message<PeerMessage>();
   } catch (error) {
+    interruption.throwIfAborted();
     return { unavailable: (error as Error).message };
   }
 }
@@ -68,7 +77,7 @@ function metricsOf({ callsPerSec, p50us, p99us, serverCpuUs }: LoadFigures, load
     mbPerSec: (callsPerSec * bytesPerCall) / 1e6,
     p50ms: p50us / 1e3,
     p99ms: p99us / 1e3,
-    serverCpuSecPerGb: (serverCpuUs / bytesPerCall) * 1e3,
+    ...(serverCpuUs > 0 && { serverCpuSecPerGb: (serverCpuUs / bytesPerCall) * 1e3 }),
   };
 }
 
@@ -81,23 +90,20 @@ function row(name: string, metrics: Record<string, number>, how: string): string
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const number = (name: string, otherwise: number): number => Number(args[name] ?? otherwise);
-  const replicas = number('replicas', 1);
-  if (replicas !== 1 && replicas !== 3) throw new Error('bench produce: --replicas takes 1 or 3');
+  const number = (name: string): number => Number(args[name]);
+  const replicas = number('replicas');
   const durability = replicas === 1 ? 'fdatasync of the write group before each answer' : threeBrokersDurability;
-  const seconds = number('seconds', 5);
+  const seconds = number('seconds');
   const load = {
-    size: number('size', 100),
-    batch: number('batch', 200),
-    inFlight: number('inflight', 32),
+    size: number('size'),
+    batch: number('batch'),
+    inFlight: number('inflight'),
     seconds,
     replicas,
   };
-  const partitions = number('partitions', 1);
+  const partitions = number('partitions');
+  if (typeof args['server'] === 'string') return onCluster(args['server'], load, partitions);
   const peers = typeof args['peer'] === 'string' ? args['peer'].split(',') : [];
-  for (const name of peers) {
-    if (!peerNames.includes(name)) throw new Error(`bench produce: --peer takes ${peerNames.join(', ')}, not ${name}`);
-  }
   // The same value as in bin/taskd.cjs. The broker's process inherits it.
   process.env['UV_THREADPOOL_SIZE'] ??= '32';
   const metrics: Record<string, number> = metricsOf(await ours(load, partitions), load);

@@ -1,11 +1,6 @@
 /**
  * Measures the Python package. A client submits short runs one after another, and then one worker executes them.
  * Each phase warms up with a quarter as many runs. Everything is synced to disk, and every 50th result is checked.
- *   --runs N        default 6,000
- *   --slots N       child processes or threads of the worker; default 4
- *   --pool thread   taskd's worker uses threads instead of processes
- *   --peer celery   also measures Celery: prefork, late acknowledgements, and Redis with `appendfsync always`
- *   --python FILE   an interpreter that has the dependencies; by default, they are installed in ~/.cache/taskd-tests
  */
 import { resolve } from 'node:path';
 import { withPackage } from '../cache/python.js';
@@ -20,14 +15,11 @@ function installedPython(withCelery: boolean): Promise<string> {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const runs = Number(String(args['runs'] ?? 6_000));
-  const slots = Number(String(args['slots'] ?? 4));
-  const pool = args['pool'] ?? 'process';
+  const runs = Number(args['runs']);
+  const slots = Number(args['slots']);
+  const pool = String(args['pool']);
   const withCelery = args['peer'] !== undefined;
   if (!Number.isInteger(runs) || runs < 100) throw new Error('--runs takes a whole number of at least 100');
-  if (!Number.isInteger(slots) || slots < 1) throw new Error('--slots takes a whole number above 0');
-  if (pool !== 'process' && pool !== 'thread') throw new Error('--pool takes process or thread');
-  if (withCelery && args['peer'] !== 'celery') throw new Error(`--peer takes celery, not ${args['peer']}`);
   const python = args['python'] === undefined ? await installedPython(withCelery) : resolve(String(args['python']));
   const measure = (side: string): Promise<Figures> => measurePeer('python', [0, runs, slots, 0, 1, side, python]);
   const mine = await measure(pool);

@@ -1,6 +1,4 @@
 /**
- * `npm run bench -- recovery [--gb N] [--partitions N] [--record-bytes N] [--folder DIR]`
- *
  * Measures how long a broker needs to serve again after a crash. Kills `taskd` with `kill -9` while producers write,
  * starts it again, and measures the time until every partition has returned its last acknowledged record. Then reads
  * the whole topic and checks that every acknowledged record is at its offset.
@@ -37,9 +35,9 @@ interface Fill {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const gb = Number(args['gb'] ?? 1);
-  const partitions = Number(args['partitions'] ?? 16);
-  const recordBytes = Number(args['record-bytes'] ?? 16_384);
+  const gb = Number(args['gb']);
+  const partitions = Number(args['partitions']);
+  const recordBytes = Number(args['record-bytes']);
   const given = args['folder'];
   const folder = mkdtempSync(join(typeof given === 'string' ? given : tmpdir(), 'taskd-recovery-'));
   const argv = ['standalone', '--data', join(folder, 'data'), '--admin-port', '0', '--log-format', 'json'];

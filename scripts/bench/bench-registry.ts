@@ -1,11 +1,6 @@
 /**
  * Measures three name servers, each in its own process: registrations per second, the time until all watchers see a
  * registration, sessions per server, and the time until all servers agree after a network partition.
- *   --seconds S      length of each phase, default 5
- *   --rate N         registrations per second while visibility is measured, default 10,000
- *   --sessions N     sessions on one server, default 15,000; 0 skips this part
- *   --cuts S,S,…     seconds for which one server is cut off from the others, default 3,8,25,8,3; 0 skips this part
- *   --peer etcd      also measures three members of Debian's etcd: put with a lease, and a watch of the prefix
  *
  * 100 connections register 10,000 instances of 100 services. 30 connections, 10 per server, watch all of them.
  * Registrations are sent on a schedule. The latency counts from the scheduled time until the last of the 30 watchers
@@ -22,6 +17,7 @@ import { healTimes } from './registry-heal.js';
 import { measure, type RegistryFigures, RegistryProcesses } from './registry-measure.js';
 import { holdSessions } from './registry-sessions.js';
 import type { RegistryShape } from './registry-shape.js';
+import { addressesOf, withOwnNamespace } from './running-cluster.js';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const peers = join(here, '..', '..', '..', 'scripts', 'peers');
@@ -29,19 +25,19 @@ const servers = 3;
 
 type Shape = Omit<RegistryShape, 'servers'>;
 
+async function load(
+  shape: RegistryShape,
+  pids: readonly number[],
+  seconds: number,
+  rateOf: (reached: number) => number,
+): Promise<RegistryFigures> {
+  const processes = await RegistryProcesses.start(join(here, 'registry-client.js'), shape);
+  return measure(processes, pids, seconds, rateOf).finally(() => processes.stop());
+}
+
 async function ours(shape: Shape, seconds: number, rate: number): Promise<RegistryFigures> {
   const names = await NameServers.start(servers);
-  try {
-    const script = join(here, 'registry-client.js');
-    const processes = await RegistryProcesses.start(script, { ...shape, servers: names.listens });
-    try {
-      return await measure(processes, names.pids, seconds, () => rate);
-    } finally {
-      processes.stop();
-    }
-  } finally {
-    await names.close();
-  }
+  return load({ ...shape, servers: names.listens }, names.pids, seconds, () => rate).finally(() => names.close());
 }
 
 /** The message from the process that runs the peer's servers. */
@@ -67,7 +63,7 @@ async function etcd(shape: Shape, seconds: number, rate: number): Promise<[strin
       );
       return [`${told.server}: ${told.durability}`, figures];
     } finally {
-      processes.stop();
+      await processes.stop();
     }
   } finally {
     serving.stop();
@@ -75,16 +71,27 @@ async function etcd(shape: Shape, seconds: number, rate: number): Promise<[strin
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const seconds = Number(args['seconds'] ?? 5);
+  const seconds = Number(args['seconds']);
   const rate = Number(args['rate'] ?? 10_000);
-  const sessions = Number(args['sessions'] ?? 15_000);
-  const cuts = String(args['cuts'] ?? '3,8,25,8,3')
+  // Windows and macOS have only about 16,000 ports for all outgoing connections.
+  const sessions = Number(args['sessions'] ?? (process.platform === 'linux' ? 15_000 : 5_000));
+  const cuts = String(args['cuts'])
     .split(',')
-    .map(Number);
+    .map(Number)
+    .filter((cut) => cut > 0);
   const shape = { connections: 100, instances: 10_000, services: 100, watchers: 30 };
+  const { server } = args;
+  if (typeof server === 'string') {
+    const addresses = addressesOf(server);
+    const rateOf = (reached: number): number =>
+      args['rate'] === undefined ? Math.min(rate, Math.ceil(reached / 2)) : rate;
+    const figures = await withOwnNamespace(server, (namespace) =>
+      load({ ...shape, servers: addresses, cluster: { server, namespace } }, [], seconds, rateOf),
+    );
+    return { name: 'registry', metrics: { ...figures }, config: { server: addresses.join(), ...shape, seconds } };
+  }
   const config: Record<string, number | string> = { servers, ...shape, seconds };
   const peer = args['peer'];
-  if (peer !== undefined && peer !== 'etcd') throw new Error(`bench registry: --peer takes etcd, not ${peer}`);
   const figures = await ours(shape, seconds, rate);
   const metrics: Record<string, number> = { ...figures };
   if (peer === 'etcd') {
@@ -95,7 +102,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     if (theirs !== undefined) metrics['ratio'] = figures.registrationsPerSec / theirs.registrationsPerSec;
   }
   if (sessions > 0) Object.assign(metrics, await holdSessions(sessions));
-  if (cuts[0]! > 0) {
+  if (cuts.length > 0) {
     const times = await healTimes(shape, cuts);
     config['cutSeconds'] = cuts.join(' ');
     config['healMs'] = times.map(Math.round).join(' ');

@@ -1,6 +1,7 @@
 /**
- * Measures small calls over one connection between two processes: `--inflight N` (64), `--seconds S` (5). `--peer grpc`
- * also measures grpc-js, and `--tls` a server that demands TLS and a token. `cpuUsPerCall` is the client's CPU time, which depends less on other load than the rate does.
+ * Measures small calls over one connection between two processes. `--peer grpc` also measures grpc-js, and `--tls` a
+ * server that demands TLS and a token. `cpuUsPerCall` is the client's CPU time, which depends less on other load than
+ * the rate does.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -30,8 +31,8 @@ async function measure(
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const inFlight = Number(args['inflight'] ?? 64);
-  const seconds = Number(args['seconds'] ?? 5);
+  const inFlight = Number(args['inflight']);
+  const seconds = Number(args['seconds']);
   const load = [String(inFlight), String(seconds)];
   const ours = await measure([join(here, 'rpc-server.js')], [join(here, 'rpc-client.js')], load);
   const config = { inFlight, seconds, peer: String(args['peer'] ?? 'none') };

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- scale-out [--bursts N] [--burst RUNS]`: how much work does each further scheduler on Kafka repeat?
+ * How much work does each further scheduler on Kafka repeat?
  *
  * Runs the same load on 1, 2 and 4 schedulers: one app in each of 16 shards, and runs of 1 KB, which come in bursts so that
  * batches are as large as on a busy server. It adds up the CPU time of the schedulers' main threads, so it needs few cores.
@@ -126,7 +126,7 @@ async function measure(kafka: LocalKafka, folder: string, size: number, load: Lo
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const load = { bursts: Number(args['bursts'] ?? 15), burst: Number(args['burst'] ?? 8_000) };
+  const load = { bursts: Number(args['bursts']), burst: Number(args['burst']) };
   if (![load.bursts, load.burst / shards].every((value) => Number.isInteger(value) && value > 0)) {
     throw new Error(`--bursts takes a positive integer, and --burst a multiple of ${shards}`);
   }

@@ -3,7 +3,6 @@
  * dead letters and 100,000 cron jobs that are due at the same second. Then it kills the server, and measures the start,
  * the first page of each list, the fires of all jobs, and the peak of the resident memory. A list's figure is the median
  * of five requests; `coldListMs` is the slowest of all requests.
- *   --size S   a share of these numbers. Default: 0.1, then 1, and the growth of each figure; linear growth is 10
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,6 @@
 /**
- * `npm run bench -- search [--runs N]`: fills a server with N ended and N waiting runs, by default a million of each, and
- * measures the first page of a search for a label that 13 of them have. Each other run has one of 100 tenants, and all
- * have a unique document.
+ * Fills a server with ended and waiting runs, and measures the first page of a search for a label that 13 of them have.
+ * Each other run has one of 100 tenants, and all have a unique document.
  *
  * The cold figure is that of the first search after a restart, once the server has loaded the shard and the history. The
  * warm one is the median of the next 21.
@@ -64,7 +63,7 @@ async function withServer<T>(folder: string, use: (client: TaskdClient, server: 
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const runs = Number(args['runs'] ?? 1_000_000);
+  const runs = Number(args['runs']);
   if (!Number.isInteger(runs) || runs < rareRuns) throw new Error(`--runs takes an integer of at least ${rareRuns}`);
   const metrics = await inFolder(async (folder) => {
     const lastEnded = await withServer(folder, (client, server) => fill(client, server, runs));

@@ -1,6 +1,5 @@
 /**
- * Measures timers in this process: `--armed N` (1,000,000) waiting timers, `--rate N` (10,000) timers due per second,
- * `--seconds S` (5).
+ * Measures timers in this process.
  *
  * - The timing wheel alone: adds `armed` timers that are due within the next hour, cancels and adds each of them again,
  *   and fires all.
@@ -117,9 +116,9 @@ function cron(seconds: number): Record<string, number> {
 }
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
-  const armed = Number(args['armed'] ?? 1_000_000);
-  const seconds = Number(args['seconds'] ?? 5);
-  const rate = Number(args['rate'] ?? 10_000);
+  const armed = Number(args['armed']);
+  const seconds = Number(args['seconds']);
+  const rate = Number(args['rate']);
   const metrics = { ...wheel(armed), ...(await lateness(armed, rate, seconds)), ...cron(seconds) };
   return { name: 'timers', metrics, config: { armed, seconds, rate } };
 }

@@ -1,15 +1,15 @@
 /**
- * `npm run bench -- NAME [--seconds S] [--rounds N] [--json] [options of the benchmark]`
+ * `npm run bench -- NAME [flags]`
  *
- * Each benchmark is a module in this folder that exports `run`. It starts its load in separate processes and returns
- * numbers. This file prints them as a table. With `--json`, the last line is a JSON object.
- *
- * `--rounds N` runs the benchmark N times, so its sides take turns, and prints the median of each figure.
+ * Each benchmark has an entry in command/catalogue.ts, and a module in this folder that exports `run`. It starts its load
+ * in separate processes and returns numbers. This file prints them as a table.
  */
-import { readdirSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
+import { inspect } from 'node:util';
+import { withoutTokens } from '../../src/base/secrets.js';
+import { InputError } from '../../src/text/input-error.js';
+import { benchmarks, userLoads } from './command/catalogue.js';
+import { type Command, readCommandLine } from './command/command-line.js';
+import { catchInterruptions, interruption } from './interruption.js';
 import { inOwnProcess, medianOfRounds } from './rounds.js';
 
 export interface BenchResult {
@@ -25,17 +25,6 @@ interface BenchModule {
   run(args: BenchArguments): Promise<BenchResult>;
 }
 
-/** These benchmarks count rounds themselves. */
-const withOwnRounds = ['console', 'logs'];
-
-const here = dirname(fileURLToPath(import.meta.url));
-
-/** Names of the files that export `run`. The benchmarks start the other files in this folder. */
-function names(): string[] {
-  const files = readdirSync(here).filter((file) => /^bench-[a-z-]+\.js$/.test(file));
-  return files.map((file) => file.slice('bench-'.length, -'.js'.length)).sort();
-}
-
 function print(result: BenchResult): void {
   const rows = Object.entries(result.metrics);
   const width = Math.max(...rows.map(([name]) => name.length));
@@ -46,36 +35,43 @@ function print(result: BenchResult): void {
   }
 }
 
-const { values, positionals } = parseArgs({
-  strict: false,
-  allowPositionals: true,
-  args: withValues(process.argv.slice(2)),
-});
+function complain(text: string): void {
+  process.stderr.write(`bench: ${withoutTokens(text)}\n`);
+}
 
-/** `--seconds 5` becomes `--seconds=5`, because parseArgs doesn't know which options have a value. */
-function withValues(args: readonly string[]): string[] {
-  const out: string[] = [];
-  for (let i = 0; i < args.length; i++) {
-    const next = args[i + 1];
-    if (/^--[a-z-]+$/.test(args[i]!) && next !== undefined && !next.startsWith('--')) out.push(`${args[i++]}=${next}`);
-    else out.push(args[i]!);
+async function measure({ name, given, defaults }: Command): Promise<BenchResult> {
+  const { rounds, json: _, ...ofRound } = given;
+  if (rounds === undefined || 'rounds' in benchmarks.get(name)!.flags) {
+    const module = (await import(`./bench-${name}.js`)) as BenchModule;
+    return module.run({ ...defaults, ...given });
   }
-  return out;
+  const flags = Object.entries(ofRound).map(([flag, value]) => (value === true ? `--${flag}` : `--${flag}=${value}`));
+  return medianOfRounds(Number(rounds), () => inOwnProcess([name, ...flags]));
 }
 
-const name = positionals[0] ?? '';
-if (!names().includes(name)) {
-  process.stderr.write(
-    `bench: name one of ${names().join(', ')}; for example: npm run bench -- rpc --seconds 5 --json\n`,
-  );
-  process.exit(2);
+async function execute(command: Command): Promise<void> {
+  for (const warning of command.warnings) complain(`warning: ${warning}`);
+  const isForUsers = command.name in userLoads;
+  if (isForUsers) catchInterruptions();
+  try {
+    const result = await measure(command);
+    interruption.throwIfAborted();
+    print(result);
+    if (command.given['json']) process.stdout.write(`${JSON.stringify(result)}\n`);
+  } catch (error) {
+    complain(isForUsers ? ((interruption.reason ?? error) as Error).message : inspect(error));
+    process.exitCode ??= 1;
+  }
 }
-const module = (await import(`./bench-${name}.js`)) as BenchModule;
-const oneRound = withValues(process.argv.slice(2)).filter((arg) => !/^--rounds(=|$)/.test(arg));
-const result =
-  values['rounds'] === undefined || withOwnRounds.includes(name)
-    ? await module.run(values)
-    : await medianOfRounds(Number(String(values['rounds'])), () => inOwnProcess(oneRound));
-print(result);
-if (values['json'] === true) process.stdout.write(`${JSON.stringify(result)}\n`);
-process.exit(0);
+
+try {
+  const command = readCommandLine(process.argv.slice(2), process);
+  if ('help' in command) process.stdout.write(command.help);
+  else await execute(command);
+} catch (error) {
+  if (!(error instanceof InputError)) throw error;
+  complain(error.message);
+  process.exitCode = 2;
+}
+// Benchmarks may leave timers. On some systems, output is written asynchronously.
+process.stdout.write('', () => process.stderr.write('', () => process.exit()));

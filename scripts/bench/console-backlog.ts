@@ -39,7 +39,7 @@ async function countMs(client: TaskdClient, expected: number): Promise<number> {
 
 export function measureBacklog(args: BenchArguments): Promise<BenchResult> {
   const runs = args['backlog'] === true ? 1_000_000 : Number(args['backlog']);
-  const [seconds, rounds] = [Number(args['seconds'] ?? 6), Number(args['rounds'] ?? 5)];
+  const [seconds, rounds] = [Number(args['seconds']), Number(args['rounds'] ?? 5)];
   return withServer(async ({ client, servers, url, pid }) => {
     const tenth = Math.ceil(runs / 10);
     await fill(client, 0, tenth);

@@ -50,7 +50,7 @@ async function fill({ client, servers }: TemporaryServer, app: string, dead: num
 export function measureFailures(args: BenchArguments): Promise<BenchResult> {
   const shards = Math.min(Number(args['shards'] ?? defaultShards), defaultShards);
   const dead = Math.min(Number(args['dead'] ?? deadLettersMax), deadLettersMax);
-  const ended = Number(args['ended'] ?? 1_000_000);
+  const ended = Number(args['ended']);
   return withServer(async (server) => {
     const apps = await appsOfShards(server, shards);
     for (const app of apps) await fill(server, app, dead, Math.ceil(ended / shards));

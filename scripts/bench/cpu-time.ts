@@ -3,6 +3,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 /** Linux counts CPU time in hundredths of a second. */
 const usPerTick = 10_000;
 
+/** Returns `pids` on Linux. Other systems have no /proc, so the CPU time of other processes is not measured there. */
+export function measurablePids(...pids: number[]): number[] {
+  return process.platform === 'linux' ? pids : [];
+}
+
 function statOf(pid: string): { pid: number; parent: number; ticks: number }[] {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');

@@ -1,35 +1,41 @@
 /**
- * Consumer process of the fetch benchmark. Arguments: SERVER TOPICID SECONDS BYTESMAX. Reads the partition repeatedly
- * from start to end. Checks every CRC, but does not decode records. Reports the begin and the end of the measurement.
+ * Consumer process of the fetch benchmark. Arguments: TARGET SECONDS BYTESMAX [GIGABYTES RECORDBYTES], with a
+ * `TopicTarget` as JSON. With the last two, it fills the partition first. Reads the partition repeatedly from start to
+ * end. Checks every CRC, but does not decode records. Reports the begin and the end of the measurement.
  */
-import { silentLogger } from '../../src/base/logger.js';
 import { Fetcher } from '../../src/link/fetcher/fetcher.js';
-import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js';
-import { Connections } from '../../src/net/rpc/connections.js';
-import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { serverOf } from './encrypted-server.js';
+import { Producer } from '../../src/link/producer/producer.js';
+import { BatchClass } from '../../src/storage/batch/header.js';
+import { fillPartition } from './fetch-data.js';
+import { endWithParent } from './load-child.js';
+import { linkTo } from './topic-link.js';
 
-const [server, ...numbers] = process.argv.slice(2) as [string, ...string[]];
-const [topicId, seconds, bytesMax] = numbers.map(Number) as [number, number, number];
-const { address, credentials } = serverOf(server);
-const runtime = nodeRuntime(silentLogger);
-const connections = new Connections(runtime, { clientId: 'bench', kind: 'client', credentials });
-const topics = new TopicDirectory(runtime, connections, fixedBrokers(address));
-await topics.named('bench');
+endWithParent();
+const [seconds, bytesMax, gigabytes, size] = process.argv.slice(3).map(Number) as [number, number, number?, number?];
+const { runtime, callers, topics, topicId } = await linkTo(JSON.parse(process.argv[2]!), 1);
+if (gigabytes !== undefined) {
+  const producer = new Producer(runtime, callers, topics, { deliveryTimeoutMs: 30_000 });
+  await fillPartition(gigabytes, size!, (records) => producer.sendAll(topicId, 0, records, BatchClass.CLIENT));
+}
 let bytes = 0;
+
+/** Ends the process through an unhandled rejection: figures that include an outage would mislead. */
+const fail = (error: Error): void => void Promise.reject(error);
 
 function readAll(): void {
   const events = {
     batch: (_header: unknown, batch: Uint8Array) => {
       bytes += batch.length;
     },
+    trouble: fail,
+    lost: (_logStart: number, error: Error) => fail(error),
     caughtUp: () => {
       fetcher.close();
       readAll();
     },
   };
   const place = { topicId, partition: 0, offset: 0 };
-  const fetcher = new Fetcher(runtime, connections, topics, place, events, { bytesMax });
+  const fetcher = new Fetcher(runtime, callers, topics, place, events, { bytesMax });
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -42,4 +48,5 @@ process.send!({ began: true });
 await sleep(seconds * 1_000);
 const { user, system } = process.cpuUsage(cpu);
 const result = { bytes: bytes - before, seconds: (performance.now() - from) / 1e3, cpuSec: (user + system) / 1e6 };
+if (result.bytes === 0) throw new Error(`nothing was read within ${seconds} s: give more --seconds`);
 process.send!(result, () => process.exit(0));

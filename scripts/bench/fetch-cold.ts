@@ -1,7 +1,7 @@
 /**
  * `bench fetch --cold`: a producer writes 50,000 records/s of 100 bytes to one partition, first alone, then while a
- * consumer reads `--gb N` (10) from another partition that is not in the page cache, then alone again. The important
- * number is the producer's 99th percentile. Both phases without a consumer take `--seconds S` (5). The measurement
+ * consumer reads `--gb` from another partition that is not in the page cache, then alone again. The important
+ * number is the producer's 99th percentile. Both phases without a consumer take `--seconds`. The measurement
  * begins after the system has written back older dirty pages. `--zero-copy off` disables sendfile.
  */
 import { execFileSync } from 'node:child_process';

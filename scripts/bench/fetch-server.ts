@@ -14,7 +14,10 @@ import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { tryZeroCopy } from '../../src/runtime/node/zero-copy.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import { encryptedServer } from './encrypted-server.js';
+import { fillPartition } from './fetch-data.js';
+import { endWithParent } from './load-child.js';
 
+endWithParent();
 const [folder, gigabytes, recordBytes] = process.argv.slice(2) as [string, string, string];
 const copying = nodeRuntime(silentLogger);
 const identity = { nodeId: 'bench', incarnation: 1, roles: ['broker'], clusterId: '' };
@@ -54,12 +57,7 @@ const broker = await SingleBroker.start(copying, services, identity, () => addre
 });
 const topicId = await broker.ensureTopic('bench', 1);
 const log = broker.taskLog(topicId, 0);
-const size = Number(recordBytes);
-const records = Array.from({ length: Math.ceil((64 * 1024) / size) }, (_, i) => ({ value: Buffer.alloc(size, i) }));
-const callsAtOnce = 16;
-for (let bytes = 0; bytes < Number(gigabytes) * 1e9; bytes += callsAtOnce * records.length * size) {
-  await Promise.all(Array.from({ length: callsAtOnce }, () => log.append(records, BatchClass.CLIENT)));
-}
+await fillPartition(Number(gigabytes), Number(recordBytes), (records) => log.append(records, BatchClass.CLIENT));
 for (const server of servers) {
   const isEncrypted = server === encrypted.server;
   addresses.push(await server.listen(isEncrypted ? encrypted.address : { host: '127.0.0.1', port: 0 }));
@@ -78,5 +76,3 @@ process.on('message', (way) => {
   loop.reset();
   process.send!({ cpuSec: (user + system) / 1e6, zeroCopyBytes, copiedBytes, coldReads, loopP99ms });
 });
-process.on('SIGTERM', () => process.exit(0));
-process.on('disconnect', () => process.exit(0));

@@ -1,6 +1,6 @@
 /**
  * Measures the CPU time of three brokers whose partitions are idle, and how long a change of the leader takes with so
- * many partitions. Options: `--partitions N`, `--seconds S` (20).
+ * many partitions. Options: `--partitions N`, `--seconds`.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ const settleMs = 25_000;
 
 export async function idlePartitions(args: BenchArguments): Promise<BenchResult> {
   const partitions = Number(args['partitions']);
-  const seconds = Number(args['seconds'] ?? 20);
+  const seconds = Number(args['seconds']);
   const folder = await mkdtemp(join(tmpdir(), 'taskd-bench-'));
   const metrics = await withThreeBrokers(folder, [], async ({ ports, programs }) => {
     const client = new TaskdClient({ servers: ports.map((port) => `127.0.0.1:${port}`) });

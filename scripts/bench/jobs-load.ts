@@ -1,7 +1,7 @@
 /**
  * Load process of `npm run bench -- jobs` for taskd. It has one client and one worker, like the load processes of the
  * peers. A closed loop keeps `concurrency` runs outstanding, from submit to the end of the processor.
- *   jobs-load.js CLONE SERVER CONCURRENCY SECONDS LIGHT_SECONDS COMPUTE_MS [SERVER_PID]
+ *   jobs-load.js CLONE SERVER APP CONCURRENCY SECONDS LIGHT_SECONDS COMPUTE_MS [SERVER_PID]
  * With LIGHT_SECONDS 0, it measures starts whenever it gets a signal: see steady-starts.ts.
  * With COMPUTE_MS, each run computes for this long in a child process of the worker.
  * Prints one line of JSON: { runsPerSec, startP50ms, startP99ms, completed }. With SERVER_PID, also `cpuUsPerRun`.
@@ -9,18 +9,19 @@
 import { libraryOf } from './clone-library.js';
 import { sleep } from './closed-loop.js';
 import { treeCpuUs } from './cpu-time.js';
+import { endWithParent } from './load-child.js';
 import { PacedStarts } from './paced-starts.js';
 
-const [clone, server, ...numbers] = process.argv.slice(2);
+endWithParent();
+const [clone, server, app, ...numbers] = process.argv.slice(2) as [string, string, string, ...string[]];
 const [concurrency, seconds, lightSeconds, computeMs] = numbers.map(Number) as [number, number, number, number];
-const pids = numbers[4] === undefined || process.platform !== 'linux' ? [] : [Number(numbers[4]), process.pid];
-const { TaskdClient, Worker } = await libraryOf(clone!);
+const pids = numbers[4] === undefined ? [] : [Number(numbers[4]), process.pid];
+const { TaskdClient, Worker } = await libraryOf(clone);
 
-const app = 'bench';
 let onEnd: (args: { at?: number }) => void = () => {};
-const client = new TaskdClient({ servers: [server!] });
+const client = new TaskdClient({ servers: [server] });
 const worker = new Worker({
-  servers: [server!],
+  servers: [server],
   app,
   slots: concurrency,
   processors: {
@@ -45,17 +46,14 @@ async function saturated(): Promise<{ runsPerSec: number; cpuUsPerRun?: number; 
   let outstanding = 0;
   let completed = 0;
   let isOver = false;
-  let failure: unknown;
   let over: () => void = () => {};
   const drained = new Promise<void>((resolve) => {
     over = resolve;
   });
   const submit = (): void => {
     outstanding++;
-    client.runs.submit(app, work).catch((error: unknown) => {
-      failure = error;
-      over();
-    });
+    // A rejection ends the process.
+    void client.runs.submit(app, work);
   };
   onEnd = () => {
     completed++;
@@ -73,7 +71,6 @@ async function saturated(): Promise<{ runsPerSec: number; cpuUsPerRun?: number; 
   const cpu = pids.length > 0 && { cpuUsPerRun: (usedUs() - beforeUs) / (completed - before) };
   isOver = true;
   await drained;
-  if (failure !== undefined) throw failure;
   return { runsPerSec, ...cpu, completed };
 }
 

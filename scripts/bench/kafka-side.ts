@@ -19,8 +19,7 @@ export function kafkaSideOf(args: BenchArguments): KafkaSide | undefined {
   const nodes = value === true ? 3 : Number(value);
   const problem = Number.isInteger(nodes) && nodes >= 1 && nodes <= 9 ? kafkaProblem() : 'give 1 to 9 nodes';
   if (problem !== undefined) throw new Error(`--kafka: ${problem}`);
-  const warmUpSeconds = Number(args['warm-up'] ?? 100);
-  if (!(warmUpSeconds > 0)) throw new Error('--warm-up must be a number of seconds above 0');
+  const warmUpSeconds = Number(args['warm-up']);
   return { nodes, warmUpSeconds, durability: durabilityOf(nodes) };
 }
 

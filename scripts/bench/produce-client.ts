@@ -1,22 +1,21 @@
-/** Producer process of the produce benchmark. Arguments: PORT SERVER_PID SIZE BATCH INFLIGHT PARTITIONS SECONDS. */
-import { silentLogger } from '../../src/base/logger.js';
+/**
+ * Producer process of the produce benchmark. Arguments: TARGET SIZE BATCH INFLIGHT PARTITIONS SECONDS [SERVER_PID], with
+ * a `TopicTarget` as JSON.
+ */
 import { Producer } from '../../src/link/producer/producer.js';
-import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js';
-import { Connections } from '../../src/net/rpc/connections.js';
-import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
+import { endWithParent } from './load-child.js';
 import { produceLoad } from './produce-load.js';
+import { linkTo } from './topic-link.js';
 
-const numbers = process.argv.slice(2).map(Number) as [number, number, number, number, number, number, number];
-const [port, serverPid, size, batch, inFlight, partitions, seconds] = numbers;
-const runtime = nodeRuntime(silentLogger);
-const connections = new Connections(runtime, { clientId: 'bench', kind: 'client' });
-const topics = new TopicDirectory(runtime, connections, fixedBrokers({ host: '127.0.0.1', port }));
-const producer = new Producer(runtime, connections, topics);
-const { topicId } = await topics.create('bench', partitions, false);
+endWithParent();
+const numbers = process.argv.slice(3).map(Number) as [number, number, number, number, number, ...number[]];
+const [size, batch, inFlight, partitions, seconds, ...serverPids] = numbers;
+const { runtime, callers, topics, topicId } = await linkTo(JSON.parse(process.argv[2]!), partitions);
+const producer = new Producer(runtime, callers, topics, { deliveryTimeoutMs: 30_000 });
 const records = Array.from({ length: batch }, (_, i) => ({ value: Buffer.alloc(size, i) }));
 let next = 0;
-const figures = await produceLoad(inFlight, seconds, serverPid, () =>
+const figures = await produceLoad(inFlight, seconds, serverPids, () =>
   producer.sendAll(topicId, next++ % partitions, records, BatchClass.CLIENT),
 );
-process.send!(figures, () => process.exit(0));
+process.send!(figures);

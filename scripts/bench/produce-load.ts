@@ -23,7 +23,7 @@ const warmUp = { ms: 4_000, calls: 0 };
 export async function produceLoad(
   inFlight: number,
   seconds: number,
-  serverPid: number,
+  serverPid: number | readonly number[],
   call: () => Promise<unknown>,
 ): Promise<LoadFigures> {
   const loop = await closedLoop(inFlight, seconds, call, { warmUp, serverPid });

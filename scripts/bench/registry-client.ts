@@ -2,13 +2,18 @@
  * Load process of the registry benchmark for taskd: `registry-client.js load|watch PART PARTS SHAPE`, with the shape as
  * JSON. Each connection acts as a separate client. An instance counts as seen when it was decoded from its event.
  */
+
+import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
+import { parseServers } from '../../src/discovery/name-servers.js';
 import type { ClientStream, OwnConnection } from '../../src/net/rpc/caller.js';
 import { Connections } from '../../src/net/rpc/connections.js';
 import type { taskd } from '../../src/net/wire/generated/messages.js';
-import { beat, register } from '../../src/net/wire/methods.js';
+import { beat, deregister, register } from '../../src/net/wire/methods.js';
 import { parseAddress } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import { sleep } from './closed-loop.js';
+import { endWithParent } from './load-child.js';
 import { RegistryLoad } from './registry-load.js';
 import {
   connectionOf,
@@ -22,30 +27,44 @@ import {
 import { RegistryWatch } from './registry-watch.js';
 import { scan, watchRaw } from './watch-scan.js';
 
-const namespace = 'bench';
 const beatMs = 3_000;
 const [role, partText, partsText, shapeText] = process.argv.slice(2) as [string, string, string, string];
 const [part, parts] = [Number(partText), Number(partsText)];
 const shape = JSON.parse(shapeText) as RegistryShape;
+const namespace = shape.cluster?.namespace ?? 'bench';
+const credentials = shape.cluster && parseServers(shape.cluster.server).credentials;
 const runtime = nodeRuntime(silentLogger);
-const connections = new Connections(runtime, { clientId: `bench-${process.pid}`, kind: 'client' });
+const connections = new Connections(runtime, { clientId: `bench-${process.pid}`, kind: 'client', credentials });
+
+/** Ends the process through an unhandled rejection. */
+const fail = (text: string): void => void Promise.reject(new Error(text));
 
 async function dial(connection: number): Promise<OwnConnection> {
   const dialled = await connections.dial(parseAddress(serverOf(connection, shape))!, 10_000);
-  dialled.onClose((error) => {
-    console.error(`a connection of the load is over: ${error?.message}`);
-    process.exit(1);
-  });
+  dialled.onClose((error) => fail(`a connection to a name server has ended: ${error?.message}`));
   setInterval(() => void dialled.call(beat, {}).catch(() => {}), beatMs);
   return dialled;
 }
 
 async function load(): Promise<void> {
   const dialled: OwnConnection[] = [];
-  for (let i = 0; i < shape.connections; i++) if (i % parts === part) dialled[i] = await dial(i);
   const incarnation = Date.now();
   const counters = new Uint32Array(shape.instances);
+  let isLeaving = false;
+  const remove = (instance: number): Promise<unknown> =>
+    dialled[connectionOf(instance, shape)]!.call(deregister, {
+      namespace,
+      service: serviceOf(instance, shape),
+      instanceId: String(instance),
+      version: { incarnation, counter: ++counters[instance]! },
+    });
+  endWithParent(() => {
+    isLeaving = true;
+    return Promise.allSettled([...counters.keys()].filter((instance) => counters[instance]! > 0).map(remove));
+  });
+  for (let i = 0; i < shape.connections; i++) if (i % parts === part) dialled[i] = await dial(i);
   const put = ({ instance, number }: Turn): Promise<unknown> => {
+    if (isLeaving) return new Promise(() => {});
     const message: taskd.Instance.$Properties = {
       namespace,
       service: serviceOf(instance, shape),
@@ -54,13 +73,21 @@ async function load(): Promise<void> {
       metadata: metadataOf(number),
       version: { incarnation, counter: ++counters[instance]! },
     };
-    return dialled[connectionOf(instance, shape)]!.call(register, { instance: message });
+    const answer = dialled[connectionOf(instance, shape)]!.call(register, { instance: message });
+    if (number >= 0 || counters[instance] === 1) return answer;
+    // At full speed, a fast machine reaches the name server's limit on the writes of a connection.
+    return answer.catch(async (error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.QUOTA) || !error.retryAfterMs) throw error;
+      await sleep(error.retryAfterMs);
+      return put({ instance, number });
+    });
   };
   new RegistryLoad(shape, part, parts, put).serve();
 }
 
 async function watch(): Promise<void> {
-  const seen = new RegistryWatch(shape.instances, shape.watchers / parts);
+  endWithParent();
+  const seen = new RegistryWatch(shape.instances, Math.ceil((shape.watchers - part) / parts));
   for (let i = 0; i < shape.watchers; i++) {
     if (i % parts !== part) continue;
     const watcher = Math.floor(i / parts);
@@ -70,10 +97,7 @@ async function watch(): Promise<void> {
         stream.credit(1);
         scan(event, watcher, seen, sharedUs());
       },
-      end: (error) => {
-        console.error(`a watch is over: ${error?.message}`);
-        process.exit(1);
-      },
+      end: (error) => fail(`a watch has ended: ${error?.message}`),
     });
   }
   seen.serve();

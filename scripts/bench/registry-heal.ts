@@ -2,6 +2,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { NameServers } from '../support/name-servers.js';
 import { sleep } from './closed-loop.js';
+import { interruptible } from './interruption.js';
 import { RegistryProcesses } from './registry-measure.js';
 import { type RegistryShape, sharedUs } from './registry-shape.js';
 
@@ -25,9 +26,9 @@ export async function healTimes(shape: Omit<RegistryShape, 'servers'>, cuts: rea
       await processes.begin(perSec);
       const times: number[] = [];
       for (const [round, seconds] of cuts.entries()) {
-        await sleep(restMs);
+        await interruptible(sleep(restMs));
         names.cut(round % 3, true);
-        await sleep(seconds * 1_000);
+        await interruptible(sleep(seconds * 1_000));
         const expected = (await processes.load<[instance: number, number: number][]>('mark')).flat();
         const healedUs = sharedUs();
         names.cut(round % 3, false);
@@ -37,7 +38,7 @@ export async function healTimes(shape: Omit<RegistryShape, 'servers'>, cuts: rea
       await processes.end();
       return times;
     } finally {
-      processes.stop();
+      await processes.stop();
     }
   } finally {
     await names.close();

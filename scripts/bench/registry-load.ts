@@ -50,16 +50,8 @@ export class RegistryLoad {
   /** Executes the parent's commands until the process ends. */
   serve(): void {
     process.on('message', (command: Command) => {
-      this.#do(command).then(
-        (answer) => process.send!(answer),
-        (error) => {
-          console.error(error);
-          process.exit(1);
-        },
-      );
+      void this.#do(command).then((answer) => process.send!(answer));
     });
-    process.on('disconnect', () => process.exit(0));
-    process.on('SIGTERM', () => process.exit(0));
     process.send!({});
   }
 

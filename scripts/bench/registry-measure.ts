@@ -1,6 +1,8 @@
 /** The two phases of the registry benchmark, for any registry: at full speed, then on a schedule. */
 import { cpuUs, sleep } from './closed-loop.js';
+import { measurablePids } from './cpu-time.js';
 import { Histogram } from './histogram.js';
+import { interruptible } from './interruption.js';
 import { LoadProcess } from './load-process.js';
 import type { TimetableEnd } from './registry-load.js';
 import { type RegistryShape, sharedUs } from './registry-shape.js';
@@ -19,8 +21,8 @@ export interface RegistryFigures {
   /** Time from when a registration was due until the last watcher saw it. */
   readonly visibleP50ms: number;
   readonly visibleP99ms: number;
-  /** CPU time of all servers per scheduled registration, including the events to watchers. */
-  readonly serverCpuUs: number;
+  /** CPU time of all servers per scheduled registration, including the events to watchers. Absent if unknown. */
+  readonly serverCpuUs?: number;
 }
 
 /** The processes that register and watch. `script` is started with the arguments `load|watch PART PARTS SHAPE`. */
@@ -46,7 +48,7 @@ export class RegistryProcesses {
       await Promise.all([...processes.loads, ...processes.watches].map((each) => each.message()));
       await processes.load('fill');
     } catch (error) {
-      processes.stop();
+      await processes.stop();
       throw error;
     }
     return processes;
@@ -77,8 +79,8 @@ export class RegistryProcesses {
     return ends.reduce((sum, { sent }) => sum + sent, 0);
   }
 
-  stop(): void {
-    for (const each of [...this.loads, ...this.watches]) each.stop();
+  async stop(): Promise<void> {
+    await Promise.all([...this.loads, ...this.watches].map((each) => each.close()));
   }
 }
 
@@ -91,15 +93,16 @@ export async function measure(
 ): Promise<RegistryFigures> {
   const saturated = await processes.load<{ perSec: number }>({ saturate: seconds, inFlight: inFlightEach });
   const registrationsPerSec = saturated.reduce((sum, { perSec }) => sum + perSec, 0);
-  await sleep(settleMs);
+  await interruptible(sleep(settleMs));
   const ratePerSec = rateOf(registrationsPerSec);
   const count = Math.floor(seconds * ratePerSec);
   await processes.watch({ count });
-  const cpu = (): number => serverPids.reduce((sum, pid) => sum + cpuUs(pid), 0);
+  const pids = measurablePids(...serverPids);
+  const cpu = (): number => pids.reduce((sum, pid) => sum + cpuUs(pid), 0);
   const cpuBefore = cpu();
   const beginUs = await processes.begin(ratePerSec);
   const endUs = beginUs + (count * 1e6) / ratePerSec;
-  await sleep((endUs - sharedUs()) / 1e3 + 50);
+  await interruptible(sleep((endUs - sharedUs()) / 1e3 + 50));
   const sent = await processes.end();
   const sightings = await processes.watch<Sightings>('stop');
   const serverCpuUs = (cpu() - cpuBefore) / sent;
@@ -111,5 +114,5 @@ export async function measure(
     latencies.record(seenUs - (beginUs + (number * 1e6) / ratePerSec));
   }
   const visible = { visibleP50ms: latencies.percentile(50) / 1e3, visibleP99ms: latencies.percentile(99) / 1e3 };
-  return { registrationsPerSec, ratePerSec, ...visible, serverCpuUs };
+  return { registrationsPerSec, ratePerSec, ...visible, ...(pids.length > 0 && { serverCpuUs }) };
 }

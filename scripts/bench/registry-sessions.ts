@@ -3,6 +3,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { NameServers } from '../support/name-servers.js';
 import { sleep } from './closed-loop.js';
+import { measurablePids } from './cpu-time.js';
+import { interruptible } from './interruption.js';
 import { LoadProcess } from './load-process.js';
 
 const loadParts = 2;
@@ -12,9 +14,10 @@ const holdMs = 20_000;
 export interface SessionFigures {
   /** Sessions open at one server at the end. */
   readonly sessions: number;
-  readonly residentMb: number;
+  /** Memory is measured only on Linux. */
+  readonly residentMb?: number;
   /** Growth of the server's resident memory per session. Each session has one connection and one instance. */
-  readonly bytesPerSession: number;
+  readonly bytesPerSession?: number;
   readonly openPerSec: number;
 }
 
@@ -23,7 +26,8 @@ export async function holdSessions(count: number): Promise<SessionFigures> {
   const names = await NameServers.start(3);
   const loads: LoadProcess[] = [];
   try {
-    const before = residentBytes(names.pid(0));
+    const pids = measurablePids(names.pid(0));
+    const [before] = pids.map(residentBytes);
     // The name servers register themselves as instances, too.
     const own = await names.nodes(0);
     const from = performance.now();
@@ -34,8 +38,8 @@ export async function holdSessions(count: number): Promise<SessionFigures> {
     }
     await Promise.all(loads.map((load) => load.message()));
     const openPerSec = (count * 1_000) / (performance.now() - from);
-    await sleep(holdMs);
-    const residentMb = residentBytes(names.pid(0)) / 1e6;
+    await interruptible(sleep(holdMs));
+    const [after] = pids.map(residentBytes);
     const nodes = await names.nodes(0);
     const sessions = nodes.sessions - own.sessions;
     const instances = nodes.instances - own.instances;
@@ -46,7 +50,8 @@ export async function holdSessions(count: number): Promise<SessionFigures> {
         `expected ${count} sessions, but ${held} are open; the name server has ${sessions} sessions and ${instances} instances`,
       );
     }
-    return { sessions, residentMb, bytesPerSession: (residentMb * 1e6 - before) / count, openPerSec };
+    const memory = after !== undefined && { residentMb: after / 1e6, bytesPerSession: (after - before!) / count };
+    return { sessions, ...memory, openPerSec };
   } finally {
     for (const load of loads) load.stop();
     await names.close();

@@ -2,6 +2,8 @@
 export interface RegistryShape {
   /** Addresses of the servers, as `host:port`. */
   readonly servers: readonly string[];
+  /** For a running cluster: the value of `--server`, and the load's own namespace. */
+  readonly cluster?: { readonly server: string; readonly namespace: string };
   /** Number of connections that register instances. They are spread evenly over the servers. */
   readonly connections: number;
   /** Each instance is registered once at first, and later repeatedly with higher versions. */
@@ -27,7 +29,7 @@ export function serverOf(connection: number, { servers }: RegistryShape): string
 }
 
 export function serviceOf(instance: number, { services }: RegistryShape): string {
-  return `service-${instance % services}`;
+  return `bench-${instance % services}`;
 }
 
 /** The metadata of an instance. */

@@ -62,8 +62,6 @@ export class RegistryWatch {
   /** Executes the parent's commands until the process ends. */
   serve(): void {
     process.on('message', (command: Command) => void this.#do(command).then((answer) => process.send!(answer)));
-    process.on('disconnect', () => process.exit(0));
-    process.on('SIGTERM', () => process.exit(0));
     process.send!({});
   }
 

@@ -1,14 +1,23 @@
 /** Repeats benchmarks. A round measures each side once, so the sides take turns and meet the same machine. */
-import { execFile } from 'node:child_process';
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { text } from 'node:stream/consumers';
 import { root } from '../support/programs.js';
 import type { BenchResult } from './bench.js';
+import { interruption } from './interruption.js';
 
 /** Runs a benchmark in its own process, because it may leave timers and change the environment. */
 export async function inOwnProcess(argv: readonly string[], timeout = 0): Promise<BenchResult> {
   const script = join(root, 'build', 'scripts', 'bench', 'bench.js');
-  const { stdout } = await promisify(execFile)(process.execPath, [script, ...argv, '--json'], { timeout });
+  interruption.throwIfAborted();
+  const child = fork(script, [...argv, '--json'], { timeout, stdio: ['ignore', 'pipe', 'inherit', 'ipc'] });
+  // On Windows, a signal would give the child no time to clean up.
+  const interrupt = (): void => void (child.connected && child.disconnect());
+  interruption.addEventListener('abort', interrupt);
+  const [stdout, [code, signal]] = await Promise.all([text(child.stdout!), once(child, 'exit')]);
+  interruption.removeEventListener('abort', interrupt);
+  if (code !== 0) throw new Error(`a round of ${argv[0]} ended with ${signal ?? `code ${code}`}`);
   return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as BenchResult;
 }
 

@@ -3,23 +3,22 @@ import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { root } from '../support/programs.js';
 import type { BenchArguments } from './bench.js';
+import { interruption } from './interruption.js';
 
 /** Restate looks for a new release at each start, so it gets a network that has only loopback. */
 const onlyLoopback = ['unshare', '--net', '--map-root-user', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
 
 /** Returns the names in `--peer`, and installs the peers' packages if there are any. */
-export function peersOf(args: BenchArguments, known: readonly string[]): string[] {
+export function peersOf(args: BenchArguments): string[] {
   if (args['peer'] === undefined) return [];
   const peers = String(args['peer']).split(',');
-  const unknown = peers.find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new Error(`--peer takes ${known.join(', ')}, not ${unknown}`);
   spawnSync(process.execPath, [join(root, 'scripts', 'peers', 'ensure-peers.cjs')], { stdio: 'inherit' });
   return peers;
 }
 
 /** Resolves with the message of the process, once it has ended. */
 export function measureSide<T extends object>(name: string, [command, ...argv]: readonly string[]): Promise<T> {
-  const child = spawn(command!, argv, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+  const child = spawn(command!, argv, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'], signal: interruption });
   return new Promise((resolve, reject) => {
     let answer: T | { unavailable: string } = { unavailable: 'it has ended without figures' };
     child.once('message', (message) => (answer = message as typeof answer));

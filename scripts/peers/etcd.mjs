@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path';
 import * as grpc from '@grpc/grpc-js';
+import { endWithParent } from '../../build/scripts/bench/load-child.js';
 import { RegistryLoad } from '../../build/scripts/bench/registry-load.js';
 import { connectionOf, metadataOf, serverOf, serviceOf, sharedUs } from '../../build/scripts/bench/registry-shape.js';
 import { RegistryWatch } from '../../build/scripts/bench/registry-watch.js';
@@ -216,5 +217,9 @@ function fields(reader, end, take) {
 }
 
 const [role, part, parts, shape] = process.argv.slice(2);
-if (role === 'server') await serve();
-else await (role === 'load' ? load : watch)(Number(part), Number(parts), JSON.parse(shape));
+if (role === 'server') {
+  await serve();
+} else {
+  endWithParent();
+  await (role === 'load' ? load : watch)(Number(part), Number(parts), JSON.parse(shape));
+}

@@ -1,0 +1,142 @@
+/** For `--server`: checks a user's cluster, gives a load its own app, topic or namespace there, and removes it. */
+import { randomBytes } from 'node:crypto';
+import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { TaskdClient, type TopicOptions } from '../../src/client/client.js';
+import { brokerService, nameServerService, schedulerService } from '../../src/discovery/instance.js';
+import { parseServers } from '../../src/discovery/name-servers.js';
+import { formatAddress } from '../../src/runtime/net.js';
+import { sleep } from './closed-loop.js';
+import { failBenchmark, interruptible } from './interruption.js';
+
+const services = { nameserver: nameServerService, broker: brokerService, scheduler: schedulerService };
+type Role = keyof typeof services;
+type Load<T> = (name: string) => Promise<T>;
+
+/** A role that was just started has this long to register. */
+const roleWaitMs = 5_000;
+const callMsMax = 15_000;
+const checkEveryMs = 2_000;
+/** If the benchmark is killed, the records of its topic expire after this time. */
+const retentionMs = 24 * 3_600_000;
+
+/** The name servers in `server`, without its token. */
+export const addressesOf = (server: string): string[] => parseServers(server).servers.map(formatAddress);
+
+const tell = (text: string): void => void process.stderr.write(`bench: ${text}\n`);
+
+function unlessAbsent(error: unknown): void {
+  if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+}
+
+export function withOwnApp<T>(server: string, load: Load<T>): Promise<T> {
+  return withCluster(server, 'scheduler', async ({ apps }, app) => {
+    // The app doesn't exist yet. This only checks that the token will be allowed to remove it.
+    await interruptible(apps.remove(app).catch(unlessAbsent)).catch(naming("--manage 'bench-*' --work 'bench-*'"));
+    tell(`using the app ${app}`);
+    try {
+      return await whileAnswering(load(app), () => apps.stats(app).catch(unlessAbsent));
+    } finally {
+      // Two steps, because a cluster that is compatible with an old release can't erase.
+      if (await removed(`the app ${app}`, apps.remove(app), `apps rm ${app} --erase --yes`)) {
+        await apps.remove(app, { erase: true }).catch((error: Error) => {
+          tell(`the runs of ${app} stay in the history until they expire: ${error.message}`);
+        });
+      }
+    }
+  });
+}
+
+export function withOwnTopic<T>(server: string, options: TopicOptions, load: Load<T>): Promise<T> {
+  return withCluster(server, 'broker', async ({ topics }, topic) => {
+    const remove = (): Promise<boolean> => removed(`the topic ${topic}`, topics.remove(topic), `topics rm ${topic}`);
+    await topics.create(topic, { retentionMs, ...options }).catch(async (error: unknown) => {
+      if (isTaskdError(error, ErrorCode.OUTCOME_UNKNOWN)) await remove();
+      naming('--admin')(error);
+    });
+    tell(`using the topic ${topic}`);
+    try {
+      return await whileAnswering(load(topic), () => topics.describe(topic));
+    } finally {
+      await remove();
+    }
+  });
+}
+
+/** The load deregisters its instances itself, because they belong to its connections. */
+export function withOwnNamespace<T>(server: string, load: Load<T>): Promise<T> {
+  return withCluster(server, 'nameserver', (client, namespace) => {
+    tell(`using the namespace ${namespace}`);
+    return whileAnswering(load(namespace), () => client.nodes());
+  });
+}
+
+async function withCluster<T>(
+  server: string,
+  role: Role,
+  work: (client: TaskdClient, name: string) => Promise<T>,
+): Promise<T> {
+  const name = `bench-${randomBytes(6).toString('hex')}`;
+  const client = new TaskdClient({
+    servers: server,
+    clientId: name,
+    logger: silentLogger,
+    deliveryTimeoutMs: callMsMax,
+  });
+  try {
+    await interruptible(awaitRole(client, role)).catch((error: Error) => {
+      throw new Error(`can't use the cluster at ${addressesOf(server).join()}: ${error.message}`);
+    });
+    return await work(client, name);
+  } finally {
+    await client.close();
+  }
+}
+
+async function awaitRole(client: TaskdClient, role: Role): Promise<void> {
+  for (const endMs = performance.now() + roleWaitMs; ; await sleep(200)) {
+    const nodes = await client.nodes();
+    const has = (each: Role): boolean => nodes.some(({ service }) => service === services[each]);
+    if (has(role)) return;
+    if (performance.now() < endMs) continue;
+    const missing = role === 'scheduler' && !has('broker') ? ['broker', role] : [role];
+    throw new Error(`it has no ${missing.join(' and no ')}: start taskd --role=${missing.join()}`);
+  }
+}
+
+/** Rethrows an error. A refusal names only this run's random name, so this adds the rights that every run needs. */
+function naming(rights: string): (error: unknown) => never {
+  return (error) => {
+    if (!isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
+    throw new Error(`${error.message}\nTo issue a token for this load: taskctl tokens add bench ${rights}`);
+  };
+}
+
+/** Workers and consumers wait for a lost cluster without a limit. So this fails the load when `check` fails. */
+async function whileAnswering<T>(load: Promise<T>, check: () => Promise<unknown>): Promise<T> {
+  let isOver = false;
+  const keepChecking = async (): Promise<void> => {
+    for (await sleep(checkEveryMs); !isOver; await sleep(checkEveryMs)) await check();
+  };
+  keepChecking().catch((error: Error) => {
+    if (!isOver) failBenchmark(new Error(`the cluster failed during the load: ${error.message}`));
+  });
+  try {
+    return await load;
+  } finally {
+    isOver = true;
+  }
+}
+
+/** True if something was removed. A failure only sets the exit code, so that it hides no figures and no earlier error. */
+async function removed(what: string, removal: Promise<void>, command: string): Promise<boolean> {
+  try {
+    await removal;
+    return true;
+  } catch (error) {
+    if (isTaskdError(error, ErrorCode.NOT_FOUND)) return false;
+    tell(`${what} was not removed: ${(error as Error).message}\nTo remove it: taskctl ${command}`);
+    process.exitCode ??= 1;
+    return false;
+  }
+}
