@@ -22,6 +22,7 @@ export interface LoopOptions {
 }
 
 const warmUpMsMax = 15_000;
+const overtimeSeconds = 30;
 /** Linux counts CPU time in hundredths of a second. */
 const ticksPerSec = 100;
 
@@ -55,7 +56,7 @@ export async function closedLoop(
   isCounting = true;
   calls = 0;
   const from = performance.now();
-  await sleep(seconds * 1_000);
+  await measuredPhase(seconds, () => calls > 0);
   isCounting = false;
   const callsPerSec = (calls * 1_000) / (performance.now() - from);
   const used = process.cpuUsage(cpu);
@@ -63,7 +64,6 @@ export async function closedLoop(
   const ofServers = readServersUs().map((us, i) => (us - beforeUs[i]!) / Math.max(1, calls));
   isOver = true;
   await Promise.all(loops);
-  if (callsPerSec === 0) throw new Error(`no call ended within ${seconds} s: give more --seconds`);
   return {
     callsPerSec,
     p50us: latencies.percentile(50),
@@ -72,6 +72,17 @@ export async function closedLoop(
     serverCpuUsPerCall: ofServers.reduce((sum, us) => sum + us, 0),
     busiestCpuUsPerCall: Math.max(0, ...ofServers),
   };
+}
+
+/** Waits for `seconds`. On a slow system, it then waits for the first result, since no rate can be computed without one. */
+export async function measuredPhase(seconds: number, hasResult: () => boolean): Promise<void> {
+  await sleep(seconds * 1_000);
+  for (const endMs = performance.now() + overtimeSeconds * 1_000; !hasResult(); await sleep(10)) {
+    if (performance.now() < endMs) continue;
+    throw new Error(
+      `no call ended within ${seconds + overtimeSeconds} s: check the server's log, or give more --seconds`,
+    );
+  }
 }
 
 /** CPU time used by another process, with all its threads, in microseconds. */

@@ -6,6 +6,7 @@
 import { Fetcher } from '../../src/link/fetcher/fetcher.js';
 import { Producer } from '../../src/link/producer/producer.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
+import { measuredPhase, sleep } from './closed-loop.js';
 import { fillPartition } from './fetch-data.js';
 import { endWithParent } from './load-child.js';
 import { linkTo } from './topic-link.js';
@@ -38,15 +39,13 @@ function readAll(): void {
   const fetcher = new Fetcher(runtime, callers, topics, place, events, { bytesMax });
 }
 
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 readAll();
 await sleep(1_000);
 const before = bytes;
 const cpu = process.cpuUsage();
 const from = performance.now();
 process.send!({ began: true });
-await sleep(seconds * 1_000);
+await measuredPhase(seconds, () => bytes > before);
 const { user, system } = process.cpuUsage(cpu);
 const result = { bytes: bytes - before, seconds: (performance.now() - from) / 1e3, cpuSec: (user + system) / 1e6 };
-if (result.bytes === 0) throw new Error(`nothing was read within ${seconds} s: give more --seconds`);
 process.send!(result, () => process.exit(0));

@@ -7,7 +7,7 @@
  * Prints one line of JSON: { runsPerSec, startP50ms, startP99ms, completed }. With SERVER_PID, also `cpuUsPerRun`.
  */
 import { libraryOf } from './clone-library.js';
-import { sleep } from './closed-loop.js';
+import { measuredPhase, sleep } from './closed-loop.js';
 import { treeCpuUs } from './cpu-time.js';
 import { endWithParent } from './load-child.js';
 import { PacedStarts } from './paced-starts.js';
@@ -66,7 +66,7 @@ async function saturated(): Promise<{ runsPerSec: number; cpuUsPerRun?: number; 
   const beforeUs = usedUs();
   const from = performance.now();
   const before = completed;
-  await sleep(seconds * 1_000);
+  await measuredPhase(seconds, () => completed > before);
   const runsPerSec = ((completed - before) * 1_000) / (performance.now() - from);
   const cpu = pids.length > 0 && { cpuUsPerRun: (usedUs() - beforeUs) / (completed - before) };
   isOver = true;

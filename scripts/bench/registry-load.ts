@@ -7,7 +7,7 @@
  *   stop                         answers { sent, errors, error } after all registrations were answered
  *   mark                         answers the last acknowledged number of each of its instances
  */
-import { sleep } from './closed-loop.js';
+import { measuredPhase, sleep } from './closed-loop.js';
 import { type RegistryShape, sharedUs, type Turn } from './registry-shape.js';
 
 export interface Timetable {
@@ -89,7 +89,7 @@ export class RegistryLoad {
     await sleep(1_000);
     count = 0;
     const fromUs = sharedUs();
-    await sleep(seconds * 1_000);
+    await measuredPhase(seconds, () => count > 0);
     const perSec = (count * 1e6) / (sharedUs() - fromUs);
     isOver = true;
     await Promise.all(lanes);

@@ -1,6 +1,6 @@
 /** For `--server`: checks a user's cluster, gives a load its own app, topic or namespace there, and removes it. */
 import { randomBytes } from 'node:crypto';
-import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient, type TopicOptions } from '../../src/client/client.js';
 import { brokerService, nameServerService, schedulerService } from '../../src/discovery/instance.js';
@@ -13,7 +13,7 @@ const services = { nameserver: nameServerService, broker: brokerService, schedul
 type Role = keyof typeof services;
 type Load<T> = (name: string) => Promise<T>;
 
-/** A role that was just started has this long to register. */
+/** A server that is busy or was just started has this long to answer and to register. */
 const roleWaitMs = 5_000;
 const callMsMax = 15_000;
 const checkEveryMs = 2_000;
@@ -85,7 +85,8 @@ async function withCluster<T>(
   });
   try {
     await interruptible(awaitRole(client, role)).catch((error: Error) => {
-      throw new Error(`can't use the cluster at ${addressesOf(server).join()}: ${error.message}`);
+      const remedy = mayRepeat(error) ? '\nStart taskd there, or give --server the address of a name server.' : '';
+      throw new Error(`can't use the cluster at ${addressesOf(server).join()}: ${error.message}${remedy}`);
     });
     return await work(client, name);
   } finally {
@@ -95,10 +96,14 @@ async function withCluster<T>(
 
 async function awaitRole(client: TaskdClient, role: Role): Promise<void> {
   for (const endMs = performance.now() + roleWaitMs; ; await sleep(200)) {
-    const nodes = await client.nodes();
+    const isLastTry = performance.now() > endMs;
+    const nodes = await client.nodes().catch((error: unknown) => {
+      if (isLastTry || !mayRepeat(error)) throw error;
+      return [];
+    });
     const has = (each: Role): boolean => nodes.some(({ service }) => service === services[each]);
     if (has(role)) return;
-    if (performance.now() < endMs) continue;
+    if (!isLastTry) continue;
     const missing = role === 'scheduler' && !has('broker') ? ['broker', role] : [role];
     throw new Error(`it has no ${missing.join(' and no ')}: start taskd --role=${missing.join()}`);
   }
@@ -112,11 +117,18 @@ function naming(rights: string): (error: unknown) => never {
   };
 }
 
-/** Workers and consumers wait for a lost cluster without a limit. So this fails the load when `check` fails. */
+/** Workers and consumers wait for a lost cluster without a limit. So this fails the load if `check` keeps failing. */
 async function whileAnswering<T>(load: Promise<T>, check: () => Promise<unknown>): Promise<T> {
   let isOver = false;
   const keepChecking = async (): Promise<void> => {
-    for (await sleep(checkEveryMs); !isOver; await sleep(checkEveryMs)) await check();
+    for (let answeredMs = performance.now(); !isOver; await sleep(checkEveryMs)) {
+      try {
+        await check();
+        answeredMs = performance.now();
+      } catch (error) {
+        if (performance.now() - answeredMs > callMsMax) throw error;
+      }
+    }
   };
   keepChecking().catch((error: Error) => {
     if (!isOver) failBenchmark(new Error(`the cluster failed during the load: ${error.message}`));

@@ -50,7 +50,7 @@ async function serve(t: Test, ...argv: string[]): Promise<Taskd> {
   return server;
 }
 
-/** Gives the cluster a user's app and topic named `bench`. Returns a function that lists what the cluster holds. */
+/** Gives the cluster a user's app and topic named `bench`. `contents` lists what the cluster holds. */
 async function withUserData(t: Test, server: string) {
   const client = new TaskdClient({ servers: server, logger: silentLogger });
   const { servers, credentials } = parseServers(server);
@@ -96,7 +96,13 @@ t.test('with TLS, each load works with the documented rights, and makes nothing 
   };
   const weak = await issue('weak --submit * --work * --produce * --consume *');
   const runs = await issue('runs --manage bench-* --work bench-*');
-  const tokens = { jobs: runs, steps: runs, produce: admin, fetch: admin, registry: await issue('r --register bench-*') };
+  const tokens = {
+    jobs: runs,
+    steps: runs,
+    produce: admin,
+    fetch: admin,
+    registry: await issue('r --register bench-*'),
+  };
   const { contents } = await withUserData(t, admin);
   const before = await contents();
   for (const name of names) {
@@ -132,7 +138,9 @@ t.test('an interrupted load removes what it made', async (t) => {
 
 t.test('a load whose cluster dies fails, and says what is left', async (t) => {
   const server = await serve(t, 'standalone', '--data', newFolder());
-  const programs = (['jobs', 'fetch'] as const).map((name) => bench(t, name, `--seconds 300 --server ${server.listen}`));
+  const programs = (['jobs', 'fetch'] as const).map((name) =>
+    bench(t, name, `--seconds 300 --server ${server.listen}`),
+  );
   await Promise.all(programs.map(nameIn));
   await server.program.stop('SIGKILL');
   for (const program of programs) await expectEnd(t, program, 1, /To remove it: taskctl \w+ rm bench-/);
@@ -146,6 +154,10 @@ t.test('on a system without /proc, each load measures its own servers, and leave
     const program = bench(t, name, `--seconds 1 ${name === 'registry' ? '--sessions 0 --cuts 0' : ''}`, environment);
     await expectEnd(t, program, 0, loads[name].figure);
     t.notMatch(program.lastLines.join('\n'), /NaN|serverCpu|cpuUsPerRun/);
-    t.same(readdirSync(TMPDIR).filter((file) => file.startsWith('taskd-')), [], name);
+    t.same(
+      readdirSync(TMPDIR).filter((file) => file.startsWith('taskd-')),
+      [],
+      name,
+    );
   }
 });

@@ -45,7 +45,11 @@ t.test('a flag without an effect gets a warning, and does not reach the benchmar
     ['console --jobs 10 --rounds 3', 'rounds', /with --jobs/],
   ] as const) {
     const { given, warnings } = read(line);
-    t.match(warnings.find((warning) => warning.startsWith(`--${flag} `)), why, line);
+    t.match(
+      warnings.find((warning) => warning.startsWith(`--${flag} `)),
+      why,
+      line,
+    );
     t.notOk(flag in given, line);
   }
   t.match(read('jobs --seconds 1 --seconds 2'), { given: { seconds: '2' }, warnings: [/more than once/] });
