@@ -5,14 +5,16 @@
  * second each, and all of them meet the same conditions.
  */
 import type { Program } from '../support/programs.js';
-import { percentile } from './steady-load.js';
 import { interruptible } from './interruption.js';
+import { percentile } from './steady-load.js';
 
 /** Long enough for Node.js to compile the code that runs at this rate. */
 const warmUpSeconds = 60;
 
 const timesOf = (load: Program): Promise<number[]> =>
-  interruptible(load.waitFor('it printed its times', (line) => (line.startsWith('[') ? (JSON.parse(line) as number[]) : undefined)));
+  interruptible(
+    load.waitFor('it printed its times', (line) => (line.startsWith('[') ? (JSON.parse(line) as number[]) : undefined)),
+  );
 
 function oneSecond(load: Program): Promise<number[]> {
   load.process.kill('SIGUSR2');

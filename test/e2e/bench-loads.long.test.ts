@@ -91,7 +91,8 @@ t.test('with TLS, each load works with the documented rights, and makes nothing 
   await serve(t, 'standalone', '--security', 'on', '--data', data);
   const admin = adminOf(data);
   const issue = async (line: string): Promise<string> => {
-    const { out } = await runProgram('taskctl', ['tokens', 'add', ...line.split(' '), '--server', admin]);
+    const { code, out, err } = await runProgram('taskctl', ['tokens', 'add', ...line.split(' '), '--server', admin]);
+    if (code !== 0) throw new Error(err);
     return /taskd:\/\/[^\s'"]+/.exec(out)![0];
   };
   const weak = await issue('weak --submit * --work * --produce * --consume *');
