@@ -123,20 +123,22 @@ function adminUrl({ adminListen, needsTokens }: HostConfig): string {
 }
 
 function printInvitation({ clients, nodes, http }: Invitation): void {
+  // On Windows, the lines are for PowerShell.
+  const setVariable = process.platform === 'win32' ? '$env:' : 'export ';
   const lines = [
     'taskd: clients and workers on other machines connect with this line. Keep it secret.',
-    `  export TASKD_SERVER='${clients}'`,
+    `  ${setVariable}TASKD_SERVER='${clients}'`,
   ];
   if (nodes !== undefined) {
     lines.push(
       'taskd: brokers, schedulers and name servers on other machines join with this line. Keep it secret.',
-      `  export TASKD_JOIN='${nodes}'`,
+      `  ${setVariable}TASKD_JOIN='${nodes}'`,
     );
   }
   if (http !== undefined) {
     lines.push(
       'taskd: HTTP clients and workers connect with this line. Keep it secret.',
-      `  export TASKD_HTTP='${http}'`,
+      `  ${setVariable}TASKD_HTTP='${http}'`,
     );
   }
   process.stdout.write(`${lines.join('\n')}\n`);
