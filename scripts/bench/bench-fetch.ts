@@ -76,7 +76,7 @@ function onCluster(cluster: string, settings: readonly number[]): Promise<Record
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const seconds = Number(args['seconds']);
   const isCold = args['cold'] === true;
-  const gigabytes = Number(args['gb'] ?? (isCold ? 10 : 0.5));
+  const gigabytes = Number(args['gb'] ?? (isCold ? 10 : args['server'] === undefined ? 0.5 : 0.1));
   const size = Number(args['size']);
   const bytesMax = Number(args['bytes']);
   const { server: cluster } = args;

@@ -8,6 +8,7 @@ import { parseServers } from '../../src/discovery/name-servers.js';
 import { formatAddress } from '../../src/runtime/net.js';
 import { sleep } from './closed-loop.js';
 import { failBenchmark, interruptible } from './interruption.js';
+import { retentionMsMin } from '../../src/base/topic-config.js';
 
 const services = { nameserver: nameServerService, broker: brokerService, scheduler: schedulerService };
 type Role = keyof typeof services;
@@ -16,6 +17,8 @@ type Load<T> = (name: string) => Promise<T>;
 /** A server that is busy or was just started has this long to answer and to register. */
 const roleWaitMs = 5_000;
 const callMsMax = 15_000;
+/** A broker deletes expired records every 10 s. */
+const expiryMsMax = 25_000;
 const checkEveryMs = 2_000;
 /** If the benchmark is killed, the records of its topic expire after this time. */
 const retentionMs = 24 * 3_600_000;
@@ -58,9 +61,19 @@ export function withOwnTopic<T>(server: string, options: TopicOptions, load: Loa
     try {
       return await whileAnswering(load(topic), () => topics.describe(topic));
     } finally {
+      // If this fails, the broker empties its trash within a day.
+      await expire(topics, topic).catch(() => {});
       await remove();
     }
   });
+}
+
+/** Frees a topic's disk space. A removal alone would keep its files for a day, in case it was a mistake. */
+async function expire(topics: TaskdClient['topics'], topic: string): Promise<void> {
+  const isEmpty = async (): Promise<boolean> => (await topics.describe(topic)).states.every(({ logStart, logEnd }) => logStart === logEnd);
+  await topics.alter(topic, { retentionMs: retentionMsMin });
+  tell(`waiting until the records of ${topic} have expired`);
+  for (const endMs = performance.now() + expiryMsMax; performance.now() < endMs && !(await isEmpty()); ) await sleep(200);
 }
 
 /** The load deregisters its instances itself, because they belong to its connections. */

@@ -58,7 +58,7 @@ export interface ServerOptions {
   readonly alarms?: string | undefined;
   /** The path of a YAML file with instances that the name server lists without a registration. */
   readonly staticInstances?: string | undefined;
-  /** The paths of modules that add strategies for choosing a run's worker. They run on the server's thread. */
+  /** The paths, without commas, of modules that add strategies for choosing a run's worker. They run on the server's thread. */
   readonly plugin?: string | readonly string[] | undefined;
   /** The address of the console, for the links in alarms. */
   readonly publicUrl?: string | undefined;
@@ -87,7 +87,7 @@ const onOrOff: Kind = {
 
 const kinds: Record<Exclude<keyof ServerOptions, 'data' | 'port' | 'adminPort'>, Kind> = {
   compatibleWith: { ...text, textOf: String },
-  minFree: size,
+  minFree: { ...size, wanted: `${size.wanted} or '5%'` },
   memoryMax: size,
   history: onOrOff,
   historyTime: time,

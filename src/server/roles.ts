@@ -336,6 +336,8 @@ function newHost(
     memory: new ClusterMemory(runtime, connections, nodeId, options.memoryGauge, roles.includes('scheduler')),
     healthAlarm: outlet && new HealthAlarm(runtime, { outlet, nodeId, connections, address, listen, memory }),
     nodes: dialer.known,
+    // A port that the system chooses is shown only after the start, so no command could reach this server.
+    awaitsAdoption: roles.includes('nameserver') && options.listen.port !== 0,
     ...{ runtime, metrics, roles, dataFolder, listen, address, rpc, identity, client, connections, release },
     ...{ protection, kafka, discovery, pins, rivals: new Rivals(runtime, client, identity, options.brokers) },
     instance: (service, own = {}) => {

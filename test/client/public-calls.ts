@@ -1,5 +1,8 @@
 /** A table of the client's public calls, and a simulated cluster to make them on. */
 
+import { rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { digestBytes, digestOf, formatDigest } from '../../src/base/digest.js';
 import { TaskdClient, type TaskdError, type TopicProducer } from '../../src/client/client.js';
 import { connect } from '../../src/client/client-network.js';
@@ -15,6 +18,9 @@ import { task } from '../../src/worker/worker.js';
 import { FolderCluster } from '../sim/folder-cluster.js';
 import { MemoryBucket } from '../support/memory-bucket.js';
 import { MemoryTaskLog } from '../support/memory-task-log.js';
+
+const download = join(tmpdir(), `taskd-download-${process.pid}`);
+process.on('exit', () => rmSync(download, { force: true }));
 
 export const app = 'shop';
 export const work = { processor: 'p' };
@@ -145,7 +151,7 @@ export const fixed: Record<number, Calls> = {
   120000: {
     'artifacts.putBytes': (c) => c.artifacts.putBytes(app, large),
     'artifacts.findMissing': (c) => c.artifacts.findMissing(app, [digest]),
-    'artifacts.get': (c) => c.artifacts.get(app, digest, 'never-written'),
+    'artifacts.get': (c) => c.artifacts.get(app, digest, download),
     'artifacts.read': (c) => c.artifacts.read(app, digest),
     'artifacts.stream': (c) => first(c.artifacts.stream(app, digest)),
     'artifacts.stat': (c) => c.artifacts.stat(app, digest),

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { freePort, runProgram, startTaskd } from '../../scripts/support/programs.js';
@@ -38,6 +38,16 @@ t.test('a refusal names the option of startServer', async (t) => {
   });
   await client.close();
   await server.close();
+});
+
+t.test('a server names the settings that its folder contradicts', async (t) => {
+  const [data, names] = [join(folder, 'older'), join(folder, 'names')];
+  await (await startServer({ data, shards: 2 })).close();
+  const written = t.capture(process.stderr, 'write', () => true);
+  await (await startServer({ data, shards: 4 })).close();
+  t.match(written.args().join(), /startServer's shards is ignored, .* fixed the number at 2/);
+  cpSync(join(data, 'nameserver'), join(names, 'nameserver'), { recursive: true });
+  await t.rejects(startServer({ data: names }), { codeName: 'CONFLICT', message: `set startServer's data to ${data}.` });
 });
 
 t.test('a server leaves its host alone, and says why it cannot start or continue', async (t) => {

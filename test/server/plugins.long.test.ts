@@ -70,7 +70,7 @@ t.test('a server uses the strategies of its plugins', async (t) => {
   });
   t.match(await client.runs.get(unknown.id), {
     state: 'READY',
-    waitReason: { code: 'strategy', error: /start the scheduler with --plugin and the plugin that defines/ },
+    waitReason: { code: 'strategy', error: /name the module that defines this strategy in --plugin/ },
   });
 });
 

@@ -130,7 +130,7 @@ export const userLoads: Catalogue = {
       },
       server: { ...server, notWith: ['cold'] },
       seconds: { value: amount, default: 5, help: 'length of each phase' },
-      gb: { value: amount, help: 'gigabytes that are written first: 0.5, or 10 with --cold' },
+      gb: { value: amount, help: 'gigabytes that are written first: 0.5, 0.1 with --server, or 10 with --cold' },
       size: { value: count, default: 1_024, help: 'bytes in a record' },
       bytes: { value: count, default: 4_194_304, help: 'most bytes in a fetch' },
       tls: { help: 'also measures an encrypted connection, and node:tls alone', notWith: ['server', 'cold'] },

@@ -31,6 +31,8 @@ export interface HostConfig extends ServerConfig, LogSettings {
   readonly alarmsFile?: string;
   /** Absolute path of the file with the OpenID Connect provider. */
   readonly signInFile?: string;
+  /** True if `shards` is from a flag. Only a new cluster reads it. */
+  readonly hasShardsFlag?: true;
   /** One sentence for each flag that has no effect on this server. */
   readonly warnings: readonly string[];
 }
@@ -59,7 +61,7 @@ export function readConfig(
   const faults = [...given.faults, ...setupFaults(given, setup)];
   if (faults.length > 0) throw new ConfigError(faults);
   const warnings = [...setupWarnings(given, setup)];
-  return { ...fieldsOf(given.values, setup), ...pathsOf(given.values, setup, workingDirectory), warnings };
+  return { ...fieldsOf(given.values, setup), ...pathsOf(given.values, setup, workingDirectory), warnings, ...(given.fromFlags.includes('shards') && { hasShardsFlag: true }) };
 }
 
 /** The fields that name files and folders. */

@@ -71,6 +71,7 @@ export class HostedServer {
     const roles = await this.#server.start();
     const { protection } = this.#server;
     this.#api = apiCode?.clusterApi(nodeRuntime(logger, memoryLimitBytes), roles.nameServers, protection, { provider });
+    this.#checkShards(roles);
     if (this.#status === 'starting') this.#status = 'ready';
     return roles;
   }
@@ -128,6 +129,14 @@ export class HostedServer {
     const { readProviderFile } = await import('../../admin/sign-in/provider-file.js');
     await import('../../admin/sign-in/provider.js');
     return readSettingsFile(() => readProviderFile(file, process.env));
+  }
+
+  #checkShards(roles: RunningRoles): void {
+    const { shards, hasShardsFlag } = this.#config;
+    const count = roles.shardSet()?.drivers.length ?? shards;
+    if (!hasShardsFlag || count === shards) return;
+    const cause = `the first scheduler of this cluster has fixed the number at ${count}`;
+    this.#runtime.logger.warn({}, `${settingName('--shards')} is ignored, because ${cause}: leave it out`);
   }
 
   #health(): Health {

@@ -49,8 +49,8 @@ export interface AdmissionOptions {
   /** This server's address, or those of all replicas. */
   readonly addresses: readonly Address[];
   readonly isReplicated: boolean;
-  /** A refused server that is a name server too keeps running, because `taskctl cluster adopt` needs one. */
-  readonly isNameServer: boolean;
+  /** See `Host.awaitsAdoption`. */
+  readonly awaitsAdoption: boolean;
 }
 
 type Identified = Folder & { readonly clusterId: string };
@@ -192,7 +192,7 @@ export class Admission implements Holder {
       }
       if (fault === undefined) continue;
       const error = await this.#refuse(fault, folder, pin, round);
-      if (!this.#options.isNameServer) throw error;
+      if (!this.#options.awaitsAdoption) throw error;
       const text = `the ${roleText(this.service)} does not start: its data folder is not the cluster's`;
       if (this.#logged.add(error.message)) this.#runtime.logger.error({ reason: loggedText(error) }, text);
       return false;

@@ -23,9 +23,16 @@ export function refusalOf(fault: Fault, folder: Folder, pin: Pin, where: string,
   if (folder.clusterId === undefined) what = 'is empty';
   else if (folder.accepted === undefined) what = `is new, or ${what}`;
   const last = pin.place === '' || pin.isReplicated ? '' : `, last seen in ${pin.place}`;
+  const data = settingName('--data');
+  // A place is HOST:PATH.
+  const host = where.slice(0, where.indexOf(':') + 1);
+  const isBeside = last !== '' && pin.place !== where && pin.place.startsWith(host);
+  const remedy = isBeside
+    ? `set ${data} to ${pin.place.slice(host.length)}. If that folder is gone, mount its disk`
+    : `mount the disk, correct ${data}`;
   const reason =
     `${where} ${what}, but according to ${witness} the ${roleText(pin.service)}'s data is that of cluster ` +
-    `${pin.clusterId}${last}: mount the disk, correct ${settingName('--data')} or restore a backup, and start this server again. To ` +
+    `${pin.clusterId}${last}: ${remedy} or restore a backup, and start this server again. To ` +
     `give up that data and use this folder instead, ${adopt} (see docs/operate/data-folder.md)`;
   return { pin, folderId, reason, place };
 }

@@ -199,14 +199,14 @@ export class ReplicatedBrokerStarter implements Starter {
 }
 
 function admissionFor(host: Host, service: string, brokers: readonly Address[] | undefined): Admission {
-  const { runtime, pins, dataFolder, identity, address, roles } = host;
+  const { runtime, pins, dataFolder, identity, address, awaitsAdoption } = host;
   return new Admission(runtime, pins, {
     service,
     dataFolder,
     nodeId: identity.nodeId,
     addresses: brokers ?? [address],
     isReplicated: brokers !== undefined,
-    isNameServer: roles.includes('nameserver'),
+    awaitsAdoption,
   });
 }
 

@@ -74,6 +74,8 @@ export interface Host {
   readonly nodes: KnownNodes;
   readonly rivals: Rivals;
   readonly pins: Pins;
+  /** True if the server keeps running when its folder is refused, because `taskctl cluster adopt` needs its name server. */
+  readonly awaitsAdoption: boolean;
   readonly memory: ClusterMemory;
   readonly protection: Protection | undefined;
   readonly kafka: KafkaCluster | undefined;

@@ -27,6 +27,7 @@ import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { MinFree } from './min-free.js';
 import { ReserveFile } from './reserve-file.js';
+import { settingName } from '../../base/setting-names.js';
 
 export interface SpaceOptions {
   /** Refuse new work when less than this is free. Default: see `defaultMinFreeBytes`. */
@@ -374,7 +375,7 @@ export class DiskSpace {
     if (isLow)
       this.#runtime.logger.error(
         fields,
-        'the disk is nearly full: new runs and user records are refused until space is freed',
+        `the disk is nearly full: new runs and user records are refused until space is freed, or ${settingName('--min-free')} is lowered`,
       );
     else this.#runtime.logger.info(fields, 'the disk has room again: new runs and user records are accepted');
     this.onLow(isLow);

@@ -147,7 +147,7 @@ export class Router {
       const picker = this.#pickerOf(queue);
       choice.problem =
         picker === undefined
-          ? `${strategy} is unknown: start the scheduler with ${settingName('--plugin')} and the plugin that defines this strategy`
+          ? `${strategy} is unknown: name the module that defines this strategy in ${settingName('--plugin')}, and restart the scheduler`
           : '';
       const id = picker?.pick(key === '' ? undefined : key, candidates)?.id;
       for (const session of free) if (session.info.workerId === id) return session;
