@@ -7,6 +7,8 @@ const defaultShareMax = 0.05;
 /** The folder is measured again when the free space has changed by this share of the minimum, or after `staleMs`. */
 const changeShare = 1 / 32;
 const staleMs = 60_000;
+/** With this multiple of the largest minimum free, the folder's size decides nothing, so only `staleMs` applies. */
+const ampleFactor = 4;
 /** The pause after a measurement, as a multiple of its duration. A folder can have a million artifacts. */
 const pauseFactor = 20;
 const pauseMsMax = 600_000;
@@ -57,7 +59,7 @@ export class MinFree {
     this.#totalBytes = totalBytes;
     const atMs = clock.monotonicMs();
     if (this.#bytesFor(0) === this.#bytesMax || atMs < this.#pauseEndMs) return;
-    const hasChanged = Math.abs(freeBytes - this.#measured.freeBytes) >= this.bytes * changeShare;
+    const hasChanged = freeBytes < ampleFactor * this.#bytesMax && Math.abs(freeBytes - this.#measured.freeBytes) >= this.bytes * changeShare;
     if (!hasChanged && atMs < this.#measured.atMs + staleMs) return;
     this.#measured = { atMs, freeBytes };
     this.#pauseEndMs = Number.POSITIVE_INFINITY;

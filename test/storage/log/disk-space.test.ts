@@ -364,6 +364,7 @@ t.test('the default minimum follows the size of the folder, and what is spared d
 
     disk.freeBytes = 100 * GIB;
     await grow(50 * GIB);
+    await pause(runtime, 60_000);
     t.same([space.minFreeBytes, space.artifactRoom], [10 * GIB, 30 * GIB], 'a large folder');
     disk.totalBytes = 2_000 * MIB;
     await grow(0);
