@@ -1,4 +1,5 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Environment } from '../process.js';
 
@@ -8,14 +9,27 @@ export interface ShellCommand {
   readonly failure: Promise<string | undefined>;
 }
 
+/** Windows has no process groups, so taskkill finds the children. */
+function killOnWindows(shell: ChildProcess): void {
+  const finish = (): void => {
+    shell.kill('SIGKILL');
+    // A child that taskkill has missed would keep the output open.
+    shell.stdout!.destroy();
+  };
+  const taskkill = join(process.env['SystemRoot'] ?? 'C:\\Windows', 'System32', 'taskkill.exe');
+  // The id of a shell that has ended may belong to another process.
+  if (shell.exitCode !== null) finish();
+  else execFile(taskkill, ['/pid', String(shell.pid), '/t', '/f'], { windowsHide: true }, finish);
+}
+
 /** Runs `command` in a shell, and discards its standard error. `signal` kills the shell and its children. */
 export function startShellCommand(command: string, env: Environment, signal: AbortSignal): ShellCommand {
-  // Windows has no process groups, so there only the shell is killed.
   const detached = process.platform !== 'win32';
   const child = spawn(command, { shell: true, env, detached, windowsHide: true, stdio: ['ignore', 'pipe', 'ignore'] });
   const kill = (): void => {
     try {
-      process.kill(detached ? -child.pid! : child.pid!, 'SIGKILL');
+      if (detached) process.kill(-child.pid!, 'SIGKILL');
+      else killOnWindows(child);
     } catch {
       // It has ended already.
     }
