@@ -6,16 +6,28 @@
  *   npm run test:long                     all *.long.test.ts: those that take long, or need other programs than Node.js
  *   npm test -- --all                     both kinds of files, with all random cases
  * Options: --grep REGEXP runs only the top-level tests with a matching name, --verbose prints every assertion, and
- * --jobs N sets the number of processes. --save-times writes the time of each file to test/times.json.
+ * --jobs N sets the number of processes. --save-times writes the time of each file to test/times.json, and
+ * --save-results FILE writes each file's failed and skipped tests as JSON. On Linux, --as-macos imitates macOS.
  *
  * tap's own command starts a process for each file, and loads hooks into every process that a test starts. Both take
  * longer than most of the tests. Here related files share a process.
  */
 const { spawn } = require('node:child_process');
 const { once } = require('node:events');
-const { existsSync, readdirSync, readFileSync, statSync, writeFileSync } = require('node:fs');
-const { availableParallelism } = require('node:os');
+const {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} = require('node:fs');
+const { availableParallelism, tmpdir } = require('node:os');
 const { dirname, join, relative, resolve, sep } = require('node:path');
+const { pathToFileURL } = require('node:url');
 const { inspect, parseArgs } = require('node:util');
 const { Parser } = require('tap-parser');
 
@@ -46,10 +58,12 @@ const RELATED = [
 ].map((row) => row.map((folder) => `test/${folder}`));
 
 const isLong = (file) => file.endsWith('.long.test.ts');
+/** npm runs scripts in the repository's root, but a path is relative to the folder in which it was typed. */
+const typedPath = (given) => resolve(process.env.INIT_CWD ?? '.', given);
 
 /** The test files at a path, relative to the repository. They are listed from test/, so a deleted test never runs. */
 function testFiles(given, { long, all }) {
-  const path = resolve(process.env.INIT_CWD ?? '.', given);
+  const path = typedPath(given);
   const status = statSync(path, { throwIfNoEntry: false });
   if (status === undefined) throw new Error(`${given} does not exist: name a folder or a *.test.ts file in test/`);
   const paths = status.isFile() ? [path] : readdirSync(path, { recursive: true }).map((name) => join(path, name));
@@ -113,7 +127,7 @@ function explanation({ at, ...details }) {
   return lines.map((line) => `    ${line}\n`).join('');
 }
 
-/** Runs files in one process, and prints a line for it, followed by its failures. Returns its counts and times. */
+/** Runs files in one process, and prints a line for it, followed by its failures. Returns its counts, times and outcomes. */
 async function runGroup(name, files, { all, grep, verbose, isOnly }) {
   const started = performance.now();
   const built = files.map((file) => join(root, 'build', file.replace(/ts$/, 'js')));
@@ -131,22 +145,30 @@ async function runGroup(name, files, { all, grep, verbose, isOnly }) {
   const killer = setTimeout(() => child.kill('SIGKILL'), (TIMEOUT_SECONDS + 30) * 1000);
   const counts = { passed: 0, failed: 0, skipped: 0 };
   const times = [];
+  const outcomes = files.map((file) => ({ file, hasEnded: false, passed: 0, failed: [], skipped: [] }));
+  const current = () => outcomes[times.length] ?? outcomes.at(-1);
   let report = '';
   let stderr = '';
   const parser = new Parser();
-  parser.on('pass', () => counts.passed++);
+  parser.on('pass', () => {
+    counts.passed++;
+    current().passed++;
+  });
   parser.on('skip', ({ fullname, skip }) => {
     if (String(skip).startsWith('filter')) return;
     counts.skipped++;
+    current().skipped.push(fullname);
     report += `  skipped: ${fullname}: ${skip}\n`;
   });
   parser.on('fail', (result) => {
     counts.failed++;
+    current().failed.push(result.fullname);
     if (!verbose) report += `  not ok: ${result.fullname}\n${explanation(result.diag ?? {})}`;
   });
   parser.on('comment', (line) => {
     const ms = /^# file took (\d+) ms/.exec(line)?.[1];
     if (ms === undefined) return;
+    current().hasEnded = true;
     times.push([files[times.length], ms / 1000]);
     killer.refresh();
   });
@@ -158,19 +180,42 @@ async function runGroup(name, files, { all, grep, verbose, isOnly }) {
   clearTimeout(killer);
   if (counts.failed === 0 && (code !== 0 || !parser.ok || parser.count === 0)) {
     counts.failed++;
-    report += `  not ok: the process ended with ${signal ?? `exit code ${code}`} after ${parser.count} tests\n`;
+    const failure = `the process ended with ${signal ?? `exit code ${code}`} after ${parser.count} tests`;
+    current().failed.push(failure);
+    report += `  not ok: ${failure}\n`;
   }
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
   const line = `${counts.failed > 0 ? 'FAIL' : 'ok  '} ${name} (${counts.passed} passed, ${seconds} s)`;
   // Many passing tests provoke warnings.
   process.stdout.write(`${line}\n${report}${counts.failed > 0 || verbose || isOnly ? stderr : ''}`);
-  return { ...counts, times };
+  return { ...counts, times, outcomes };
 }
 
 function printSlowest(times) {
   const slowest = times.toSorted((a, b) => b[1] - a[1]).slice(0, SLOWEST_SHOWN);
   const lines = slowest.map(([file, seconds]) => `${seconds.toFixed(1).padStart(7)} s  ${file}\n`);
   process.stdout.write(`\nThe slowest files:\n${lines.join('')}`);
+}
+
+function printSkippedFiles(outcomes) {
+  const files = outcomes.filter(({ skipped }) => skipped.length > 0);
+  if (files.length === 0) return;
+  const whole = files.filter(({ passed, failed }) => passed + failed.length === 0).length;
+  process.stdout.write(`\nSkipped files: ${whole} wholly and ${files.length - whole} partly, of ${outcomes.length}\n`);
+}
+
+/** Changes the environment, so that the processes that tests start inherit the imitation too. */
+function imitateMacos() {
+  if (process.platform !== 'linux') throw new Error('the imitation of macOS needs Linux: leave out --as-macos');
+  // The temporary folder of macOS has a path of 48 characters, which leads through a symbolic link.
+  const folder = mkdtempSync(join(tmpdir(), 'taskd-macos-'));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+  const link = join(folder, 'T').padEnd(48, 'T');
+  mkdirSync(join(folder, 'private'));
+  symlinkSync('private', link);
+  const imitation = pathToFileURL(join(root, 'build/test/support/other-system.js'));
+  const NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ''} --import=${imitation}`;
+  Object.assign(process.env, { IMITATED_SYSTEM: 'darwin', NODE_OPTIONS, TMPDIR: link });
 }
 
 async function main() {
@@ -180,6 +225,8 @@ async function main() {
       long: { type: 'boolean', default: false },
       all: { type: 'boolean' },
       'save-times': { type: 'boolean' },
+      'save-results': { type: 'string' },
+      'as-macos': { type: 'boolean' },
       grep: { type: 'string' },
       verbose: { type: 'boolean' },
       // Many tests wait for other processes, so one more than the cores keeps all of them busy.
@@ -191,6 +238,7 @@ async function main() {
   const paths = positionals.length > 0 ? positionals : [join(root, 'test')];
   const queue = groups([...new Set(paths.flatMap((path) => testFiles(path, values)))]);
 
+  if (values['as-macos']) imitateMacos();
   const options = { ...values, isOnly: queue.length === 1 };
   const results = [];
   const work = async () => {
@@ -204,14 +252,18 @@ async function main() {
   const times = results.flatMap((result) => result.times);
   if (times.length > 1) printSlowest(times);
   if (values['save-times']) saveTimes(times);
+  const outcomes = results.flatMap((result) => result.outcomes);
+  printSkippedFiles(outcomes);
+  if (values['save-results']) writeFileSync(typedPath(values['save-results']), JSON.stringify(outcomes));
 
   const total = (count) => results.reduce((sum, result) => sum + result[count], 0);
   const failed = results.filter((result) => result.failed > 0).map(({ name }) => name);
   const command = values.all ? 'test -- --all' : values.long ? 'run test:long --' : 'test --';
-  if (failed.length > 0) process.stdout.write(`\nTo repeat the failures: npm ${command} ${failed.join(' ')}\n`);
+  const repeated = [...(values['as-macos'] ? ['--as-macos'] : []), ...failed];
+  if (failed.length > 0) process.stdout.write(`\nTo repeat the failures: npm ${command} ${repeated.join(' ')}\n`);
   const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';
   process.stdout.write(`\n${total('passed')} passed, ${total('failed')} failed${skipped}\n`);
-  if (failed.length > 0 || total('passed') === 0) process.exitCode = 1;
+  if (failed.length > 0 || total('passed') + total('skipped') === 0) process.exitCode = 1;
 }
 
 main().catch((error) => {

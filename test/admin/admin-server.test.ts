@@ -3,6 +3,7 @@ import type { HttpApi } from '../../src/admin/http/api.js';
 import { MetricSet } from '../../src/base/counters.js';
 import type { AccessControl } from '../../src/net/rpc/access.js';
 import { newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from '../../src/server/security/tokens.js';
+import { needsPosix } from '../support/systems.js';
 import t from '../support/tap.js';
 
 const anyPort = { host: '127.0.0.1', port: 0 };
@@ -57,37 +58,41 @@ t.test('the admin port serves the current metrics and health', async (t) => {
   t.equal((await get('/metrics', 'POST')).status, 405);
 });
 
-t.test('if other hosts can reach the admin port, metrics need a token with the right `view`', async (t) => {
-  const key = newTokenKey();
-  const issuer = new TokenIssuer('here', key);
-  const check = new TokenCheck('here', publicTokenKey(key), () => Date.now());
-  let access: AccessControl | undefined;
-  const admin = new AdminServer(
-    new MetricSet(),
-    () => ({ status: 'ready', roles: {} }),
-    () => access,
-  );
-  // `127.1` means 127.0.0.1, but taskd treats it as an address that other hosts can reach.
-  const port = await admin.listen({ host: '127.1', port: 0 });
-  t.teardown(() => admin.close());
-  const get = async (path: string, authorization?: string): Promise<{ status: number; text: string }> => {
-    const headers = authorization === undefined ? {} : { authorization };
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, { headers });
-    return { status: response.status, text: await response.text() };
-  };
-  const bearer = async (...rights: string[]) => `Bearer ${(await issuer.issue('x', rights, Date.now())).token}`;
+t.test(
+  'if other hosts can reach the admin port, metrics need a token with the right `view`',
+  needsPosix('listens on 127.1, a short form that only POSIX promises'),
+  async (t) => {
+    const key = newTokenKey();
+    const issuer = new TokenIssuer('here', key);
+    const check = new TokenCheck('here', publicTokenKey(key), () => Date.now());
+    let access: AccessControl | undefined;
+    const admin = new AdminServer(
+      new MetricSet(),
+      () => ({ status: 'ready', roles: {} }),
+      () => access,
+    );
+    // `127.1` means 127.0.0.1, but taskd treats it as an address that other hosts can reach.
+    const port = await admin.listen({ host: '127.1', port: 0 });
+    t.teardown(() => admin.close());
+    const get = async (path: string, authorization?: string): Promise<{ status: number; text: string }> => {
+      const headers = authorization === undefined ? {} : { authorization };
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, { headers });
+      return { status: response.status, text: await response.text() };
+    };
+    const bearer = async (...rights: string[]) => `Bearer ${(await issuer.issue('x', rights, Date.now())).token}`;
 
-  t.match(await get('/metrics', await bearer('admin')), { status: 503, text: /no token can be checked/ });
-  access = check;
-  t.match(await get('/metrics'), { status: 401, text: /Authorization: Bearer TOKEN/ });
-  t.match(await get('/metrics', 'Basic eDp5'), { status: 401 });
-  t.match(await get('/metrics', 'Bearer x.y.z'), { status: 401, text: /damaged/ });
-  t.match(await get('/metrics', await bearer('submit:*', 'work:*')), { status: 403, text: /this needs view/ });
-  for (const right of ['view', 'admin']) {
-    t.match(await get('/metrics', await bearer(right)), { status: 200, text: /^process_resident_memory_bytes /m });
-  }
-  for (const path of ['/livez', '/readyz', '/healthz']) t.equal((await get(path)).status, 200, path);
-});
+    t.match(await get('/metrics', await bearer('admin')), { status: 503, text: /no token can be checked/ });
+    access = check;
+    t.match(await get('/metrics'), { status: 401, text: /Authorization: Bearer TOKEN/ });
+    t.match(await get('/metrics', 'Basic eDp5'), { status: 401 });
+    t.match(await get('/metrics', 'Bearer x.y.z'), { status: 401, text: /damaged/ });
+    t.match(await get('/metrics', await bearer('submit:*', 'work:*')), { status: 403, text: /this needs view/ });
+    for (const right of ['view', 'admin']) {
+      t.match(await get('/metrics', await bearer(right)), { status: 200, text: /^process_resident_memory_bytes /m });
+    }
+    for (const path of ['/livez', '/readyz', '/healthz']) t.equal((await get(path)).status, 200, path);
+  },
+);
 
 t.test('while the server starts, the API answers with a JSON error and Retry-After', async (t) => {
   const admin = new AdminServer(new MetricSet(), () => ({ status: 'starting', roles: {} }));
@@ -98,14 +103,18 @@ t.test('while the server starts, the API answers with a JSON error and Retry-Aft
   t.match(await response.json(), { error: { code: 'NOT_READY', message: /still starting/ } });
 });
 
-t.test('without security, a port that other hosts can reach refuses the API on loopback too', async (t) => {
-  const api = () => ({}) as HttpApi;
-  const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), undefined, api);
-  const port = await admin.listen({ host: '127.1', port: 0 });
-  t.teardown(() => admin.close());
-  const response = await fetch(`http://127.0.0.1:${port}/api/v1/apps`);
-  t.match([response.status, await response.text()], [503, /--security on/]);
-});
+t.test(
+  'without security, a port that other hosts can reach refuses the API on loopback too',
+  needsPosix('listens on 127.1, a short form that only POSIX promises'),
+  async (t) => {
+    const api = () => ({}) as HttpApi;
+    const admin = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }), undefined, api);
+    const port = await admin.listen({ host: '127.1', port: 0 });
+    t.teardown(() => admin.close());
+    const response = await fetch(`http://127.0.0.1:${port}/api/v1/apps`);
+    t.match([response.status, await response.text()], [503, /--security on/]);
+  },
+);
 
 t.test('listening on a port that is in use fails with EADDRINUSE', async (t) => {
   const first = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }));

@@ -15,6 +15,7 @@ import { createAuthority, issueCertificate, newServerKey } from '../../src/serve
 import { type HttpSettings, httpEntry, httpString } from '../../src/server/security/http-entry.js';
 import { TestAuthority } from '../support/certificates.js';
 import { openHttpServer } from '../support/http-server.js';
+import { needsLinux } from '../support/systems.js';
 import t from '../support/tap.js';
 
 const anyPort = { host: '127.0.0.1', port: 0 };
@@ -58,7 +59,7 @@ t.test('one port speaks plain HTTP, and HTTPS with the current certificate', asy
   t.match(await metrics(port, {}), /^200 /);
 });
 
-t.test('a host with too many connections loses its own', async (t) => {
+t.test('a host with too many connections loses its own', needsLinux('connects from 127.0.0.2'), async (t) => {
   const server = new AdminPort(
     (_, response) => response.end('ok'),
     () => undefined,

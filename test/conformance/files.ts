@@ -1,4 +1,5 @@
 import { FileError, type Files } from '../../src/runtime/files.js';
+import { needsPosix } from '../support/systems.js';
 import type { Test } from '../support/tap.js';
 import type { InRuntime } from './in-runtime.js';
 
@@ -93,9 +94,11 @@ export async function filesConformance(t: Test, run: InRuntime, folder: string):
       await file.write([bytes('x')], 0);
       await file.close();
       await rejects(t, files.open(`${at}/a`, 'create'), 'EEXIST', 'create an existing file');
-      await rejects(t, files.open(`${at}/a/b`, 'create'), 'ENOTDIR', 'create a file below a file');
       await rejects(t, files.makeFolder(`${at}/a`), 'EEXIST', 'create a folder at the path of a file');
-      await rejects(t, files.makeFolder(`${at}/a/b`), 'ENOTDIR', 'create a folder below a file');
+      await t.test('a path below a file', needsPosix('Windows has other error codes'), async (t) => {
+        await rejects(t, files.open(`${at}/a/b`, 'create'), 'ENOTDIR', 'create a file');
+        await rejects(t, files.makeFolder(`${at}/a/b`), 'ENOTDIR', 'create a folder');
+      });
       await rejects(t, files.list(`${at}/none`), 'ENOENT', 'list');
       await rejects(t, files.list(`${at}/a`), 'ENOTDIR', 'list a file');
       await rejects(t, files.remove(`${at}/none`), 'ENOENT', 'remove');
@@ -174,13 +177,13 @@ export async function filesConformance(t: Test, run: InRuntime, folder: string):
     run(async ({ files }) => {
       const at = `${folder}/names`;
       await files.makeFolder(`${at}/c`);
-      for (const name of ['b', 'a', 'B']) {
+      for (const name of ['b', 'a', 'Z']) {
         const file = await files.open(`${at}/${name}`, 'create');
         await file.write([bytes(name)], 0);
         await file.close();
       }
       t.same(await files.list(at), [
-        { name: 'B', isFolder: false },
+        { name: 'Z', isFolder: false },
         { name: 'a', isFolder: false },
         { name: 'b', isFolder: false },
         { name: 'c', isFolder: true },
@@ -190,7 +193,7 @@ export async function filesConformance(t: Test, run: InRuntime, folder: string):
       await files.rename(`${at}/b`, `${at}/c/d`);
       t.ok(await files.exists(`${at}/c/d`));
       t.notOk(await files.exists(`${at}/b`));
-      t.notOk(await files.exists(`${at}/B/x`), 'nothing exists below a file');
+      t.notOk(await files.exists(`${at}/Z/x`), 'nothing exists below a file');
       const open = await files.open(`${at}/c/d`, 'read');
       await files.remove(`${at}/c/d`);
       const into = new Uint8Array(1);
@@ -207,7 +210,12 @@ export async function filesConformance(t: Test, run: InRuntime, folder: string):
       await rejects(t, files.lock(`${folder}/nothing`), 'ENOENT', 'lock a missing folder');
       await files.makeFolder(at);
       const lock = await files.lock(at);
-      await rejects(t, files.lock(at), 'LOCKED', 'lock twice');
+      await rejects(
+        t,
+        files.lock(at).then((second) => second.release()),
+        'LOCKED',
+        'lock twice',
+      );
       await files.makeFolder(`${at}/inner`);
       const inner = await files.lock(`${at}/inner`);
       await lock.release();

@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, posix, sep } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Follower } from '../../src/follow/follower.js';
 import type { Beginning } from '../../src/follow/scanner.js';
@@ -26,12 +26,16 @@ export class FollowerRig {
   readonly #saved = new Map<number, SavedSource>();
 
   constructor(t: { teardown(callback: () => unknown): void }) {
-    this.folder = fs.realpathSync(temporaryFolder(t));
-    t.teardown(() => this.kill());
+    this.folder = fs.realpathSync(temporaryFolder(t)).replaceAll(sep, '/');
+    t.teardown(async () => {
+      this.kill();
+      // Compressed files are closed asynchronously, and an open file can keep Windows from removing its folder.
+      await new Promise(setImmediate);
+    });
   }
 
   path(name: string): string {
-    return join(this.folder, name);
+    return posix.join(this.folder, name);
   }
 
   append(name: string, text: string | Uint8Array): void {

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { cases } from '../support/cases.js';
+import { needsPosix } from '../support/systems.js';
 import t from '../support/tap.js';
 import { FollowerRig } from './follower-rig.js';
 
@@ -140,18 +141,22 @@ t.test('a rotated file in another format than gzip causes a warning if it may ha
   }
 });
 
-t.test('a deleted file is read while its writer goes on, and is closed afterwards', async (t) => {
-  const rig = new FollowerRig(t);
-  rig.append('app.log', 'one\n');
-  await rig.scan();
-  const fd = fs.openSync(rig.path('app.log'), 'a');
-  rig.remove('app.log');
-  t.same(await rig.pass(10_000), ['one']);
-  fs.writeSync(fd, 'two\nhalf');
-  fs.closeSync(fd);
-  t.same(await rig.pass(100_000), ['two', 'half…']);
-  t.equal(rig.follower!.sources.open.size, 0);
-});
+t.test(
+  'a deleted file is read while its writer goes on, and is closed afterwards',
+  needsPosix('expects an open file to lose its last link'),
+  async (t) => {
+    const rig = new FollowerRig(t);
+    rig.append('app.log', 'one\n');
+    await rig.scan();
+    const fd = fs.openSync(rig.path('app.log'), 'a');
+    rig.remove('app.log');
+    t.same(await rig.pass(10_000), ['one']);
+    fs.writeSync(fd, 'two\nhalf');
+    fs.closeSync(fd);
+    t.same(await rig.pass(100_000), ['two', 'half…']);
+    t.equal(rig.follower!.sources.open.size, 0);
+  },
+);
 
 t.test('bytes that were seen but are gone are reported', async (t) => {
   const rig = new FollowerRig(t);
@@ -208,7 +213,7 @@ t.test('files with similar names or equal content stay apart', async (t) => {
   t.equal(rig.names.size, names.length);
 });
 
-t.test('when a link is switched, both files are read to their ends', async (t) => {
+t.test('when a link is switched, both files are read to their ends', needsPosix('makes symbolic links'), async (t) => {
   const rig = new FollowerRig(t);
   rig.append('real/a', 'one\n');
   fs.symlinkSync('real/a', rig.path('app.log'));
@@ -221,26 +226,30 @@ t.test('when a link is switched, both files are read to their ends', async (t) =
   t.same(await rig.pass(), ['two', 'three']);
 });
 
-t.test('rotated files are found beside the target of a link, and in the folder for old files', async (t) => {
-  for (const [log, old] of [
-    ['real/0.log', 'real/0.log'],
-    ['app.log', 'old/app.log'],
-    ['real/0.log', 'real/old/0.log'],
-  ] as const) {
-    const rig = Object.assign(new FollowerRig(t), { oldFolder: 'old' });
-    rig.append(log, 'one\n');
-    if (log !== 'app.log') fs.symlinkSync(log, rig.path('app.log'));
-    await rig.pass();
-    rig.kill();
-    for (const [i, line] of ['two', 'three'].entries()) {
-      rig.append(log, `${line}\n`);
-      rig.copy(log, `${old}.${i}`);
-      rig.compress(`${old}.${i}`);
-      rig.remove(log);
+t.test(
+  'rotated files are found beside the target of a link, and in the folder for old files',
+  needsPosix('makes symbolic links'),
+  async (t) => {
+    for (const [log, old] of [
+      ['real/0.log', 'real/0.log'],
+      ['app.log', 'old/app.log'],
+      ['real/0.log', 'real/old/0.log'],
+    ] as const) {
+      const rig = Object.assign(new FollowerRig(t), { oldFolder: 'old' });
+      rig.append(log, 'one\n');
+      if (log !== 'app.log') fs.symlinkSync(log, rig.path('app.log'));
+      await rig.pass();
+      rig.kill();
+      for (const [i, line] of ['two', 'three'].entries()) {
+        rig.append(log, `${line}\n`);
+        rig.copy(log, `${old}.${i}`);
+        rig.compress(`${old}.${i}`);
+        rig.remove(log);
+      }
+      t.same([await rig.pass(4_000), [...rig.names]], [['two', 'three'], ['app.log']], old);
     }
-    t.same([await rig.pass(4_000), [...rig.names]], [['two', 'three'], ['app.log']], old);
-  }
-});
+  },
+);
 
 t.test('a file that is excluded after a restart is not read, until it is included again', async (t) => {
   const rig = Object.assign(new FollowerRig(t), { pattern: '*.log' });
@@ -279,7 +288,7 @@ t.test('skipping to the end applies only to the files of the first scan, not to 
   t.same(await rig.pass(), ['new']);
 });
 
-t.test('a file that patterns reach in two ways is read once', async (t) => {
+t.test('a file that patterns reach in two ways is read once', needsPosix('makes symbolic links'), async (t) => {
   for (const [pattern, oldFolder] of [
     ['**/*.log', 'old'],
     ['**/*.log', undefined],
@@ -298,44 +307,52 @@ t.test('a file that patterns reach in two ways is read once', async (t) => {
   }
 });
 
-t.test('a log is read once, even if links and renames give it other paths before it is rotated', async (t) => {
-  const changes: Record<string, [log: string, change: (rig: FollowerRig) => void]> = {
-    'a link before it': ['m/app.log', (rig) => fs.symlinkSync('m', rig.path('a'))],
-    'a link after it': ['m/app.log', (rig) => fs.symlinkSync('m', rig.path('z'))],
-    'a renamed folder': ['n/app.log', (rig) => rig.rename('m', 'n')],
-    'a renamed file': ['m/web.log', (rig) => rig.rename('m/app.log', 'm/web.log')],
-  };
-  for (const [name, [log, change]] of Object.entries(changes)) {
-    const rig = Object.assign(new FollowerRig(t), { pattern: '*/*.log' });
-    rig.append('m/app.log', 'one\n');
-    const lines = await rig.pass();
-    change(rig);
-    for (const [i, line] of ['two', 'three'].entries()) {
-      lines.push(...(await rig.pass(4_000)));
-      rig.kill();
-      rig.append(log, `${line}\n`);
-      rig.copy(log, `${log}.${i}`);
-      rig.truncate(log);
-      rig.compress(`${log}.${i}`);
+t.test(
+  'a log is read once, even if links and renames give it other paths before it is rotated',
+  needsPosix('makes symbolic links'),
+  async (t) => {
+    const changes: Record<string, [log: string, change: (rig: FollowerRig) => void]> = {
+      'a link before it': ['m/app.log', (rig) => fs.symlinkSync('m', rig.path('a'))],
+      'a link after it': ['m/app.log', (rig) => fs.symlinkSync('m', rig.path('z'))],
+      'a renamed folder': ['n/app.log', (rig) => rig.rename('m', 'n')],
+      'a renamed file': ['m/web.log', (rig) => rig.rename('m/app.log', 'm/web.log')],
+    };
+    for (const [name, [log, change]] of Object.entries(changes)) {
+      const rig = Object.assign(new FollowerRig(t), { pattern: '*/*.log' });
+      rig.append('m/app.log', 'one\n');
+      const lines = await rig.pass();
+      change(rig);
+      for (const [i, line] of ['two', 'three'].entries()) {
+        lines.push(...(await rig.pass(4_000)));
+        rig.kill();
+        rig.append(log, `${line}\n`);
+        rig.copy(log, `${log}.${i}`);
+        rig.truncate(log);
+        rig.compress(`${log}.${i}`);
+      }
+      t.same([...lines, ...(await rig.pass(4_000))], ['one', 'two', 'three'], name);
     }
-    t.same([...lines, ...(await rig.pass(4_000))], ['one', 'two', 'three'], name);
-  }
-});
+  },
+);
 
-t.test('when a link to a folder is switched while the follower is away, both files are read', async (t) => {
-  const rig = Object.assign(new FollowerRig(t), { pattern: 'current/*.log' });
-  rig.append('v1/app.log', 'one\n');
-  fs.symlinkSync('v1', rig.path('current'));
-  await rig.pass();
-  rig.kill();
-  rig.append('v1/app.log', 'two\n');
-  rig.append('v2/app.log', 'three\n');
-  fs.unlinkSync(rig.path('current'));
-  fs.symlinkSync('v2', rig.path('current'));
-  t.same(await rig.pass(4_000), ['two', 'three']);
-});
+t.test(
+  'when a link to a folder is switched while the follower is away, both files are read',
+  needsPosix('makes symbolic links'),
+  async (t) => {
+    const rig = Object.assign(new FollowerRig(t), { pattern: 'current/*.log' });
+    rig.append('v1/app.log', 'one\n');
+    fs.symlinkSync('v1', rig.path('current'));
+    await rig.pass();
+    rig.kill();
+    rig.append('v1/app.log', 'two\n');
+    rig.append('v2/app.log', 'three\n');
+    fs.unlinkSync(rig.path('current'));
+    fs.symlinkSync('v2', rig.path('current'));
+    t.same(await rig.pass(4_000), ['two', 'three']);
+  },
+);
 
-t.test('what cannot be followed is skipped, with one warning if it is a file', async (t) => {
+t.test('what cannot be followed is skipped, with one warning if it is a file', needsPosix('runs mkfifo'), async (t) => {
   const rig = Object.assign(new FollowerRig(t), { pattern: '*' });
   execFileSync('mkfifo', [rig.path('pipe')]);
   fs.symlinkSync('loop', rig.path('loop'));

@@ -1,14 +1,18 @@
 import fs from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { listFiles } from '../../src/follow/listing.js';
 import { absolutePattern, exclusionTest, listedPatterns, pathTest, selectionOf } from '../../src/programs/patterns.js';
 import { parseRegExp } from '../../src/text/regexp.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 
+/** Windows allows neither | nor : in a name. */
+const isWindows = process.platform === 'win32';
+
 t.test('patterns select the files that a shell would', async (t) => {
   const folder = join(temporaryFolder(t), 'a [b] (c)');
-  for (const name of ['a.log', 'd.log', '.h.log', 'w1', 'w8', 'w09', 'w11', 'shop (prod)/x|y.log', 'e/f/g.log']) {
+  const odd = isWindows ? 'x+y.log' : 'x|y.log';
+  for (const name of ['a.log', 'd.log', '.h.log', 'w1', 'w8', 'w09', 'w11', `shop (prod)/${odd}`, 'e/f/g.log']) {
     fs.mkdirSync(dirname(join(folder, name)), { recursive: true });
     fs.writeFileSync(join(folder, name), '');
   }
@@ -18,9 +22,9 @@ t.test('patterns select the files that a shell would', async (t) => {
     'w{8..11}': ['w11', 'w8'],
     'w{08..11}': ['w09', 'w11'],
     '{a..c}.log': ['a.log'],
-    'shop (prod)/*.log': ['shop (prod)/x|y.log'],
-    '*(prod)/x|y.log': ['shop (prod)/x|y.log'],
-    'shop (prod)/x|y.log': ['shop (prod)/x|y.log'],
+    'shop (prod)/*.log': [`shop (prod)/${odd}`],
+    [`*(prod)/${odd}`]: [`shop (prod)/${odd}`],
+    [`shop (prod)/${odd}`]: [`shop (prod)/${odd}`],
     '{a,e/f/g}.log': ['a.log', 'e/f/g.log'],
     'e/**': ['e/f/g.log'],
   };
@@ -30,7 +34,7 @@ t.test('patterns select the files that a shell would', async (t) => {
       new Map(),
       () => {},
     );
-    t.same(found.map(({ path }) => relative(folder, path)).sort(), names, pattern);
+    t.same(found.map(({ path }) => relative(folder, path).replaceAll(sep, '/')).sort(), names, pattern);
   }
 });
 
@@ -64,7 +68,7 @@ t.test('the dated copies of common tools belong to their log', async (t) => {
     'app-out__2030-01-30_00-00-00.log.gz',
     'app-out-2030-01-31T00-00-00.000.log',
     'app-out-2030-01-31T00-00-00Z.log',
-    'app-out.log.2030-01-31T00:00:00Z',
+    ...(isWindows ? [] : ['app-out.log.2030-01-31T00:00:00Z']),
     'app-out_2030_01_31.log',
     'app-out-2030.01.31.log',
     'app-out-01-31-2030-1.log.gz',
@@ -76,7 +80,7 @@ t.test('the dated copies of common tools belong to their log', async (t) => {
       new Map(),
       () => {},
     );
-    const rotated = found.filter(({ group, isLive }) => !isLive && group === join(folder, 'app-out.log'));
+    const rotated = found.filter(({ group, isLive }) => !isLive && relative(folder, group) === 'app-out.log');
     t.same(rotated.map(({ path }) => relative(folder, path)).sort(), [...copies].sort(), pattern);
   }
 });

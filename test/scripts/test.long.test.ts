@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Clone } from '../support/clone.js';
+import { needsLinux } from '../support/systems.js';
 import t, { type Test } from '../support/tap.js';
 
 /** A clone with these tests, already built. */
@@ -54,9 +55,38 @@ t.test('paths and --long select the files, and a built file without a source doe
     out: /^ok +test\/a .*\n\nThe slowest files:\n( +[\d.]+ s {2}test\/a\/(one|two).*\n){2}\n2 passed, 0 failed\n$/,
   });
   t.match(run('test/a/one.test.ts'), { code: 0, out: /\n1 passed, 0 failed\n$/ });
-  t.match(run('--long'), { code: 0, out: /skipped: refused: needs root\n\n1 passed, 0 failed, 1 skipped\n$/ });
+  t.match(run('--long'), {
+    code: 0,
+    out: /skipped: refused: needs root\n\nSkipped files: 0 wholly and 1 partly, of 1\n\n1 passed, 0 failed, 1 skipped\n$/,
+  });
   t.match(run('test/b'), { code: 2, err: /test\/b does not exist: name a folder/ });
 });
+
+t.test(
+  'a test that needs Linux runs there, and is counted as skipped with --as-macos',
+  needsLinux('imitates macOS'),
+  async (t) => {
+    const needing = (system: string): string => `import { needs${system} } from '../support/systems.js';
+    t.test('special', needs${system}('a reason'), async (t) => t.pass());`;
+    const clone = cloneWith(t, {
+      'a/part': needing('Linux') + passing,
+      'a/posix': needing('Posix'),
+      'a/whole': needing('Linux'),
+    });
+    const run = (...argv: string[]) => clone.node('scripts/test.cjs', ...argv);
+    t.match(run(), { code: 0, out: /\n4 passed, 0 failed\n$/ });
+    t.match(run('--as-macos', '--save-results', join(clone.folder, 'results.json')), {
+      code: 0,
+      out: /special: needs Linux: a reason\n.*1 wholly and 1 partly, of 3\n\n2 passed, 0 failed, 2 skipped\n$/s,
+    });
+    t.has(JSON.parse(readFileSync(join(clone.folder, 'results.json'), 'utf8')), [
+      { file: 'test/a/part.test.ts', hasEnded: true, passed: 1, failed: [], skipped: ['special'] },
+      { passed: 1, skipped: [] },
+      { passed: 0, skipped: ['special'] },
+    ]);
+    t.equal(run('--as-macos', 'test/a/whole.test.ts').code, 0);
+  },
+);
 
 t.test('only the quick suite draws fewer cases', async (t) => {
   const drawing = `import { cases } from '../support/cases.js'; import fc from '../support/seeded-check.js';

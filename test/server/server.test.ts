@@ -1,4 +1,5 @@
 import { mkdtempSync, rmSync } from 'node:fs';
+import { poll } from '../support/poll.js';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MetricSet } from '../../src/base/counters.js';
@@ -43,13 +44,22 @@ t.test('a server starts, stops and starts again inside an application, and handl
   t.same(Object.keys((await first.start()).states()), roleNames);
   t.same(listeners(), before);
   await withClient(first, (client) => client.jobs.put('shop', 'report', { processor: 'report' }));
-  await t.rejects(embedded('again').start(), { code: ErrorCode.CONFLICT }, 'the folder is in use');
   await first.stop();
 
   const second = embedded('again');
   await second.start();
   t.equal((await withClient(second, (client) => client.jobs.get('shop', 'report')))?.processor, 'report');
   await second.stop();
+});
+
+t.test('a second server on the same folder is refused', async (t) => {
+  const [first, second] = [embedded('twice'), embedded('twice')];
+  await first.start();
+  t.teardown(() => first.stop());
+  await t.rejects(
+    second.start().then(() => second.stop()),
+    { code: ErrorCode.CONFLICT },
+  );
 });
 
 t.test('a server that must not continue disconnects and frees its folder, and the process stays', async (t) => {
@@ -74,6 +84,7 @@ t.test('a refused start leaves nothing that keeps the process alive', async (t) 
   const first = embedded('first');
   const { address } = await first.start();
   const timers = new Set<object>();
+  let isRefused = false;
   const { clock } = runtime;
   const counting = Object.create(clock, {
     wallMs: { value: () => clock.wallMs() },
@@ -81,7 +92,7 @@ t.test('a refused start leaves nothing that keeps the process alive', async (t) 
     defer: { value: (callback: () => void) => clock.defer(callback) },
     timer: {
       value(ms: number, callback: () => void) {
-        const timer = clock.timer(ms, () => timers.delete(timer) && callback());
+        const timer = clock.timer(ms, () => !isRefused && timers.delete(timer) && callback());
         timers.add(timer);
         return { cancel: () => timers.delete(timer) && timer.cancel() };
       },
@@ -91,8 +102,8 @@ t.test('a refused start leaves nothing that keeps the process alive', async (t) 
   const alarms = { settings: { rules: [], receivers: [] } } as never;
   const owner = { metrics: new MetricSet(), environment: {}, alarms, invite() {}, halt() {} };
   await t.rejects(new Server({ ...runtime, clock: counting }, second, owner).start(), { code: ErrorCode.CONFLICT });
-  // A socket reports its end in the next turn of the event loop.
-  for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
-  t.equal(timers.size, 0);
+  // Sockets report their end a little later. From now on, only a cancel removes a timer.
+  isRefused = true;
+  await poll(() => timers.size === 0);
   await first.stop();
 });

@@ -2,7 +2,8 @@
  * Makes a Node.js process on Linux behave like one on another system, as far as taskd can tell. Preload it with
  * `--import`, and name the system in IMITATED_SYSTEM:
  * - `linux`: a sandbox without abstract sockets, /proc and koffi. The other two systems lack these as well.
- * - `darwin`: socket paths have at most 103 bytes, and the flag O_EXLOCK takes a flock.
+ * - `darwin`: socket paths have at most 103 bytes, and the flag O_EXLOCK takes a flock. The only loopback address of
+ *   IPv4 is 127.0.0.1, and /dev/full and /dev/shm don't exist.
  * - `win32`: paths look like `C:\tmp\a`, and sockets with a path are named pipes. Some characters are illegal in names,
  *   and some flags don't exist. A read-only handle can't be synced, and open files block a rename.
  *
@@ -10,7 +11,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import { register, syncBuiltinESMExports } from 'node:module';
+import { createRequire, register, syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 
 // biome-ignore lint/suspicious/noExplicitAny: the wrappers pass on the arguments of many different functions
@@ -35,6 +36,7 @@ function linuxPath(path: unknown): unknown {
   const real = isWindows ? path.replace(/^C:(?=[\\/])/, '').replaceAll('\\', '/') : path;
   if (/^\/(?:proc|sys)(?:\/|$)/.test(real)) throw failure('ENOENT', path);
   if (isWindows && /[<>:"|?*]|^\/dev\//.test(real)) throw failure('ENOENT', path);
+  if (system === 'darwin' && /^\/dev\/(?:full|shm)(?:\/|$)/.test(real)) throw failure('ENOENT', path);
   return real;
 }
 
@@ -119,7 +121,9 @@ before('rename', (args) => {
   const isBlocked = [...opened.values()].some(({ path }) => path === to || path.startsWith(`${from}/`));
   if (isWindows && isBlocked) throw failure('EPERM', from);
 });
-for (const name of 'access chmod lstat mkdir open readdir readFile rm stat statfs unlink writeFile'.split(' ')) {
+const takeAPath =
+  'access chmod lstat mkdir open opendir readdir readFile readlink realpath rm stat statfs unlink writeFile';
+for (const name of takeAPath.split(' ')) {
   before(name, (args) => {
     args[0] = linuxPath(args[0]);
   });
@@ -143,6 +147,11 @@ function socketPath(path: string): string {
   return path;
 }
 
+function checkHost(host: unknown): void {
+  const isMissing = system === 'darwin' && typeof host === 'string' && /^127\.(?!0\.0\.1$)\d+\.\d+\.\d+$/.test(host);
+  if (isMissing) throw failure('EADDRNOTAVAIL', host);
+}
+
 for (const [prototype, name] of [
   [net.Server.prototype, 'listen'],
   [net.Socket.prototype, 'connect'],
@@ -157,8 +166,9 @@ for (const [prototype, name] of [
         const options = [args[0]].flat()[0];
         try {
           if (options?.path) options.path = socketPath(options.path);
+          for (const host of [options?.host, options?.localAddress, args[1]]) checkHost(host);
         } catch (error) {
-          process.nextTick(() => this.emit('error', error));
+          process.nextTick(() => (name === 'connect' ? this.destroy(error) : this.emit('error', error)));
           return this;
         }
         return real.apply(this, args);
@@ -166,6 +176,10 @@ for (const [prototype, name] of [
   );
 }
 
+// esbuild would look for the other system's program.
+process.env['ESBUILD_BINARY_PATH'] ??= createRequire(import.meta.url).resolve(
+  `@esbuild/linux-${process.arch}/bin/esbuild`,
+);
 if (isWindows) {
   const missing = /^O_(?:DSYNC|SYNC|DIRECTORY|NONBLOCK|NOCTTY)$/;
   const value = Object.fromEntries(Object.entries(fs.constants).filter(([name]) => !missing.test(name)));

@@ -1,6 +1,7 @@
 import { parseInstant } from '../../src/text/instants.js';
 import { distance, pastDistance, shownInstant, wallTime } from '../../src/text/shown-instants.js';
 import fc from '../support/seeded-check.js';
+import { needsPosix } from '../support/systems.js';
 import t from '../support/tap.js';
 
 const seed = 20_261_218;
@@ -99,19 +100,23 @@ t.test('an ambiguous instant is refused, with a notation to use instead', async 
   });
 });
 
-t.test('with an invalid TZ, local times are refused, because Node.js would read them as UTC', (t) => {
-  for (const zone of ['Europe/Berln', 'CST', 'UTC+8', 'CET-1CEST']) {
-    inZone(zone, () => {
-      t.throws(() => parseInstant('2030-07-31 08:00'), /local time zone is unknown/, zone);
-      t.throws(() => parseInstant('2030-07-31'), /local time zone is unknown/, zone);
-      t.equal(parseInstant('2030-07-31T08:00+02:00'), Date.UTC(2030, 6, 31, 6), 'it has an offset');
-    });
-  }
-  for (const zone of ['', 'UTC', 'UTC0', ':Europe/Berlin', 'Etc/GMT-8', 'EST5EDT']) {
-    inZone(zone, () => t.equal(parseInstant('2030-07-31'), new Date(2030, 6, 31).getTime(), zone));
-  }
-  t.end();
-});
+t.test(
+  'with an invalid TZ, local times are refused, because Node.js would read them as UTC',
+  needsPosix("sets TZ in the C library's forms"),
+  (t) => {
+    for (const zone of ['Europe/Berln', 'CST', 'UTC+8', 'CET-1CEST']) {
+      inZone(zone, () => {
+        t.throws(() => parseInstant('2030-07-31 08:00'), /local time zone is unknown/, zone);
+        t.throws(() => parseInstant('2030-07-31'), /local time zone is unknown/, zone);
+        t.equal(parseInstant('2030-07-31T08:00+02:00'), Date.UTC(2030, 6, 31, 6), 'it has an offset');
+      });
+    }
+    for (const zone of ['', 'UTC', 'UTC0', ':Europe/Berlin', 'Etc/GMT-8', 'EST5EDT']) {
+      inZone(zone, () => t.equal(parseInstant('2030-07-31'), new Date(2030, 6, 31).getTime(), zone));
+    }
+    t.end();
+  },
+);
 
 t.test('a formatted instant is parsed back in any zone, and other text is parsed or refused', async () => {
   const zones = fc.constantFrom('UTC', 'Europe/Berlin', 'America/New_York', 'Asia/Kathmandu', 'Australia/Lord_Howe');

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { linesOf } from '../../src/programs/taskctl/lines.js';
 import { decodeText, readTextFile } from '../../src/text/text-file.js';
+import { needsPosix } from '../support/systems.js';
 import t from '../support/tap.js';
 
 t.test('UTF-8 and UTF-16 files are read, with any line ends', async (t) => {
@@ -33,9 +34,12 @@ t.test('a file with other bytes is refused with the line number', async (t) => {
   writeFileSync(path, 'abc');
   t.equal(readTextFile(path, 3), 'abc');
   t.throws(() => readTextFile(path, 2), /the limit is 2 bytes/);
-  t.throws(() => readTextFile('/dev/zero', 100_000), /the limit is 100000 bytes/);
   t.throws(() => readTextFile(folder, 100_000), /cannot be read \(EISDIR\)/);
   t.throws(() => readTextFile(join(folder, 'absent'), 2), /cannot be read \(ENOENT\)/);
+});
+
+t.test('a file without an end is refused', needsPosix('reads /dev/zero'), async (t) => {
+  t.throws(() => readTextFile('/dev/zero', 100_000), /the limit is 100000 bytes/);
 });
 
 t.test('lines keep their bytes, whatever the size of the chunks', async (t) => {

@@ -18,10 +18,11 @@ t.test('values are read from copied text, and damaged text is refused', async (t
 });
 
 t.test('paths are parsed, and likely mistakes are refused with the reason', async (t) => {
+  const isWindows = process.platform === 'win32';
   const right: [string, string][] = [
     ['~/jobs', `${homedir()}/jobs`],
     ['~', homedir()],
-    ['file:///var/lib/my%20jobs', '/var/lib/my jobs'],
+    isWindows ? ['file:///C:/my%20jobs', 'C:\\my jobs'] : ['file:///var/lib/my%20jobs', '/var/lib/my jobs'],
     ['./~/jobs', './~/jobs'],
     ['a b/数据', 'a b/数据'],
   ];
@@ -37,13 +38,13 @@ t.test('paths are parsed, and likely mistakes are refused with the reason', asyn
     ['${HOME}/x', /a variable, which is not expanded/],
     ['%APPDATA%\\x', /a variable, which is not expanded/],
     ['~root/x', /another user's home/],
-    ['file://server/x', /not the URL of a file/],
+    [isWindows ? 'file:///no-drive' : 'file://server/x', /not the URL of a file/],
     ['a\0b', /control character/],
     ['/var/lib/$USER/taskd', /it contains a variable/],
     ['/var/$(hostname)', /it contains a variable/],
     ['s3://bucket/jobs', /it is a URL/],
     ['/var/lib/ta\u200bskd', /an invisible character/],
-    ...(process.platform === 'win32' ? [] : [['C:\\taskd', /a Windows path/] as [string, RegExp]]),
+    ...(isWindows ? [] : [['C:\\taskd', /a Windows path/] as [string, RegExp]]),
   ];
   for (const [text, message] of wrong) t.throws(() => parsePath(text), message, text);
 });

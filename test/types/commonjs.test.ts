@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { runInNewContext } from 'node:vm';
 import { root } from '../../scripts/support/programs.js';
 import t from '../support/tap.js';
@@ -17,11 +18,11 @@ t.test('each entry has the same exports for require, for import, and for an impo
   for (const [name, entry] of Object.entries(manifest.exports)) {
     if (entry.require === undefined) continue;
     compared++;
-    const modules = await import(join(root, entry.import.default));
+    const modules = await import(pathToFileURL(join(root, entry.import.default)).href);
     const names = Object.keys(modules);
     t.ok(names.length > 0, name);
     const required = require(join(root, entry.require.default));
-    const imported = await import(join(root, entry.require.default));
+    const imported = await import(pathToFileURL(join(root, entry.require.default)).href);
     for (const key of names) {
       t.equal(required[key], modules[key], `require of ${name}: ${key}`);
       t.equal(imported[key], modules[key], `import of the CommonJS file of ${name}: ${key}`);

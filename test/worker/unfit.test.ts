@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs';
+import { needsPosix } from '../support/systems.js';
 import { join } from 'node:path';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { AllowedCommands } from '../../src/processors/exec/allowed-commands.js';
@@ -38,7 +39,7 @@ for (const runIn of ['inline', 'thread'] as const) {
   });
 }
 
-t.test('a worker is unfit for a command that it lacks', async (t) => {
+t.test('a worker is unfit for a command that it lacks', needsPosix('taskd runs no commands on Windows'), async (t) => {
   const commands = new AllowedCommands([temporaryFolder(t)]);
   t.match(await failureOf(() => commands.find('backup.sh')), { unfit: true, nonRetryable: true });
 });

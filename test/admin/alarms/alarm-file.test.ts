@@ -101,7 +101,7 @@ t.test('an error names the line and the remedy, but no secret', (t) => {
     ['receivers:\n  a: { type: slack, url: " https://s3cret" }', /url: begins with whitespace/],
     ['receivers:\n  a: { type: slack, url: s3cret }', /:2, receivers.a.url: must be a URL that begins with https/],
     ['receivers:\n  a: { type: slack, url: { env: NONE } }', /the environment variable NONE is not set/],
-    ['receivers:\n  a: { type: slack, url: { file: /none } }', /\/none cannot be read \(ENOENT\)/],
+    ['receivers:\n  a: { type: slack, url: { file: /none } }', /[\\/]none cannot be read \(ENOENT\)/],
     [
       'receivers:\n  a: { type: webhook, url: "http://h", secret: s3cret }',
       /must be whsec_ followed by 24 to 64 bytes/,

@@ -15,7 +15,7 @@ const named = (text: string): string => formatDigest(raw(text));
 
 async function withBroker(t: Test, files: Record<string, string | Buffer> = {}) {
   const transfers = new Transfers((await brokerAndClient(t)).client.topics);
-  const folder = temporaryFolder(t);
+  const folder = fs.realpathSync(temporaryFolder(t));
   const at = (name: string): string => join(folder, name);
   fs.mkdirSync(at('tree/empty'), { recursive: true });
   for (const [name, content] of Object.entries(files)) fs.writeFileSync(at(name), content);

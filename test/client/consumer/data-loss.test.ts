@@ -70,7 +70,7 @@ t.test('taskctl reads past repaired gaps, and past other losses with a flag', as
     // The repair would correct a single flipped bit.
     spoil('two')(path);
     spoil('wo')(path);
-    const [, folder, topicId] = /^(.*)\/data\/(\d+)\//.exec(path)!;
+    const [, folder, topicId] = /^(.*)[\\/]data[\\/](\d+)[\\/]/.exec(path)!;
     t.match(await taskctl(['log', 'repair', folder!, '--partition', `${topicId}/0`, '--keep']), { code: 0 });
   });
   const gone = await consume(mended);

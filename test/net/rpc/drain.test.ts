@@ -13,6 +13,7 @@ import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { frameBytes, RawPeer } from '../../support/raw-peer.js';
 import { identity, MemoryLogger, openPair, openServer, signal, tester } from '../../support/rpc-pair.js';
+import { needsLinux } from '../../support/systems.js';
 import t from '../../support/tap.js';
 
 const timeWait = '06';
@@ -48,8 +49,10 @@ t.test('drain answers the running calls, and leaves no TIME_WAIT on the server�
   t.ok(answers.every(({ message }) => message.applied === 5));
   await drained;
   t.equal(server.openConnections, 0);
-  t.equal(sockets(timeWait, 'local', address.port), 0, 'none on the server’s side');
-  t.ok(sockets(timeWait, 'remote', address.port) > 0, 'they are on the clients’ side');
+  await t.test('the sockets in TIME_WAIT', needsLinux('reads /proc/net/tcp'), async (t) => {
+    t.equal(sockets(timeWait, 'local', address.port), 0, 'none on the server’s side');
+    t.ok(sockets(timeWait, 'remote', address.port) > 0, 'they are on the clients’ side');
+  });
   const again = new RpcServer(runtime, identity);
   t.same(await again.listen(address), address, 'the port can be used again immediately');
   again.close();
@@ -79,7 +82,7 @@ t.test('after GOAWAY new calls are refused, and a client that stays is disconnec
   await drained;
 });
 
-t.test('a client that sent its FIN still gets its answer', async (t) => {
+t.test('a client that sent its FIN still gets its answer', needsLinux('reads /proc/net/tcp'), async (t) => {
   const reply = signal();
   let answer: (() => void) | undefined;
   const { server, address } = await openServer(t, (server) => {

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { ConfigError, readConfig } from '../../../src/programs/hosting/config.js';
 import type { Flags } from '../../../src/programs/hosting/given-settings.js';
 import { otherNameServers } from '../../../src/server/broker-list.js';
@@ -18,7 +19,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
     roles: ['nameserver', 'broker', 'scheduler'],
     listen: { host: '127.0.0.1', port: 7400 },
     needsTokens: false,
-    dataFolder: '/home/me/taskd-data',
+    dataFolder: resolve('/home/me/taskd-data'),
     hasFolder: true,
     nameServers: [],
     shards: 16,
@@ -75,8 +76,8 @@ t.test('the history has limits for the age of runs and for the size of an app', 
 t.test('a flag has precedence over the environment, and the environment over the default', async (t) => {
   const environment = { TASKD_DATA: '/env', TASKD_SHARDS: '4', TASKD_PORT: '1000' };
   const config = readConfig('standalone', { data: 'flag', listen: '[::1]:9' }, environment, '/home/me');
-  t.match(config, { dataFolder: '/home/me/flag', shards: 4, listen: { host: '::1', port: 9 } });
-  t.equal(readConfig('standalone', { data: '../you/./data/' }, {}, '/home/me').dataFolder, '/home/you/data');
+  t.match(config, { dataFolder: resolve('/home/me/flag'), shards: 4, listen: { host: '::1', port: 9 } });
+  t.equal(readConfig('standalone', { data: '../you/./data/' }, {}, '/home/me').dataFolder, resolve('/home/you/data'));
   t.match(readConfig('standalone', { port: '0' }, { TASKD_LISTEN: '127.0.0.1:1' }, '/'), {
     listen: { host: '127.0.0.1', port: 0 },
   });
@@ -115,7 +116,7 @@ t.test('variables that Kubernetes sets for a Service named taskd are ignored, bu
 
 t.test("the files of the operator's certificate", async (t) => {
   const flags = { listen: '0.0.0.0:7400', tlsCert: 'cert.pem', tlsKey: '/etc/key.pem' };
-  const certificateFiles = { certificate: '/home/me/cert.pem', key: '/etc/key.pem' };
+  const certificateFiles = { certificate: resolve('/home/me/cert.pem'), key: resolve('/etc/key.pem') };
   t.match(readConfig('standalone', flags, {}, '/home/me'), { certificateFiles });
 });
 
@@ -214,7 +215,7 @@ t.test('the `--name-servers` of a name server may include its own address', asyn
   t.equal(read({ nameServers: '127.0.0.1:2', onPeerLoss: 'expire' }).onPeerLoss, 'expire');
   const pair = { listen: '0.0.0.0:7400', advertise: 'a:7400', nameServers: 'a:7400,b:7400', onPeerLoss: 'expire' };
   t.equal(read(pair).onPeerLoss, 'expire', 'a name server finds itself in the list by its advertised address');
-  t.equal(read({ staticInstances: 'x/y.yaml' }).staticInstancesFile, '/x/y.yaml');
+  t.equal(read({ staticInstances: 'x/y.yaml' }).staticInstancesFile, resolve('/x/y.yaml'));
   t.match(faults('roles', { role: 'nameserver', listen: '127.0.0.1:1', nameServers, onPeerLoss: 'expire' }), [
     /--on-peer-loss is "expire": it is only for clusters with two name servers, and this cluster has 3/,
   ]);
@@ -226,16 +227,16 @@ t.test('the `--name-servers` of a name server may include its own address', asyn
   t.match(faults('roles', { role: 'broker', nameServers, staticInstances: 'f' }), [
     /--static-instances is for a name server/,
   ]);
-  t.equal(readConfig('roles', { role: 'broker', nameServers, alarms: 'f' }, {}, '/x').alarmsFile, '/x/f');
-  t.equal(readConfig('standalone', { alarms: 'f' }, {}, '/x').alarmsFile, '/x/f');
+  t.equal(readConfig('roles', { role: 'broker', nameServers, alarms: 'f' }, {}, '/x').alarmsFile, resolve('/x/f'));
+  t.equal(readConfig('standalone', { alarms: 'f' }, {}, '/x').alarmsFile, resolve('/x/f'));
 });
 
 t.test('brokers and schedulers can have a discovery cache, name servers can not', async (t) => {
   const read = (more: Flags) => readConfig('roles', { nameServers: '127.0.0.1:1', ...more }, {}, '/home');
-  t.equal(read({ role: 'broker' }).discoveryCacheFile, '/home/taskd-data/discovery-cache');
-  t.equal(read({ role: 'scheduler', data: '/d' }).discoveryCacheFile, '/d/discovery-cache');
+  t.equal(read({ role: 'broker' }).discoveryCacheFile, resolve('/home/taskd-data/discovery-cache'));
+  t.equal(read({ role: 'scheduler', data: '/d' }).discoveryCacheFile, resolve('/d/discovery-cache'));
   t.equal(read({ role: 'scheduler' }).discoveryCacheFile, undefined, 'without --data, a scheduler writes no files');
-  t.equal(read({ role: 'nameserver,broker', discoveryCache: 'x/cache' }).discoveryCacheFile, '/home/x/cache');
+  t.equal(read({ role: 'nameserver,broker', discoveryCache: 'x/cache' }).discoveryCacheFile, resolve('/home/x/cache'));
   t.equal(read({ role: 'nameserver' }).discoveryCacheFile, undefined);
   t.equal(readConfig('standalone', {}, {}, '/').discoveryCacheFile, undefined);
   t.match(faults('roles', { role: 'nameserver', discoveryCache: 'f' }), [/--discovery-cache is for a broker/]);

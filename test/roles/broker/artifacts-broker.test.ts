@@ -1,5 +1,4 @@
 import { formatDigest } from '../../../src/base/digest.js';
-import { ErrorCode } from '../../../src/base/errors.js';
 import { bytesSource, Transfers } from '../../../src/client/artifacts/transfers.js';
 import { RpcServer } from '../../../src/net/rpc/server.js';
 import { describeTopics, joinGroup, produce } from '../../../src/net/wire/methods.js';
@@ -31,7 +30,11 @@ t.test("the role artifacts serves only artifacts, and leaves a broker's folder u
     [produce, describeTopics, joinGroup].map((method) => server.serves(method)),
     [false, false, false],
   );
-  await t.rejects(BrokerNode.start(runtime, folder), { code: ErrorCode.CONFLICT }, 'it holds the lock');
+  await t.rejects(
+    runtime.files.lock(folder).then((lock) => lock.release()),
+    { code: 'LOCKED' },
+    'it holds the lock',
+  );
   server.close();
   await broker.stop();
 

@@ -209,8 +209,13 @@ t.test('a second broker on the same folder is refused, until the first one has s
   const folder = temporaryFolder(t);
   const runtime = nodeRuntime(new MemoryLogger());
   const node = await BrokerNode.start(runtime, folder);
-  await t.rejects(BrokerNode.start(runtime, folder), { code: ErrorCode.CONFLICT });
+  await t.rejects(
+    BrokerNode.start(runtime, folder).then((second) => second.stop()),
+    { code: ErrorCode.CONFLICT },
+  );
   await node.stop();
+  // Two brokers at once would have damaged the folder.
+  if (!t.passing()) return;
   const again = await BrokerNode.start(runtime, folder);
   await again.stop();
 });

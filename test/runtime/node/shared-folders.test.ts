@@ -1,9 +1,10 @@
 import * as fs from 'node:fs';
 import { NodeFiles } from '../../../src/runtime/node/node-files.js';
 import { blockBytes } from '../../../src/runtime/node/shared-folders.js';
+import { needsLinux } from '../../support/systems.js';
 import t from '../../support/tap.js';
 
-await t.test('a folder that cannot be synced is no error', async (t) => {
+await t.test('a folder that cannot be synced is no error', needsLinux('syncs /proc'), async (t) => {
   const fd = fs.openSync('/proc', 'r');
   t.throws(() => fs.fsyncSync(fd), { code: 'EINVAL' }, 'folders in /proc are of this kind');
   fs.closeSync(fd);
@@ -18,7 +19,14 @@ await t.test('blocks are counted in frsize, not in the larger bsize of shared fo
   const real = { bsize: fs.statfsSync('/').bsize } as fs.StatsFs;
   const shared = { bsize: 2 ** 20 } as fs.StatsFs;
   t.equal(await blockBytes('/', { ...shared, frsize: 512 }), 512, 'from Node.js');
-  t.equal(await blockBytes('/', shared), real.bsize, 'from the program stat');
   t.equal(await blockBytes('/', real), real.bsize);
   t.equal(await blockBytes('/none', shared), 2 ** 20, 'if nothing else is known');
 });
+
+await t.test(
+  'without frsize, the size of a block comes from the program stat',
+  needsLinux("uses GNU's options of stat"),
+  async (t) => {
+    t.equal(await blockBytes('/', { bsize: 2 ** 20 } as fs.StatsFs), fs.statfsSync('/').bsize);
+  },
+);

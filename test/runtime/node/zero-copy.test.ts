@@ -35,7 +35,7 @@ await t.test('file regions are sent correctly by sendfile', async (t) => {
 
 await t.test(
   'the self-test uses the data folder, or else the Node.js executable',
-  { skip: kernel === undefined },
+  { skip: kernel === undefined && 'needs sendfile: 64-bit Linux, and the optional package koffi' },
   async (t) => {
     const { execPath } = process;
     t.teardown(() => {

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, symlinkSync } from 'node:fs';
+import { readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
@@ -11,9 +11,10 @@ import { ClusterMember } from '../../../src/server/security/member.js';
 import { SecurityFolder } from '../../../src/server/security/security-folder.js';
 import { temporaryFolder } from '../../support/broker-node.js';
 import { identity, MemoryLogger } from '../../support/rpc-pair.js';
+import { needsLinux } from '../../support/systems.js';
 import t from '../../support/tap.js';
 
-const options = { skip: !existsSync('/dev/full') && 'needs /dev/full' };
+const options = needsLinux('writes to /dev/full');
 
 /** Makes the next write of each file fail with ENOSPC. */
 function fill(folder: string, ...names: string[]): void {

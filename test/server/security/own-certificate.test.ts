@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { OwnCertificate } from '../../../src/server/security/own-certificate.js';
 import { clientUsage, encryptedKey, TestAuthority } from '../../support/certificates.js';
 import { MemoryLogger } from '../../support/rpc-pair.js';
+import { needsPosix } from '../../support/systems.js';
 import t from '../../support/tap.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'taskd-test-'));
@@ -86,37 +87,41 @@ t.test('a start only warns about a certificate that some clients refuse', async 
   t.match((await open()).warnings(), [/lacks the issuer's certificate.*fullchain.pem/]);
 });
 
-t.test('new files are used if they are good, and otherwise announced once', async (t) => {
-  // As Kubernetes does it: the files are links through a link that is replaced.
-  const secret = (name: string, certificate: string, key: string): void => {
-    mkdirSync(join(folder, name));
-    writeFileSync(join(folder, name, 'cert.pem'), certificate);
-    writeFileSync(join(folder, name, 'key.pem'), key);
-    symlinkSync(name, join(folder, 'next'));
-    renameSync(join(folder, 'next'), join(folder, 'data'));
-  };
-  for (const path of [files.certificate, files.key]) rmSync(path, { force: true });
-  symlinkSync('data/cert.pem', files.certificate);
-  symlinkSync('data/key.pem', files.key);
-  secret('1', good.chain, good.key);
-  const { own, warnings } = await open();
-  t.notOk(await own.reload());
+t.test(
+  'new files are used if they are good, and otherwise announced once',
+  needsPosix('makes symbolic links'),
+  async (t) => {
+    // As Kubernetes does it: the files are links through a link that is replaced.
+    const secret = (name: string, certificate: string, key: string): void => {
+      mkdirSync(join(folder, name));
+      writeFileSync(join(folder, name, 'cert.pem'), certificate);
+      writeFileSync(join(folder, name, 'key.pem'), key);
+      symlinkSync(name, join(folder, 'next'));
+      renameSync(join(folder, 'next'), join(folder, 'data'));
+    };
+    for (const path of [files.certificate, files.key]) rmSync(path, { force: true });
+    symlinkSync('data/cert.pem', files.certificate);
+    symlinkSync('data/key.pem', files.key);
+    secret('1', good.chain, good.key);
+    const { own, warnings } = await open();
+    t.notOk(await own.reload());
 
-  const next = await authority.issue({ to: 30 });
-  secret('2', next.chain, good.key);
-  t.notOk(await own.reload());
-  t.notOk(await own.reload());
-  t.match(warnings(), [/keeping the old one: the key in .* doesn't belong/]);
-  t.equal(own.identity.certificate, good.chain);
+    const next = await authority.issue({ to: 30 });
+    secret('2', next.chain, good.key);
+    t.notOk(await own.reload());
+    t.notOk(await own.reload());
+    t.match(warnings(), [/keeping the old one: the key in .* doesn't belong/]);
+    t.equal(own.identity.certificate, good.chain);
 
-  secret('3', next.chain, next.key);
-  t.ok(await own.reload());
-  t.equal(own.identity.certificate, next.chain);
-  t.ok(own.endsMs < Date.now() + 31 * dayMs);
+    secret('3', next.chain, next.key);
+    t.ok(await own.reload());
+    t.equal(own.identity.certificate, next.chain);
+    t.ok(own.endsMs < Date.now() + 31 * dayMs);
 
-  const old = await authority.issue({ from: -9, to: -1 });
-  secret('4', old.chain, old.key);
-  t.notOk(await own.reload());
-  t.match(warnings().slice(1), [/keeping the old one: .* expired on/]);
-  t.equal(own.identity.certificate, next.chain);
-});
+    const old = await authority.issue({ from: -9, to: -1 });
+    secret('4', old.chain, old.key);
+    t.notOk(await own.reload());
+    t.match(warnings().slice(1), [/keeping the old one: .* expired on/]);
+    t.equal(own.identity.certificate, next.chain);
+  },
+);

@@ -17,6 +17,7 @@ import { FileError } from '../../../src/runtime/files.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { readDataFolder } from '../../../src/storage/log/data-folder.js';
 import { LogStore, type LogStoreOptions } from '../../../src/storage/log/log-store.js';
+import { needsPosix } from '../../support/systems.js';
 import t, { type Test } from '../../support/tap.js';
 import { allValues, batchOf, synced } from './batches.js';
 
@@ -221,7 +222,7 @@ t.test('a folder without one of the two journal files is refused, and opens agai
   }
 });
 
-t.test('a path that is a file, lies below a file, or is not writable is refused', async (t) => {
+t.test('a path that is a file or lies below a file is refused', async (t) => {
   const folder = newFolder();
   mkdirSync(folder);
   writeFileSync(join(folder, 'file'), '');
@@ -231,6 +232,11 @@ t.test('a path that is a file, lies below a file, or is not writable is refused'
       message: /is not a folder; choose another path/,
     });
   }
+});
+
+t.test('a folder that is not writable is refused', needsPosix('sets the mode of a folder'), async (t) => {
+  const folder = newFolder();
+  mkdirSync(folder);
   chmodSync(folder, 0o500);
   if (process.getuid?.() === 0) t.comment('root may write everywhere');
   else await t.rejects(LogStore.open(runtime, join(folder, 'new')), { message: /give this user write permission/ });

@@ -81,7 +81,7 @@ t.test('an unknown folder is kept and logged', async (t) => {
   await (await filled(runtime, folder)).close();
   mkdirSync(join(folder, 'data', '77'));
   await (await LogStore.open(runtime, folder)).close();
-  t.match(runtime.warnings, [{ fields: { path: join(folder, 'data', '77') } }]);
+  t.match(runtime.warnings, [{ fields: { path: `${folder}/data/77` } }]);
   t.ok(existsSync(join(folder, 'data', '77')));
 });
 

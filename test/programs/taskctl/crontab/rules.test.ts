@@ -67,7 +67,12 @@ t.test('a system crontab gives pinned jobs, and scripts that only their users ca
   const converted = convert(text, { owner: undefined });
   const [hourly, sync, tidy, reboot] = converted.drafts;
   t.same(hourly!.job, {
-    ...{ processor: 'exec', arguments: { command: '/s/shop.hourly', user: 'root' }, worker: 'web1', owner: 'root' },
+    ...{
+      processor: 'exec',
+      arguments: { command: join('/s', 'shop.hourly'), user: 'root' },
+      worker: 'web1',
+      owner: 'root',
+    },
     ...{ cron: '17 * * * *', zone: 'Europe/Berlin', retry: { attemptsMax: 1 } },
     ...{ overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 },
   });

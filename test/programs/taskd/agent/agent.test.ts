@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { join } from 'node:path';
+import { sep, join } from 'node:path';
 import { Topics } from '../../../../src/client/topics/topics.js';
 import type { TopicDirectory } from '../../../../src/link/topic-directory.js';
 import { selectionOf } from '../../../../src/programs/patterns.js';
@@ -16,7 +16,7 @@ for (const isStored of [false, true]) {
       const { client, runtime, node } = await brokerAndClient(t);
       const { topicId } = await client.topics.create('logs', 1, false);
       const folder = temporaryFolder(t);
-      const file = join(folder, 'app.log');
+      const file = join(folder, 'app.log').replaceAll(sep, '/');
       const options = { selection: selectionOf([file], () => false), recordStart: undefined, fromEnd: false };
       const lines = async (): Promise<string[]> => {
         const log = node.broker.taskLog(topicId, 0);

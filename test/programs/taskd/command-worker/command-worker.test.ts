@@ -10,6 +10,7 @@ import { encodeBody } from '../../../../src/processors/http/http-body.js';
 import { parseRunArguments } from '../../../../src/processors/run-arguments.js';
 import { temporaryFolder } from '../../../support/broker-node.js';
 import fc from '../../../support/seeded-check.js';
+import { needsPosix } from '../../../support/systems.js';
 import t from '../../../support/tap.js';
 
 const hostsOf = (...patterns: string[]) => new AllowedHosts(patterns.map(parseHostPattern));
@@ -48,21 +49,25 @@ t.test('errors in the file of headers quote no secret', async (t) => {
   }
 });
 
-t.test('an allowed folder follows a deployment, and a program is allowed under one name', async (t) => {
-  const folder = fs.realpathSync(temporaryFolder(t));
-  const at = (path: string) => join(folder, path);
-  for (const name of ['one', 'two']) fs.mkdirSync(at(name));
-  fs.writeFileSync(at('box'), '');
-  for (const name of ['ls', 'sh']) fs.symlinkSync('box', at(name));
-  fs.symlinkSync('one', at('current'));
-  const commands = new AllowedCommands([at('current'), at('ls')]);
-  fs.rmSync(at('current'));
-  fs.symlinkSync('two', at('current'));
-  t.equal(commands.find(at('current/job')), at('two/job'));
-  t.equal(commands.find('ls'), at('ls'));
-  for (const path of ['one/job', 'sh', 'box']) t.throws(() => commands.find(at(path)), /not allowed/);
-  t.same([commands.interpreters, new AllowedCommands([folder]).interpreters], [[], [at('sh')]]);
-});
+t.test(
+  'an allowed folder follows a deployment, and a program is allowed under one name',
+  needsPosix('makes symbolic links'),
+  async (t) => {
+    const folder = fs.realpathSync(temporaryFolder(t));
+    const at = (path: string) => join(folder, path);
+    for (const name of ['one', 'two']) fs.mkdirSync(at(name));
+    fs.writeFileSync(at('box'), '');
+    for (const name of ['ls', 'sh']) fs.symlinkSync('box', at(name));
+    fs.symlinkSync('one', at('current'));
+    const commands = new AllowedCommands([at('current'), at('ls')]);
+    fs.rmSync(at('current'));
+    fs.symlinkSync('two', at('current'));
+    t.equal(commands.find(at('current/job')), at('two/job'));
+    t.equal(commands.find('ls'), at('ls'));
+    for (const path of ['one/job', 'sh', 'box']) t.throws(() => commands.find(at(path)), /not allowed/);
+    t.same([commands.interpreters, new AllowedCommands([folder]).interpreters], [[], [at('sh')]]);
+  },
+);
 
 t.test('output is the same in any chunks', async (t) => {
   const lines = fc.array(fc.string({ unit: 'grapheme' }).map((line) => line.replaceAll('\0', '')));
@@ -101,7 +106,10 @@ t.test("the callbacks' key is created once, for its owner alone", async (t) => {
   const folder = temporaryFolder(t);
   const path = join(folder, 'key');
   t.equal(callbackKey(path), callbackKey(path));
-  t.same([fs.readdirSync(folder), fs.statSync(path).mode & 0o777], [['key'], 0o600]);
+  t.same(
+    [fs.readdirSync(folder), fs.statSync(path).mode & 0o777],
+    [['key'], process.platform === 'win32' ? 0o666 : 0o600],
+  );
   fs.writeFileSync(path, 'short');
   t.throws(() => callbackKey(path), /fewer than 32 characters/);
 });

@@ -18,6 +18,7 @@ import {
 import type { Load, Readings } from '../../../../src/programs/taskd/doctor/readings.js';
 import { diagnose } from '../../../../src/programs/taskd/doctor/report.js';
 import { locateCgroups } from '../../../../src/runtime/cgroups.js';
+import { needsPosix } from '../../../support/systems.js';
 import t, { type Test } from '../../../support/tap.js';
 
 const unlimited = Number.POSITIVE_INFINITY;
@@ -258,7 +259,7 @@ t.test('doctor: probes the nearest existing folder, and creates nothing', async 
   const folder = temporary(t);
   t.has(await readDisk(join(folder, 'a', 'b'), 0), { state: 'found', folder });
   // The type only selects between a file without a name and a named file.
-  for (const fileSystem of ['xfs', 'btrfs']) {
+  for (const fileSystem of process.platform === 'linux' ? ['xfs', 'btrfs'] : [undefined]) {
     const listeners = process.listenerCount('SIGINT');
     const sync = await measureSyncs(folder, fileSystem, 0);
     t.equal('timesMs' in sync && sync.timesMs.length, 5);
@@ -267,14 +268,18 @@ t.test('doctor: probes the nearest existing folder, and creates nothing', async 
   }
   t.same(readdirSync(folder), []);
 
-  const [file, link] = [join(folder, 'file'), join(folder, 'link')];
+  const file = join(folder, 'file');
   writeFileSync(file, '');
-  symlinkSync(join(folder, 'not-mounted'), link);
   t.same(await readDisk(join(file, 'data'), 0), { state: 'not-a-folder', path: file });
+});
+
+t.test('doctor: names a broken link above the folder', needsPosix('makes symbolic links'), async (t) => {
+  const link = join(temporary(t), 'link');
+  symlinkSync('not-mounted', link);
   t.same(await readDisk(join(link, 'data'), 0), { state: 'broken-link', path: link });
 });
 
-t.test('doctor: a signal during the probe leaves no file behind', async (t) => {
+t.test('doctor: a signal during the probe leaves no file behind', needsPosix('sends signals'), async (t) => {
   const probe = new URL('../../../../src/programs/taskd/doctor/disk-probe.js', import.meta.url).href;
   const script = 'import(process.argv[1]).then((probe) => probe.measureSyncs(process.argv[2], "btrfs", 60000))';
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
