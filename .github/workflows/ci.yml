@@ -32,6 +32,39 @@ jobs:
           cache: npm
       - run: npm test
 
+  laptop:
+    name: the README's commands on ${{ matrix.system }}
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+          cache: npm
+      - run: npm install
+      - name: node examples/app.mjs
+        shell: bash
+        timeout-minutes: 2
+        run: |
+          node examples/app.mjs > example.log &
+          until grep 'welcome, Ada' example.log; do kill -0 $!; sleep 1; done
+          kill -KILL $!
+      - run: npm run demo
+        if: ${{ !cancelled() }}
+      # PowerShell can drop the "--".
+      - run: npm run bench -- jobs --seconds 5
+        if: ${{ !cancelled() }}
+        shell: bash
+      - run: npm test
+        if: ${{ !cancelled() }}
+
   check:
     name: ${{ matrix.name }}
     strategy:

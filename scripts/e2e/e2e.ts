@@ -49,6 +49,13 @@ const scripts = new Map<string, Script>([
   ['split', { file: 'split/e2e-split.js' }],
   ['toolchains', { file: 'toolchains/e2e-toolchains.js' }],
   ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts }],
+  [
+    'windows',
+    {
+      file: 'windows/e2e-windows.js',
+      needs: [...onHosts.needs, 'wine --version', 'ld -m i386pep -V', 'micromamba --version'],
+    },
+  ],
   ['xxl', { file: 'xxl/e2e-xxl.js', needs: ['mvn --version', 'python3 -m ensurepip --version'] }],
 ]);
 
