@@ -1,5 +1,4 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { poll } from '../support/poll.js';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MetricSet } from '../../src/base/counters.js';
@@ -13,6 +12,7 @@ import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { HaltCause } from '../../src/runtime/process.js';
 import { roleNames } from '../../src/server/role-names.js';
 import { Server, type ServerConfig } from '../../src/server/server.js';
+import { poll } from '../support/poll.js';
 import t from '../support/tap.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'taskd-server-'));

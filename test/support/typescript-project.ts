@@ -11,9 +11,9 @@ export function makeProject(): { readonly folder: string; remove(): void } {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-project-'));
   const modules = join(folder, 'node_modules');
   mkdirSync(join(modules, '@types'), { recursive: true });
-  symlinkSync(root, join(modules, 'taskd'));
+  symlinkSync(root, join(modules, 'taskd'), 'junction');
   for (const name of ['@types/node', 'undici-types', 'zod'])
-    symlinkSync(join(root, 'node_modules', name), join(modules, name));
+    symlinkSync(join(root, 'node_modules', name), join(modules, name), 'junction');
   return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
 }
 

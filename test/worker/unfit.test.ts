@@ -1,5 +1,4 @@
 import { writeFileSync } from 'node:fs';
-import { needsPosix } from '../support/systems.js';
 import { join } from 'node:path';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { AllowedCommands } from '../../src/processors/exec/allowed-commands.js';
@@ -10,6 +9,7 @@ import { inlineProcessor } from '../../src/worker/processors/processor-file.js';
 import { ProcessorPool } from '../../src/worker/processors/processor-pool.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
+import { needsPosix } from '../support/systems.js';
 import t from '../support/tap.js';
 
 async function failureOf(processor: Processor): Promise<Report> {

@@ -33,13 +33,16 @@ export const wineFaults: readonly WineFault[] = [
     proof: `fs.writeFileSync('file', '');
       fs.utimesSync('file', 1000, 1000);
       return fs.statSync('file').birthtimeMs === 1000000;`,
-    tests: ['test/follow/follower.test.ts: a new file with the same name and content is read from its beginning, while the follower is away'],
+    tests: [
+      'test/follow/follower.test.ts: a new file with the same name and content is read from its beginning, while the follower is away',
+    ],
   },
   {
     what: 'A junction cannot be made.',
     proof: `fs.mkdirSync('folder');
       return fs.promises.symlink('folder', 'link', 'junction').then(() => false, ({ code }) => code === 'ENOTSUP');`,
     tests: [
+      "test/e2e/readme.test.ts: the README's example runs, and taskctl finds its job",
       'test/scripts/cached.test.ts: a folder is filled once for its inputs, and stays where it was filled',
       'test/scripts/cached.test.ts: a failed fill leaves nothing, and two at once agree on one folder',
       'test/scripts/cached.test.ts: a fill removes what was not used for a month',

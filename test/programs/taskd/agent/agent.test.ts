@@ -1,6 +1,7 @@
 import fs from 'node:fs';
-import { sep, join } from 'node:path';
+import { join, sep } from 'node:path';
 import { Topics } from '../../../../src/client/topics/topics.js';
+import { Follower } from '../../../../src/follow/follower.js';
 import type { TopicDirectory } from '../../../../src/link/topic-directory.js';
 import { selectionOf } from '../../../../src/programs/patterns.js';
 import { Agent } from '../../../../src/programs/taskd/agent/agent.js';
@@ -26,6 +27,12 @@ for (const isStored of [false, true]) {
       };
 
       fs.writeFileSync(file, 'one\ntwo\n');
+      const followers = new Set<Follower>();
+      const { scan } = Follower.prototype;
+      t.capture(Follower.prototype, 'scan', function (this: Follower) {
+        followers.add(this);
+        return scan.call(this);
+      });
       const first = await AgentState.open(runtime.files, join(folder, 'state'));
       await new Promise<void>((resolve) => {
         const anyBroker: TopicDirectory['anyBroker'] = async (...call) => {
@@ -44,6 +51,8 @@ for (const isStored of [false, true]) {
         void new Agent(frozen, topics as TopicDirectory, first, { ...options, topic: 'logs', host: 'h' }).run();
       });
       await first.close();
+      // A kill would close its log file too.
+      for (const follower of followers) follower.close();
 
       // The batch no longer depends on its file.
       fs.rmSync(file);
