@@ -22,7 +22,7 @@ const parts = new Map<string, (wine: Wine, tests: readonly string[]) => Promise<
 ]);
 
 async function runExample(wine: Wine): Promise<boolean> {
-  rmSync(join(wine.clone, 'taskd-data'), { recursive: true, force: true });
+  rmSync(join(wine.clone, 'taskd-data-app'), { recursive: true, force: true });
   // Unlike the npm scripts, the example doesn't build what has changed.
   return (await wine.run('npm run prepare')) && wine.run('node examples/app.mjs', { until: 'welcome, Ada' });
 }

@@ -77,7 +77,7 @@ t.test("low disk space: only taskd's own records are accepted, until there is en
     isFull(t, error);
     t.match(
       error?.message,
-      /the disk has 1 MiB free, .* only while more than 2 MiB is free; free some space or delete topics/,
+      /the disk has 1 MiB free, .* only while more than 2 MiB is free \(--min-free\); free some space or delete topics/,
     );
     t.equal(refusal(own), undefined);
     await synced(users);
