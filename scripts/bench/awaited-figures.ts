@@ -49,19 +49,21 @@ const text = 'Thank you for your order. '.repeat(6).trim();
 /** What the processor does. */
 export const receiptOf = (order: Order): Receipt => ({ n: order.n, cents: totalOf(order), text });
 
-/** Measures a system. `execute(order)` submits a run, and resolves with its result, which must be the order's receipt. */
+/** `execute(order)` submits a run, and resolves with its result. Rejects unless that is the receipt of order `n`. */
+export async function placeOrder(n: number, execute: (order: Order) => Promise<unknown>): Promise<void> {
+  const receipt = (await execute({ n, customer: `customer-${n % customers}`, items })) as Receipt | undefined;
+  if (receipt?.n !== n || receipt.cents !== total || receipt.text !== text) {
+    throw new Error(`order ${n} has the result ${JSON.stringify(receipt)}`);
+  }
+}
+
+/** Measures a system. For `execute`, see `placeOrder`. */
 export async function measureAwaited(
   { inFlight, seconds, serverPids }: AwaitedLoad,
   execute: (order: Order) => Promise<unknown>,
 ): Promise<AwaitedFigures> {
   let next = 0;
-  const call = async (): Promise<void> => {
-    const n = next++;
-    const receipt = (await execute({ n, customer: `customer-${n % customers}`, items })) as Receipt | undefined;
-    if (receipt?.n !== n || receipt.cents !== total || receipt.text !== text) {
-      throw new Error(`order ${n} has the result ${JSON.stringify(receipt)}`);
-    }
-  };
+  const call = (): Promise<void> => placeOrder(next++, execute);
   const warmUp = { ms: seconds * 1_000, calls: 0 };
   const servers = serverPids === undefined ? { serversUs: childrenCpuUs } : { serverPid: serverPids };
   const loop = await closedLoop(inFlight, seconds, call, { warmUp, ...servers });

@@ -205,7 +205,7 @@ export function isListening(port: number): Promise<boolean> {
  * This process's environment without the user's settings for taskd, and without the modules that the test runner loads
  * into every child process.
  */
-function cleanEnvironment(): NodeJS.ProcessEnv {
+export function cleanEnvironment(): NodeJS.ProcessEnv {
   // With NODE_EXTRA_CA_CERTS, Node.js reads all certificates at each start.
   const isKept = ([name]: [string, unknown]): boolean => !/^(TASKD_.*|NODE_OPTIONS|NODE_EXTRA_CA_CERTS)$/.test(name);
   return Object.fromEntries(Object.entries(process.env).filter(isKept));

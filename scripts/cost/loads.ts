@@ -1,0 +1,89 @@
+/** The loads of `npm run cost`. Each does a given number of runs with the library of one build, and checks them. */
+import type { TaskdClient } from '../../src/client/client.js';
+import type { SubmitOptions } from '../../src/model/declared-task.js';
+import type { Processor } from '../../src/worker/worker.js';
+import { type Order, placeOrder, receiptOf } from '../bench/awaited-figures.js';
+import { increment, valueOfRun } from '../bench/steps-figures.js';
+
+export const app = 'cost';
+export const processor = 'work';
+
+export interface Load {
+  readonly about: string;
+  readonly inFlight: number;
+  /** The runs between two points at which the builds wait for each other. */
+  readonly turnRuns: number;
+  /** Returns the worker's code, and a function that resolves when run number `n` has ended as it should. */
+  open(client: TaskdClient): Promise<{ work: Processor; run(n: number): Promise<void> }>;
+}
+
+function orders(about: string, optionsOf?: (order: Order) => SubmitOptions): Load {
+  return {
+    about,
+    inFlight: 256,
+    turnRuns: 1_024,
+    async open(client) {
+      if (optionsOf !== undefined) await client.budgets.put(app, 'calls', { concurrency: 2_560 });
+      const execute = async (order: Order): Promise<unknown> => {
+        const { id } = await client.runs.submit(
+          app,
+          Object.assign({ processor, arguments: order }, optionsOf?.(order)),
+        );
+        return (await client.runs.result(id)).value;
+      };
+      return { work: async (order) => receiptOf(order as Order), run: (n) => placeOrder(n, execute) };
+    },
+  };
+}
+
+const optionsWith = (key: string, n: number): SubmitOptions => ({
+  idempotencyKey: `order-${n}`,
+  key,
+  ordered: true,
+  labels: { tenant: `tenant-${n % 100}`, document: `document-${n}` },
+  uses: { calls: 1 },
+});
+
+export const loads: Readonly<Record<string, Load>> = {
+  empty: {
+    about: 'runs that do nothing, and that nobody awaits',
+    inFlight: 512,
+    turnRuns: 4_096,
+    async open(client) {
+      const waiting = new Map<unknown, () => void>();
+      return {
+        async work(n) {
+          waiting.get(n)!();
+          waiting.delete(n);
+        },
+        run: (n) =>
+          new Promise((resolve) => {
+            waiting.set(n, resolve);
+            // A rejection ends the process.
+            void client.runs.submit(app, { processor, arguments: n });
+          }),
+      };
+    },
+  },
+  awaited: orders('1 KB of arguments, and each result awaited'),
+  options: orders('the same with 1,000 ordered keys, idempotency, labels and a budget', ({ customer, n }) =>
+    optionsWith(customer, n),
+  ),
+  unique: orders('the same with a new key for each run', ({ n }) => optionsWith(`customer-${n}`, n)),
+  flow: {
+    about: 'flows of three steps',
+    inFlight: 256,
+    turnRuns: 512,
+    open: async (client) => ({
+      async work(given, { step }) {
+        let n = given as number;
+        for (const name of ['one', 'two', 'three']) n = await step(name, () => increment(n));
+        return n;
+      },
+      async run(n) {
+        const result = await valueOfRun(client, app, processor, n);
+        if (result !== n + 3) throw new Error(`the flow of ${n} has the result ${String(result)}`);
+      },
+    }),
+  },
+};
