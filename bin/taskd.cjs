@@ -35,4 +35,5 @@ if (!existsSync(main)) {
   process.stderr.write(`taskd: not built yet (${main} is missing): run "npm run build" once, then start again\n`);
   process.exit(1);
 }
+require('./compile-cache.cjs').useCompileCache();
 void import(pathToFileURL(main).href).then((program) => program.main(process.argv.slice(2)));

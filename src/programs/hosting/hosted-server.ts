@@ -28,7 +28,10 @@ export class SettingsFileError extends Error {
   override readonly name = 'SettingsFileError';
 }
 
-type Owner = Pick<ServerOwner, 'invite' | 'halt'>;
+interface Owner extends Pick<ServerOwner, 'invite' | 'halt'> {
+  /** Called before the roles start, when nearly all code is loaded. */
+  loaded?(): void;
+}
 
 /**
  * A `Server` with its admin port and the files that its settings name, for `taskd` and `startServer`.
@@ -66,6 +69,7 @@ export class HostedServer {
     this.#alarms = await this.#readAlarms();
     const provider = await this.#readProvider();
     const apiCode = adminListen && (await import('../../admin/http/cluster-api.js'));
+    this.#owner.loaded?.();
     const owner = { ...this.#owner, metrics: this.#metrics, environment: process.env, alarms: this.#alarms };
     this.#server = new Server(this.#runtime, { ...this.#config, staticInstances }, owner);
     const roles = await this.#server.start();

@@ -13,6 +13,7 @@ import { HostedServer, stopMsMax } from '../hosting/hosted-server.js';
 import { endByHangup, onHangup } from './hangup.js';
 import { openLog } from './logs.js';
 import { explainStart } from './start-errors.js';
+import { tuneAfterLoading } from './v8-tuning.js';
 
 /**
  * The process around a `HostedServer`: its log, signals and exit codes.
@@ -36,6 +37,7 @@ export class Daemon {
     this.#runtime = withComputeThread(nodeRuntime(this.#log, totalBytes), config.memoryBytesMax);
     this.#server = new HostedServer(this.#runtime, config, {
       invite: printInvitation,
+      loaded: tuneAfterLoading,
       halt: (cause) => this.#runtime.process.halt(cause),
     });
   }

@@ -3,7 +3,7 @@ import { withoutTokens } from '../../base/secrets.js';
 import { ExitCode } from '../exit-codes.js';
 import { ConfigError, type HostConfig, readConfig } from '../hosting/config.js';
 import { hasRole, parseCommandLine } from './command-line.js';
-import { compiledAtOnce, keepHeapHeadroom } from './v8-tuning.js';
+import { compiledAtOnce } from './v8-tuning.js';
 
 /** Runs the program `taskd`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
@@ -40,7 +40,6 @@ export async function main(argv: readonly string[]): Promise<void> {
     }
     throw error;
   }
-  keepHeapHeadroom();
   // Load the rest of the program only now, so that `--help` and error messages appear quickly.
   const load = (): Promise<typeof import('./daemon.js')> => import('./daemon.js');
   const { Daemon } = await (config.brokers === undefined ? load() : compiledAtOnce(load));

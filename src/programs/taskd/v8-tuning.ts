@@ -1,3 +1,4 @@
+import module from 'node:module';
 import { availableParallelism } from 'node:os';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { untilMultiple } from '../../runtime/clock.js';
@@ -15,6 +16,13 @@ const changeBytesMin = 256 * 1024;
 /** Otherwise, check at multiples of this period. The process wakes at those times anyway: see `untilMultiple`. */
 const idleCheckMs = 500;
 
+/** After any change to a flag, V8 rejects the compiled code of Node.js's own modules. So the code is loaded first. */
+export function tuneAfterLoading(): void {
+  // Node.js would write its compile cache only at the exit, which a killed server never reaches.
+  (module as { flushCompileCache?(): void }).flushCompileCache?.();
+  keepHeapHeadroom();
+}
+
 /**
  * Tunes how far the heap may grow between full garbage collections.
  *
@@ -28,7 +36,7 @@ const idleCheckMs = 500;
  * With at most two cores, a small heap's young objects are collected by one thread. Few of them survive, so waking
  * helper threads costs more than it saves, and those threads take the core of a worker on the same host.
  */
-export function keepHeapHeadroom(): void {
+function keepHeapHeadroom(): void {
   const hasFewCores = availableParallelism() <= 2;
   const clock = new NodeClock();
   let percent = 0;
