@@ -40,8 +40,13 @@ function tuned(script) {
   };
   // V8 makes a hash table of an object that gets many computed keys. Reading a constant of an enum would be a lookup.
   replace(/values\[valuesById\[(\d+)\] = ("(\w+)")\] = \1;/g, 'valuesById[$1] = $2; values.$3 = $1;');
-  // Most fields have their default value, so test that first: `hasOwnProperty` is a call.
-  replace(/ && (\$Object\.hasOwnProperty\.call\(message, "\w+"\)) && (.*)\)$/gm, ' && $2 && $1)');
+  // The defaults on a prototype are null, or are not written anyway.
+  replace(/ && \$Object\.hasOwnProperty\.call\(message, "[\w$]+"\)/g, '');
+  // protobuf.ts has no `Long`, and its reader keeps no unknown fields.
+  replace(/\(typeof (message\.\w+) === "object" \? \1\.low \|\| \1\.high : \1 !== 0\)/g, '$1 !== 0');
+  replace(/if \(message\.\$unknowns != null\)\s+for .*\s+writer\.raw.*/g, '');
+  // An optional field is a "oneof" with one member, so it has no others to clear.
+  replace(/message\._(\w+) = "\1";/g, '');
   return script;
 }
 

@@ -149,14 +149,19 @@ export class Schedulers implements Paging {
   }
 
   /** Counts a command as in progress until the promise `step` settles, so that `commandsEnded` waits for it. */
-  async command<T>(step: Promise<T>): Promise<T> {
+  command<T>(step: Promise<T>): Promise<T> {
     this.#commands++;
-    try {
-      return await step;
-    } finally {
-      if (--this.#commands === 0) for (const listener of this.#stepEnded) listener();
-    }
+    return step.then(this.#commandEnded, this.#commandFailed);
   }
+
+  readonly #commandEnded = <T>(result: T): T => {
+    if (--this.#commands === 0) for (const listener of this.#stepEnded) listener();
+    return result;
+  };
+
+  readonly #commandFailed = (error: unknown): never => {
+    throw this.#commandEnded(error);
+  };
 
   /** The app's location if it is cached; sends no request. */
   known(name: string): App | undefined {

@@ -5,7 +5,7 @@ import { checkInteger } from '../base/option-values.js';
 import { checkOptions, shown } from '../base/options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { costMax, usesProblem } from './budget-rules.js';
-import { byName } from './labels.js';
+import { setOwn, sortByName } from './labels.js';
 import { budgetLimitsProblem, labelProblem, ratePerMsMax } from './policy-rules.js';
 import type { Costs, Rate } from './setting-catalogue.js';
 
@@ -98,18 +98,21 @@ function checkedCosts(uses: unknown, what: string, costMin: number): taskd.Use.$
   if (Object.prototype.toString.call(uses) !== '[object Object]') {
     throw invalid(`${what} is ${shown(uses)}: give a plain object with a cost for each budget, such as { openai: 1 }`);
   }
-  const list = Object.entries(uses as Costs).map(([name, cost]) => {
+  const list = Object.keys(uses as Costs).map((name) => {
+    const cost = (uses as Costs)[name]!;
     if (Number.isInteger(cost) && cost >= costMin && cost <= costMax) return { name, cost };
     throw invalid(
       `the cost for the budget ${shown(name)} is ${shown(cost)}: give an integer from ${costMin} to ${costMax}`,
     );
   });
-  const problem = usesProblem(list.sort(byName), costMin);
+  const problem = usesProblem(sortByName(list), costMin);
   if (problem !== '') throw invalid(problem);
   return list;
 }
 
 /** @internal */
 export function usesIn(list: readonly taskd.Use.$Properties[]): Costs {
-  return Object.fromEntries(list.map(({ name, cost }) => [name, cost]));
+  const costs: Record<string, number> = {};
+  for (const { name, cost } of list) setOwn(costs, name!, cost!);
+  return costs;
 }

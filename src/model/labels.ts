@@ -15,6 +15,20 @@ export type LabelList = readonly taskd.Label.$Properties[];
 /** @internal */
 export const byName = (a: taskd.Label.$Properties, b: taskd.Label.$Properties): number => (a.name! < b.name! ? -1 : 1);
 
+/** Sorts in place. For the few entries of a run, this is several times faster than `sort`. @internal */
+export function sortByName<T extends { readonly name: string }>(list: T[]): T[] {
+  if (list.length > 2) return list.sort(byName);
+  return list.length === 2 && list[0]!.name > list[1]!.name ? list.reverse() : list;
+}
+
+/** Gives `object` an own property, even if its name is `__proto__`, or that of a frozen method. @internal */
+export function setOwn<V>(object: Record<string, V>, name: string, value: V): void {
+  if (!inheritedNames.has(name)) object[name] = value;
+  else Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
+}
+
+const inheritedNames = new Set(Object.getOwnPropertyNames(Object.prototype));
+
 /** Returns the list for the option `labels`, of a run, a job or a search. Throws INVALID. @internal */
 export function checkedLabels(labels: unknown): taskd.Label.$Properties[] {
   // A Map has no properties, so its labels would be lost.
@@ -26,7 +40,7 @@ export function checkedLabels(labels: unknown): taskd.Label.$Properties[] {
     if (typeof value !== 'string') throw invalid(`the label ${shown(name)} is ${shown(value)}: give a string`);
     return { name, value };
   });
-  const problem = labelsProblem(list.sort(byName));
+  const problem = labelsProblem(sortByName(list));
   if (problem !== '') throw invalid(problem);
   return list;
 }
@@ -70,11 +84,8 @@ export function listsLength(links: taskd.RunLinks.$Properties | null | undefined
 
 /** Every name becomes an own property, even `__proto__`. @internal */
 export function labelsIn(list: LabelList): Labels {
-  let labels: Record<string, string> = {};
+  const labels: Record<string, string> = {};
   // `Object.fromEntries` would take several times as long.
-  for (const { name, value } of list as readonly taskd.Label[]) {
-    if (name in labels) labels = { ...labels, [name]: value };
-    else labels[name] = value;
-  }
+  for (const { name, value } of list as readonly taskd.Label[]) setOwn(labels, name, value);
   return labels;
 }

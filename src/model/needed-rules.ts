@@ -26,7 +26,8 @@ export function settingBeyond(policy: Policy, rules: number): NamedSetting | und
   if (policy == null) return undefined;
   let newest: NamedSetting | undefined;
   for (const setting of ofRuns) {
-    if (setting.rules! > (newest?.rules ?? rules) && isSet(Reflect.get(policy, setting.name))) newest = setting;
+    if (setting.rules! > (newest?.rules ?? rules) && isSet(policy[setting.name as keyof typeof policy]))
+      newest = setting;
   }
   return newest;
 }

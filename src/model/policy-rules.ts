@@ -5,7 +5,6 @@
  * or an empty string if the input is valid.
  */
 
-import { flatText } from '../base/flat-text.js';
 import { nameLengthMax } from '../base/limits.js';
 import { dayMs } from '../base/typed-numbers.js';
 import { taskd } from '../net/wire/generated/messages.js';
@@ -41,13 +40,12 @@ function above(what: string, value: number, max: number): string {
 }
 
 export function lengthProblem(what: string, text: string, bytesMax: number = nameLengthMax): string {
-  const bytes = Buffer.byteLength(text);
-  return bytes > bytesMax ? `${what} has ${bytes} bytes; at most ${bytesMax} are allowed` : '';
+  return fits(text, bytesMax) ? '' : `${what} has ${Buffer.byteLength(text)} bytes; at most ${bytesMax} are allowed`;
 }
 
 /** Checks one field of `message` against the maximum that the catalogue has for it. */
 function tooLarge(message: object, name: SettingName): string {
-  const value: unknown = Reflect.get(message, name);
+  const value = (message as Record<string, unknown>)[name];
   if (!isSet(value)) return '';
   const { kind, max, choices } = catalogue[name];
   if (kind === 'labels') return labelsProblem(value as taskd.Label[]);
@@ -112,7 +110,18 @@ const unprintable = /[\p{Cc}\p{Cs}]/u;
 const fits = (text: string, bytesMax: number): boolean =>
   text.length * 3 <= bytesMax || Buffer.byteLength(text) <= bytesMax;
 
+/** True for the usual parts of a label, which pass all checks: printable ASCII without = and commas. */
+function isPlain(text: string, bytesMax: number): boolean {
+  if (text.length === 0 || text.length > bytesMax) return false;
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code < 0x20 || code > 0x7e || code === 0x3d || code === 0x2c) return false;
+  }
+  return true;
+}
+
 export function labelProblem(name: string, value: string): string {
+  if (isPlain(name, labelNameBytesMax) && isPlain(value, labelValueBytesMax)) return '';
   if (name === '') return 'a label has no name: give it one';
   if (!fits(name, labelNameBytesMax)) return lengthProblem("a label's name", name, labelNameBytesMax);
   if (unprintable.test(name)) return "a label's name has a control character or a lone surrogate: use printable text";
@@ -277,16 +286,9 @@ export interface CheckedPolicy {
 /** Decodes and checks a RunPolicy. `isOfJob` is 1 for the policy of a job, otherwise 0. Never throws. */
 export function checkedPolicy(bytes: Uint8Array, isOfJob: number): CheckedPolicy {
   try {
-    const policy = decodedPolicy(bytes);
+    const policy = taskd.RunPolicy.decode(bytes);
     return { policy, problem: runPolicyProblem(policy, isOfJob === 1) };
   } catch {
     return { policy: new taskd.RunPolicy(), problem: 'the policy is malformed' };
   }
-}
-
-/** Throws if the policy is malformed. */
-export function decodedPolicy(bytes: Uint8Array): taskd.RunPolicy {
-  const policy = taskd.RunPolicy.decode(bytes);
-  if (policy.key !== '') policy.key = flatText(policy.key);
-  return policy;
 }

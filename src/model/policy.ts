@@ -140,7 +140,7 @@ function encoded(options: object, settings: Readonly<Record<string, Codec>>): ob
   let fields: Record<string, unknown> | undefined;
   for (const name in options) {
     const setting = settings[name];
-    const value: unknown = setting && Reflect.get(options, name);
+    const value: unknown = setting && (options as Record<string, unknown>)[name];
     const field = value === undefined ? undefined : setting!.encode(value, name);
     if (isSet(field)) (fields ??= {})[name] = field;
   }
@@ -150,9 +150,11 @@ function encoded(options: object, settings: Readonly<Record<string, Codec>>): ob
 /** Returns the settings in `message` that don't have their defaults. */
 function decoded(message: object | null | undefined, settings: Readonly<Record<string, Codec>>): object {
   const options: Record<string, unknown> = {};
-  for (const name in settings) {
-    const field: unknown = message && Reflect.get(message, name);
-    if (isSet(field)) options[name] = settings[name]!.decode?.(field as never) ?? field;
+  // A decoded message has only the fields that were sent, which are far fewer than the settings.
+  for (const name of Object.keys(message ?? options)) {
+    const field = (message as Record<string, unknown>)[name];
+    const setting = isSet(field) ? settings[name] : undefined;
+    if (setting !== undefined) options[name] = setting.decode?.(field as never) ?? field;
   }
   return options;
 }

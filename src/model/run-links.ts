@@ -43,12 +43,13 @@ export interface RunLinks {
 }
 
 /** @internal */
-export function linksOf(shard: number, message: taskd.RunLinks.$Properties | null | undefined): RunLinks {
-  if (message == null) return {};
+export function linksOf(
+  shard: number,
+  message: taskd.RunLinks.$Properties,
+  links: { -readonly [K in keyof RunLinks]: RunLinks[K] } = {},
+): RunLinks {
   const { key, fireMs, parent, part: index, caller, callerShard } = message as taskd.RunLinks;
   const parts = message.parts as taskd.PartCounts | null | undefined;
-  // Assign the fields, because object spread is much slower.
-  const links: { -readonly [K in keyof RunLinks]: RunLinks[K] } = {};
   if (key) links.key = key;
   if (message.labels?.length) links.labels = labelsIn(message.labels);
   if (fireMs != null) links.fireMs = fireMs;

@@ -1,6 +1,7 @@
 /** The settings that a run shows. Those of its policy come from the catalogue, so a new one needs no code here. */
 
 import { taskd } from '../net/wire/generated/messages.js';
+import { encodeBriefly } from '../net/wire/protobuf.js';
 import { labelsIn, listsLength } from './labels.js';
 import { type RunPolicy, runPolicyIn } from './policy.js';
 import { attemptsDefault } from './retry-defaults.js';
@@ -43,5 +44,5 @@ export function settingsIn(view: taskd.RunView): RunSettings | undefined {
 
 /** In a message, a run's settings take at most three times this many bytes. @internal */
 export function settingsLength({ links, policy, idempotencyKey }: taskd.RunView.$Properties): number {
-  return listsLength(links) + (policy ? taskd.RunPolicy.encode(policy).len : 0) + (idempotencyKey?.length ?? 0);
+  return listsLength(links) + (policy ? encodeBriefly(taskd.RunPolicy, policy).pos : 0) + (idempotencyKey?.length ?? 0);
 }

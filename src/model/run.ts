@@ -194,19 +194,16 @@ export const isFinal = (state: taskd.RunState): boolean => finalStates.has(state
 
 /** @internal */
 export function runOf(view: taskd.RunView): Run {
-  const settings = settingsIn(view);
-  return {
-    id: formatRunId(view.shard, view.run),
+  const { shard, links } = view;
+  const run: { -readonly [K in keyof Run]: Run[K] } = {
+    id: formatRunId(shard, view.run),
     app: view.app,
     job: view.job,
     processor: view.processor,
     state: stateNames.get(view.state) ?? 'READY',
     attempt: view.attempt,
     attemptsMax: view.attemptsMax,
-    ...(view.delaysMs.length === 0 ? {} : { delaysMs: view.delaysMs }),
-    ...(view.timeoutMs === 0 ? {} : { timeoutMs: view.timeoutMs }),
     lost: view.lost,
-    ...(view.stops === 0 ? {} : { stops: view.stops }),
     dueMs: view.dueMs,
     createdMs: view.createdMs,
     startedMs: view.startedMs,
@@ -215,26 +212,31 @@ export function runOf(view: taskd.RunView): Run {
     priority: view.priority,
     error: view.error,
     waitsFor: view.waitsFor,
-    ...(view.waitReason ? { waitReason: reasonIn(view.waitReason) } : undefined),
-    // Copy the bytes. A received array may be a view of a much larger buffer, which would stay in memory.
+    // Copy the bytes. A received array may be a view of a larger buffer, which has the bytes of other runs.
     arguments: new Uint8Array(view.arguments),
     result: new Uint8Array(view.result),
-    ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
-    ...(view.resultArtifact ? { resultArtifact: view.resultArtifact } : {}),
-    ...(view.replayOf == null ? {} : { replayOf: formatRunId(view.shard, view.replayOf) }),
-    ...(view.links?.originals?.some((run) => run !== view.replayOf)
-      ? { originals: view.links.originals.map((run) => formatRunId(view.shard, run)) }
-      : undefined),
-    ...(settings && { settings }),
-    ...(view.progress == null ? undefined : { progress: view.progress }),
-    ...(view.outputCount ? { outputCount: view.outputCount } : undefined),
-    ...(view.hasSupersededCaller ? { hasSupersededCaller: true as const } : undefined),
-    ...(view.isErased ? { isErased: true as const } : undefined),
-    ...linksOf(view.shard, view.links),
-    ...(view.links?.ordered ? { ordered: true as const } : undefined),
-    ...(view.links?.uses?.length ? { uses: usesIn(view.links.uses) } : undefined),
-    ...(view.links?.inputs?.length ? { after: byInput(view.links, (id) => id) } : {}),
   };
+  if (view.delaysMs.length > 0) run.delaysMs = view.delaysMs;
+  if (view.timeoutMs !== 0) run.timeoutMs = view.timeoutMs;
+  if (view.stops !== 0) run.stops = view.stops;
+  if (view.waitReason) run.waitReason = reasonIn(view.waitReason);
+  if (view.argumentsArtifact) run.argumentsArtifact = view.argumentsArtifact;
+  if (view.resultArtifact) run.resultArtifact = view.resultArtifact;
+  if (view.replayOf != null) run.replayOf = formatRunId(shard, view.replayOf);
+  if (links?.originals?.some((each) => each !== view.replayOf))
+    run.originals = links.originals.map((each) => formatRunId(shard, each));
+  const settings = settingsIn(view);
+  if (settings !== undefined) run.settings = settings;
+  if (view.progress != null) run.progress = view.progress;
+  if (view.outputCount) run.outputCount = view.outputCount;
+  if (view.hasSupersededCaller) run.hasSupersededCaller = true;
+  if (view.isErased) run.isErased = true;
+  if (links == null) return run;
+  linksOf(shard, links, run);
+  if (links.ordered) run.ordered = true;
+  if (links.uses?.length) run.uses = usesIn(links.uses);
+  if (links.inputs?.length) run.after = byInput(links, (id) => id);
+  return run;
 }
 
 /** @internal */

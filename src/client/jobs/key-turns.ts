@@ -13,6 +13,10 @@ export class KeyTurns {
   /** For each key: resolves when all its turns have ended, with the time of their last progress. */
   readonly #last = new Map<string, Promise<number>>();
 
+  get isEmpty(): boolean {
+    return this.#last.size === 0;
+  }
+
   /** True while a call with this key would have to wait. */
   has(key: string): boolean {
     return this.#last.has(key);

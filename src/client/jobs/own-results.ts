@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { awaitedRunsMax } from '../../base/limits.js';
+import { letSend } from '../../link/producer/producer.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { awaitRuns } from '../../net/wire/methods.js';
@@ -33,6 +34,11 @@ interface Batch {
   readonly waiting: Map<number, Waiting>;
 }
 
+/**
+ * Callers get their results in slices of this many. The server then works on what the callers of one slice submit, while
+ * this process handles the next. Otherwise each would wait while the other handles one large group.
+ */
+const sliceRuns = 128;
 const noBytes = new Uint8Array(0);
 
 /**
@@ -131,7 +137,10 @@ export class OwnResults {
         if (spentMs >= batchWaitMs) break;
         const request = { shard, jobsTopicId, runs: [...waiting.keys()], waitMs: batchWaitMs - spentMs };
         const { ended, declined } = await this.#schedulers.ask(shard, awaitRuns, request, batchMsMax - spentMs);
-        for (const view of ended as taskd.RunView[]) settle(view.run, view);
+        for (const [i, view] of (ended as taskd.RunView[]).entries()) {
+          if (i > 0 && i % sliceRuns === 0) await letSend(this.#clock);
+          settle(view.run, view);
+        }
         for (const run of declined) settle(run);
       }
     } catch (error) {

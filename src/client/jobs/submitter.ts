@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
+import { letSend } from '../../link/producer/producer.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { Submission } from '../../model/job-definition.js';
 import { rulesFor } from '../../model/needed-rules.js';
@@ -9,6 +10,7 @@ import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
+import { encodeBriefly } from '../../net/wire/protobuf.js';
 import type { Clock } from '../../runtime/clock.js';
 import { pageSize } from '../../runtime/paging.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
@@ -72,7 +74,7 @@ export class Submitter {
     const app = this.#schedulers.known(appName);
     if (app === undefined || record.debounce != null || needsArtifact(record)) return undefined;
     // A record that is sent at once can't be overtaken. It only must not overtake an earlier call with its key.
-    if (keepsOrder(record.policy) && this.#turns.has(turnKey(appName, record.policy!.key!))) {
+    if (keepsOrder(record.policy) && !this.#turns.isEmpty && this.#turns.has(turnKey(appName, record.policy!.key!))) {
       return undefined;
     }
     if (app.rules < rulesNeeded(record)) return undefined;
@@ -201,8 +203,7 @@ export class Submitter {
         if (sinceMs === undefined) keysDeadline.renew();
         for (const turn of keyTurns.values()) turn.end();
       },
-      // The producer hands its batches to the connection in one turn, and the connection writes them in the next.
-      letSend: () => new Promise((resolve) => this.#clock.defer(() => this.#clock.defer(resolve))),
+      letSend: () => letSend(this.#clock),
     };
   }
 
@@ -372,10 +373,10 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   const { arguments: given, runAtMs, delayMs } = record;
   const retry = record.retry && taskd.RetryPolicy.encode(record.retry).finish();
   const artifact = record.argumentsArtifact ?? '';
-  const policy = record.policy && taskd.RunPolicy.encode(record.policy).finish();
+  const policy = record.policy && encodeBriefly(taskd.RunPolicy, record.policy);
   const key = record.idempotencyKey ?? '';
   const textBytes = textBytesMax(processor) + textBytesMax(traceparent) + textBytesMax(artifact) + textBytesMax(key);
-  fields.begin(13 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.length ?? 0));
+  fields.begin(13 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.pos ?? 0));
   fields.number(0x08, appId);
   fields.text(0x12, processor);
   if (given) fields.bytes(0x1a, given);
@@ -386,7 +387,7 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   fields.number(0x40, record.timeoutMs ?? 0);
   fields.text(0x4a, traceparent);
   fields.text(0x52, artifact);
-  if (policy) fields.bytes(0x5a, policy);
+  if (policy) fields.bytes(0x5a, policy.buf, policy.pos);
   fields.text(0x62, key);
   if (key !== '' && record.idempotencyMs != null) fields.optional(0x68, record.idempotencyMs);
   return fields.finish();

@@ -481,3 +481,8 @@ function noRoom(timeoutMs: number): TaskdError {
   const message = `the records waited ${timeoutMs} ms for room in the producer's send buffer and were not sent`;
   return new TaskdError(ErrorCode.DEADLINE, message, { retry: Retry.SAME });
 }
+
+/** Waits two turns: a producer hands its batches to the connection in one, and the connection writes them in the next. */
+export function letSend(clock: Runtime['clock']): Promise<void> {
+  return new Promise((resolve) => clock.defer(() => clock.defer(resolve)));
+}

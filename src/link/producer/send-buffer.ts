@@ -267,7 +267,7 @@ export class SendBuffer {
   }
 
   #notifyRoom(): void {
-    if (this.#waiting.length > 0 || this.#bytes >= this.#bytesMax) return;
+    if (this.#roomWaiters.length === 0 || this.#waiting.length > 0 || this.#bytes >= this.#bytesMax) return;
     for (const callback of this.#roomWaiters.splice(0)) callback();
   }
 }

@@ -3,6 +3,8 @@
  * code allocates nothing per field. A tag is the field's number times 8, plus its wire type.
  */
 
+import { shortText } from '../../base/short-text.js';
+
 /** The position of a string or bytes field in its message. If the field is absent, `start` equals `end`. */
 export interface Range {
   start: number;
@@ -13,6 +15,12 @@ export const range = (): Range => ({ start: 0, end: 0 });
 
 export function clear(field: Range): void {
   field.start = field.end = 0;
+}
+
+const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
+
+export function textIn(message: Uint8Array, { start, end }: Range): string {
+  return shortText(message, start, end) ?? fromUtf8.decode(message.subarray(start, end));
 }
 
 /** The read position after an error. It is beyond the end of every message. */
@@ -60,14 +68,15 @@ export class FieldReader {
     return this.#highBits(low);
   }
 
-  #highBits(value: number): number {
+  #highBits(low: number): number {
     const bytes = this.#bytes;
-    for (let scale = 2 ** 28; scale <= 2 ** 49; scale *= 128) {
+    let high = 0;
+    for (let shift = 0; shift < 28; shift += 7) {
       // Past the end of the buffer, `byte` is undefined and `byte < 128` is false, so the message counts as malformed.
       const byte = bytes[this.#at++]!;
-      value += (byte & 0x7f) * scale;
+      high |= (byte & 0x7f) << shift;
       if (byte < 128) {
-        if (value <= Number.MAX_SAFE_INTEGER) return value;
+        if (high < 2 ** 25) return high * 2 ** 28 + low;
         break;
       }
     }
@@ -120,7 +129,7 @@ export class FieldWriter {
   /** Begins a message of at most `bytesMax` bytes. */
   begin(bytesMax: number): void {
     if (this.#at + bytesMax > this.#slab.length) {
-      this.#memory = new ArrayBuffer(Math.max(slabBytes, bytesMax));
+      this.#memory = Buffer.allocUnsafeSlow(Math.max(slabBytes, bytesMax)).buffer;
       this.#slab = new Uint8Array(this.#memory);
       this.#at = 0;
     }
@@ -153,17 +162,17 @@ export class FieldWriter {
   bytes(tag: number, value: Uint8Array, length: number = value.length): void {
     if (length === 0) return;
     this.optional(tag, length);
-    const slab = this.#slab;
-    const at = this.#at;
-    if (length > shortBytes) slab.set(length === value.length ? value : value.subarray(0, length), at);
-    else for (let i = 0; i < length; i++) slab[at + i] = value[i]!;
-    this.#at += length;
+    this.encoded(value, length);
   }
 
-  /** Writes fields that are encoded already. */
-  encoded(fields: Uint8Array): void {
-    this.#slab.set(fields, this.#at);
-    this.#at += fields.length;
+  /** Writes the first `length` bytes of fields that are encoded already. */
+  encoded(fields: Uint8Array, length: number): void {
+    const slab = this.#slab;
+    const at = this.#at;
+    if (length > shortBytes)
+      slab.set(length === fields.length ? fields : new Uint8Array(fields.buffer, fields.byteOffset, length), at);
+    else for (let i = 0; i < length; i++) slab[at + i] = fields[i]!;
+    this.#at = at + length;
   }
 
   text(tag: number, value: string): void {

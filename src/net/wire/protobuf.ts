@@ -11,6 +11,7 @@
  */
 
 import protobufjs from 'protobufjs/minimal.js';
+import { shortText, shortTextMax } from '../../base/short-text.js';
 
 /** Reads fields from `buf`, from `pos` to `len`. */
 export interface Reader {
@@ -23,6 +24,8 @@ export interface Reader {
   fixed32(): number;
   uint64(): number;
   string(): string;
+  /** Like `string`, but throws if the bytes are not UTF-8. */
+  stringVerify(): string;
   bytes(): Uint8Array;
   skipType(wireType: number): unknown;
 }
@@ -41,6 +44,7 @@ export interface Writer {
   uint32s(values: readonly number[]): Writer;
   fixed32(value: number): Writer;
   uint64(value: number): Writer;
+  string(value: string): Writer;
   raw(bytes: Uint8Array): Writer;
   fork(): Writer;
   ldelim(): Writer;
@@ -64,6 +68,7 @@ const varintBytesMax = 8;
 /** How deeply messages may be nested. This is protoc's default. */
 const recursionLimit = 100;
 const uint32Max = 0xffff_ffff;
+const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 class NumberReader extends LibraryReader {
   static readonly recursionLimit = recursionLimit;
@@ -71,6 +76,17 @@ class NumberReader extends LibraryReader {
 
   static override create(bytes: Uint8Array): Reader {
     return new NumberReader(bytes);
+  }
+
+  /** Returns a flat string. protobufjs would join a short one from its characters. */
+  override stringVerify(): string {
+    const { buf, len } = this;
+    const start = this.pos + 1;
+    const end = start > len ? start : start + buf[start - 1]!;
+    const text = end > len ? undefined : shortText(buf, start, end);
+    if (text === undefined) return strictUtf8.decode(this.bytes());
+    this.pos = end;
+    return text;
   }
 
   override uint64(): number {
@@ -114,7 +130,24 @@ class NumberWriter extends LibraryWriter {
   }
 
   override uint32(value: number): Writer {
-    return super.uint32(saturated(value));
+    const { buf, pos } = this;
+    // Most tags and lengths take one byte.
+    if (!(value >= 0 && value < 128 && pos < buf.length)) return super.uint32(saturated(value));
+    buf[pos] = value;
+    this.pos = pos + 1;
+    return this;
+  }
+
+  override string(value: string): Writer {
+    const { buf, pos } = this;
+    const { length } = value;
+    if (!(length <= shortTextMax && pos + length < buf.length)) return super.string(value);
+    let all = 0;
+    for (let i = 0; i < length; i++) all |= buf[pos + 1 + i] = value.charCodeAt(i);
+    if (all >= 128) return super.string(value);
+    buf[pos] = length;
+    this.pos = pos + 1 + length;
+    return this;
   }
 
   override uint32s(values: readonly number[]): Writer {
@@ -154,3 +187,14 @@ const protobuf: Protobuf = {
   roots: {},
 };
 export default protobuf;
+
+const scratch = new NumberWriter();
+
+/** Encodes a small message without a new buffer. Its bytes are those of `buf` below `pos`, until the next call. */
+export function encodeBriefly<M>(
+  codec: { encode(message: M, writer: Writer): Writer },
+  message: NoInfer<M>,
+): { readonly buf: Uint8Array; readonly pos: number } {
+  scratch.pos = 0;
+  return codec.encode(message, scratch);
+}

@@ -8,8 +8,8 @@ import type { ComputeRequest } from './compute-main.js';
 import { NodeMemory } from './node-memory.js';
 import type { NodeRuntime } from './node-runtime.js';
 
-/** The thread starts when this much was offered within one period. Less takes under 2 % of a core in line. */
-const startBytes = 24 * 1024 * 1024;
+/** The thread starts when this much was offered within one period. Less takes about 2 % of a core in line, even for empty runs. */
+const startBytes = 8 * 1024 * 1024;
 /** The thread ends after a whole period without work, which frees its memory. */
 const periodMs = 10_000;
 /** Room for the padding that aligns the inputs. */

@@ -11,12 +11,19 @@ const spareBytesMax = 8 * 1024 * 1024;
  */
 export class BatchMemory {
   readonly #spares: Uint8Array[] = [];
+  readonly #freshBytesMax: number;
   #spareBytes = 0;
+
+  /** A batch of up to `freshBytesMax` gets a new buffer of its own size, so that it holds no large one while it waits. */
+  constructor(freshBytesMax: number = reusedBytesMin - 1) {
+    this.#freshBytesMax = freshBytesMax;
+  }
 
   /** Returns a buffer of at least `bytes` bytes, with arbitrary content. */
   take(bytes: number): Uint8Array {
-    if (bytes < reusedBytesMin) return new Uint8Array(bytes);
+    if (bytes <= this.#freshBytesMax) return new Uint8Array(bytes);
     const at = this.#spares.findIndex(({ length }) => length >= bytes);
+    if (at < 0 && bytes < reusedBytesMin) return new Uint8Array(bytes);
     // Round up to a power of two, so that the buffer can be reused for a slightly larger batch.
     if (at < 0) return Buffer.allocUnsafeSlow(2 ** Math.ceil(Math.log2(bytes)));
     const [spare] = this.#spares.splice(at, 1);

@@ -254,6 +254,13 @@ class Cursor {
   }
 
   #varint(end: number): number {
+    const byte = this.#at < end ? this.#bytes[this.#at]! : 128;
+    if (byte >= 128) return this.#longVarint(end);
+    this.#at++;
+    return byte;
+  }
+
+  #longVarint(end: number): number {
     let value = 0;
     let scale = 1;
     for (;;) {

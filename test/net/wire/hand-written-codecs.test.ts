@@ -77,7 +77,7 @@ t.test('policy-labels.ts takes only the labels out of a RunPolicy', async (t) =>
   const bytes = encode('RunPolicy', sample('RunPolicy'));
   const { labels, rest } = labelledPolicy(bytes, { start: 0, end: bytes.length })!;
   t.match(labels, [sample('Label')]);
-  t.strictSame(notWritten('RunPolicy', rest), ['labels']);
+  t.strictSame(notWritten('RunPolicy', taskd.RunPolicy.encode(rest!).finish()), ['labels']);
 });
 
 t.test('rivals.ts reads the overlap of a RunSubmit', async (t) => {

@@ -15,8 +15,10 @@ export function scanEntries(entries: Uint8Array, positionBytes: Uint8Array): Uin
   const positions = new Uint32Array(positionBytes.buffer, positionBytes.byteOffset, positionBytes.length / 4);
   const count = positions.length - 1;
   const result = new Uint8Array(Math.ceil(count / groupRuns) * signatureBytesMax + 1);
+  // The reader of fields stays fast if it sees no Buffer.
+  const plain = new Uint8Array(entries.buffer, entries.byteOffset, entries.length);
   for (let row = 0; row < count; row += groupRuns) {
-    signGroup(entries, positions.subarray(row, row + groupRuns + 1), positions[0]!);
+    signGroup(plain, positions.subarray(row, row + groupRuns + 1), positions[0]!);
     signer.write(result, (row / groupRuns) * signatureBytesMax);
   }
   result[result.length - 1] = digestsIn(entries).next().done ? 0 : 1;
@@ -24,13 +26,12 @@ export function scanEntries(entries: Uint8Array, positionBytes: Uint8Array): Uin
 }
 
 /** `entries` begins at the position `first`. */
-function signGroup({ buffer, byteOffset }: Uint8Array, positions: Uint32Array, first: number): void {
-  const words = new DataView(buffer);
+function signGroup(entries: Uint8Array, positions: Uint32Array, first: number): void {
+  const words = new DataView(entries.buffer);
   signer.clear();
   for (let i = 0; i + 1 < positions.length; i++) {
-    const at = byteOffset + positions[i]! - first;
-    entry.read(new Uint8Array(buffer, at, positions[i + 1]! - positions[i]!));
-    signer.add(entry, words, at);
+    entry.read(entries, (positions[i]! - first) | 0, (positions[i + 1]! - first) | 0);
+    signer.add(entry, words, entries.byteOffset);
   }
 }
 

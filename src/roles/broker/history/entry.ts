@@ -61,12 +61,12 @@ export class Entry {
     return Math.max(0, this.endedMs - this.#startedMs);
   }
 
-  /** Decodes `value` into this entry. Returns false if `value` is not a valid `EndedRun`, or lacks `EndedRun.run`. */
-  read(value: Uint8Array): boolean {
+  /** Decodes `value`, or a part of it, into this entry. Returns false if `value` is not a valid `EndedRun`, or lacks `EndedRun.run`. */
+  read(value: Uint8Array, start = 0, end: number = value.length): boolean {
     this.value = value;
     this.cause = this.detailPieces = 0;
     clear(view);
-    reader.begin(value, 0, value.length);
+    reader.begin(value, start, end);
     while (reader.hasMore) {
       const tag = reader.number();
       if (tag === 0x0a) reader.range(view);

@@ -70,6 +70,8 @@ function commandsIn(batch: Uint8Array): StoredRecord[] {
   const header = readHeader(batch, 0) as BatchHeader;
   const records: StoredRecord[] = [];
   if (batchClass(header) !== BatchClass.CLIENT) return records;
-  readRecords(batch.subarray(headerBytes), 0, header.recordCount, (record) => records.push(record));
+  // The records of a Buffer would be Buffers, which take longer to make.
+  const body = new Uint8Array(batch.buffer, batch.byteOffset + headerBytes, batch.length - headerBytes);
+  readRecords(body, 0, header.recordCount, (record) => records.push(record));
   return records;
 }

@@ -9,6 +9,7 @@ import { deliveryTimeoutMs, recordBatchBytesMax } from '../../../base/limits.js'
 import { loggedText } from '../../../base/logged-error.js';
 import { type Timer, untilMultiple } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { BatchMemory } from '../../../storage/batch/batch-memory.js';
 import { BatchBuilder } from '../../../storage/batch/builder.js';
 import {
   type BatchClass,
@@ -52,6 +53,9 @@ const turnBytes: number = 4 * 1024 * 1024;
  */
 const fewRecords = 16;
 
+/** A partition copies each batch, so all logs of a process can build theirs in the same few buffers. */
+const ownBatches = new BatchMemory(0);
+
 interface SealedBatch {
   readonly bytes: Uint8Array;
   readonly recordCount: number;
@@ -74,7 +78,7 @@ export class PartitionTaskLog implements TaskLog {
    * behind them.
    */
   readonly #queue: PendingAppend[] = [];
-  readonly #builder = new BatchBuilder(recordBatchBytesMax);
+  readonly #builder = new BatchBuilder(recordBatchBytesMax, ownBatches);
   #queuedBytes = 0;
   #isRetrying = false;
 
@@ -159,6 +163,7 @@ export class PartitionTaskLog implements TaskLog {
       for (; pending.next < batches.length; pending.next++) {
         const { bytes, recordCount } = batches[pending.next]!;
         const base = this.#partition.appendOwn(bytes, recordCount);
+        ownBatches.recycle(bytes);
         for (let i = 0; i < recordCount; i++) offsets.push(base + i);
       }
     } catch (error) {

@@ -2,7 +2,7 @@ import { digestsIn } from '../../../base/digest.js';
 import { historyPayloadBytesMax } from '../../../model/history-limits.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { noBytes } from '../core/hot-records.js';
+import { encodeBriefly } from '../../../net/wire/protobuf.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import { outputCount } from '../core/runs/run-outputs.js';
 import type { RunDetails } from '../queries/run-view.js';
@@ -27,9 +27,8 @@ export function historyEntry(
     textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
   const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
   const digests = digestsIfCut(given) + digestsIfCut(result);
-  const links = run.links == null ? noBytes : taskd.RunLinks.encode(run.links).finish();
   const rare = rareFields(run);
-  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + links.length + rare.length;
+  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + (rare?.pos ?? 0);
   fields.begin((31 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
@@ -55,10 +54,7 @@ export function historyEntry(
   for (const delayMs of run.delaysMs) fields.optional(0xb0, delayMs);
   fields.text(0xba, argumentsArtifact);
   fields.text(0xc2, resultArtifact);
-  fields.bytes(0xca, links);
-  fields.number(0xd8, run.stops);
-  if (run.isErased) fields.number(0xe8, 1);
-  if (rare.length > 0) fields.encoded(rare);
+  if (rare !== undefined) fields.encoded(rare.buf, rare.pos);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);
@@ -68,17 +64,22 @@ export function historyEntry(
   return fields.finish();
 }
 
-/** Encodes the fields of `RunView` that a plain run doesn't have. */
-function rareFields({ outputLeases, policy, idempotencyKey, idempotencyMs, progress }: RunSnapshot): Uint8Array {
-  if ((outputLeases ?? policy ?? idempotencyKey ?? progress) === undefined) return noBytes;
-  return taskd.RunView.encode({
+/** Encodes the last fields of `RunView`, which a plain run doesn't have. */
+function rareFields(run: RunSnapshot): ReturnType<typeof encodeBriefly> | undefined {
+  const { links, stops, isErased, outputLeases, policy, idempotencyKey, idempotencyMs, progress } = run;
+  if ((links ?? outputLeases ?? policy ?? idempotencyKey ?? progress) === undefined && stops === 0 && !isErased)
+    return undefined;
+  return encodeBriefly(taskd.RunView, {
+    links,
+    stops,
+    isErased: isErased || null,
     policy: policy ?? null,
     idempotencyKey: idempotencyKey ?? null,
     idempotencyMs: idempotencyMs ?? null,
     progress: progress ?? null,
     outputCount: outputCount(outputLeases) || null,
-    outputLeases: [...(outputLeases ?? [])],
-  }).finish();
+    outputLeases: outputLeases === undefined ? null : [...outputLeases],
+  });
 }
 
 /**

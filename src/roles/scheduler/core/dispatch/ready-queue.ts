@@ -2,7 +2,6 @@ import { ByteInterner } from '../../../../base/byte-interner.js';
 import { LargeMap } from '../../../../base/large-map.js';
 import { isBreak, type Sliced } from '../../../../base/sliced.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
-import { priorityMax } from '../../../../model/job-definition.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Budget } from '../budgets/budget.js';
 import type { IdempotencyKeys } from '../runs/idempotency-keys.js';
@@ -12,7 +11,7 @@ import { RateWindow } from '../runs/rate-window.js';
 import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
 import type { Pauses } from './pauses.js';
-import { heldBy, type Route, withBudgets, withSteps, withThrottledBudget } from './route.js';
+import { heldBy, isSameRoute, type Route, withBudgets, withSteps, withThrottledBudget } from './route.js';
 import type { AppThrottles } from './throttle.js';
 import { type ValueLine, ValueLines } from './value-lines.js';
 
@@ -159,8 +158,8 @@ export class ReadyQueue {
   readonly needsArtifacts: boolean;
   /** Undefined if any worker with the processor may get the runs. */
   readonly route: Route | undefined;
-  /** The FIFO lists of all priorities. A list's index is twice its priority, plus 1 for the keyed list. */
-  readonly #lists: RunList[] = Array.from({ length: 2 * (priorityMax + 1) }, () => new RunList());
+  /** The FIFO lists of all priorities. A list's index is twice its priority, plus 1 for the keyed list. They are created as needed. */
+  readonly #lists: RunList[] = [];
   /** Bit `n` is set if list `n` has runs. */
   #mask = 0;
   /** By priority, the `KeyLine` of each key that has runs. */
@@ -193,6 +192,11 @@ export class ReadyQueue {
     this.app = app;
     this.processor = tally.name;
     this.tally = tally;
+  }
+
+  #list(index: number): RunList {
+    while (this.#lists.length <= index) this.#lists.push(new RunList());
+    return this.#lists[index]!;
   }
 
   /** Changes the app's and the processor's number of runs in this state. */
@@ -272,7 +276,7 @@ export class ReadyQueue {
     }
     if (value !== undefined) value.listed = row;
     const index = 2 * runs.priority.get(row) + (isKeyed || value !== undefined ? 1 : 0);
-    add(runs, this.#lists[index]!, row, isReturned);
+    add(runs, this.#list(index), row, isReturned);
     this.#mask |= 1 << index;
   }
 
@@ -285,7 +289,7 @@ export class ReadyQueue {
       return;
     }
     const index = 2 * runs.priority.get(row) + (isKeyed || value !== undefined ? 1 : 0);
-    const list = this.#lists[index]!;
+    const list = this.#list(index);
     list.remove(runs, row);
     if (list.size === 0) this.#mask &= ~(1 << index);
     if (value === undefined) return;
@@ -300,7 +304,7 @@ export class ReadyQueue {
     value.behind.remove(runs, row);
     value.listed = row;
     const index = 2 * runs.priority.get(row) + 1;
-    const list = this.#lists[index]!;
+    const list = this.#list(index);
     list.insertBefore(runs, row, isFirst ? list.head : 0);
     this.#mask |= 1 << index;
   }
@@ -376,7 +380,7 @@ export class ReadyQueue {
     this.#lastBack ??= 0;
     if (!key) return;
     const priority = runs.priority.get(row);
-    const list = this.#lists[2 * priority + 1]!;
+    const list = this.#list(2 * priority + 1);
     let after = this.#lastBack;
     if (runs.hasPlace(row, Place.BEHIND_KEY)) {
       // Change places with a younger run of the same key.
@@ -461,14 +465,14 @@ export class ReadyQueue {
   first(): number {
     if (this.#mask === 0) return 0;
     const index = 2 * this.topPriority + (this.#wasKeyed ? 0 : 1);
-    return this.#lists[index]!.head || this.#lists[index ^ 1]!.head;
+    return this.#list(index).head || this.#list(index ^ 1).head;
   }
 
   /** Yields `first`, and then the other runs of the FIFO lists, highest priority first. */
   *startingWith(runs: RunTable, first: number): Generator<number> {
     yield first;
     for (let index = 31 - Math.clz32(this.#mask); index >= 0; index--) {
-      for (let row = this.#lists[index]!.head; row !== 0; row = runs.next.get(row)) if (row !== first) yield row;
+      for (let row = this.#list(index).head; row !== 0; row = runs.next.get(row)) if (row !== first) yield row;
     }
   }
 
@@ -533,7 +537,7 @@ function add(runs: RunTable, list: RunList, row: number, isById: boolean): void 
 }
 
 const fromUtf8 = new TextDecoder();
-const toUtf8 = new TextEncoder();
+const recentQueuesMax = 8;
 
 /** All ready queues and apps. A queue exists as long as a run, a job or a session refers to it. */
 export class ReadyQueues {
@@ -541,8 +545,8 @@ export class ReadyQueues {
   readonly apps: Map<number, App> = new Map<number, App>();
   readonly values: ValueLines = new ValueLines();
   readonly tallies: Tallies = new Tallies();
-  /** Saves `internName` the encoding. Each run with a budget passes it, mostly with the same name. */
-  #lastName = { text: '', bytes: new Uint8Array(0) };
+  /** The latest results of `internName`. Most runs get one of these queues, and so need no JSON for their route. */
+  #recent: ReadyQueue[] = [];
   /**
    * The reference-counted queues, each identified by `bytes` and `key`. Normally, `bytes` is the processor's name and
    * `key` is the app's id. If a queue has a route or needs artifacts, `bytes` is a JSON object with the processor,
@@ -556,7 +560,10 @@ export class ReadyQueues {
       const app = this.app(-key - 1);
       return new ReadyQueue(this.values, index, app, this.tallies.retain(app.id, processor), needsArtifacts, route);
     },
-    ({ tally }) => this.tallies.release(tally),
+    (queue) => {
+      this.tallies.release(queue.tally);
+      if (this.#recent.includes(queue)) this.#recent = this.#recent.filter((each) => each !== queue);
+    },
   );
 
   constructor(runs: RunTable) {
@@ -586,11 +593,17 @@ export class ReadyQueues {
 
   /** Like `intern`, for a name that is a string. */
   internName(appId: number, processor: string, needsArtifacts = false, route?: Route): number {
+    for (const queue of this.#recent) {
+      const isLike = queue.app.id === appId && queue.processor === processor && queue.needsArtifacts === needsArtifacts;
+      if (!isLike || !isSameRoute(queue.route, route)) continue;
+      this.retain(queue.index);
+      return queue.index;
+    }
     const isPlain = route === undefined && !needsArtifacts;
-    const text = isPlain ? processor : JSON.stringify({ processor, needsArtifacts, route });
-    if (text !== this.#lastName.text) this.#lastName = { text, bytes: toUtf8.encode(text) };
-    const { bytes } = this.#lastName;
-    return this.table.intern(bytes, 0, bytes.length, isPlain ? appId : -appId - 1);
+    const bytes = Buffer.from(isPlain ? processor : JSON.stringify({ processor, needsArtifacts, route }));
+    const index = this.table.intern(bytes, 0, bytes.length, isPlain ? appId : -appId - 1);
+    if (this.#recent.unshift(this.at(index)) > recentQueuesMax) this.#recent.pop();
+    return index;
   }
 
   /** Gives the run the queue with this `Route.steps`. The run must not be leased or in a queue. */

@@ -9,7 +9,7 @@ import type { Journals } from '../steps/journals.js';
  */
 const hashBuckets = 256;
 
-/** Which workers may get the runs of a ready queue, and how one of them is chosen. */
+/** Which workers may get the runs of a ready queue, and how one of them is chosen. `isSameRoute` names each field. */
 export interface Route {
   /** The load-balancing strategy. Empty for the default, `least-dispatched`. */
   readonly strategy: string;
@@ -73,6 +73,26 @@ function normalized(route: Partial<Route>): Route | undefined {
   return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets, stepBudgets, throttledBudget };
 }
 
+/** True if both have the same JSON. */
+export function isSameRoute(a: Route | undefined, b: Route | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return (
+    a.steps === b.steps &&
+    a.bucket === b.bucket &&
+    a.strategy === b.strategy &&
+    a.worker === b.worker &&
+    a.zone === b.zone &&
+    a.throttledBudget === b.throttledBudget &&
+    isSameList(a.tags, b.tags) &&
+    isSameList(a.budgets, b.budgets) &&
+    isSameList(a.stepBudgets, b.stepBudgets)
+  );
+}
+
+function isSameList(a: readonly string[] | undefined, b: readonly string[] | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : a.length === b.length && a.every((each, i) => each === b[i]);
+}
+
 function budgetsOf({ uses }: taskd.RunPolicy): string[] | undefined {
   return uses.length === 0 ? undefined : uses.map(({ name }) => name!);
 }
@@ -91,5 +111,5 @@ export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker
   if (strategy === '' && worker === '' && zone === '' && tags.length === 0 && budgets === undefined) return undefined;
   const isByKey = strategy === 'consistent-hash' || (strategy.startsWith(pluginPrefix) && policy.key !== '');
   const bucket = isByKey ? keyPartition(Buffer.from(policy.key || job), hashBuckets) : 0;
-  return { strategy, tags: tags.toSorted(), worker, zone, bucket, budgets };
+  return { strategy, tags: tags.length < 2 ? tags : tags.toSorted(), worker, zone, bucket, budgets };
 }

@@ -88,7 +88,7 @@ export class ArgumentsCache {
   #addChunk(number: number): Chunk {
     // If the previous chunk became empty while it was still being filled, `release` had to keep it. Delete it now.
     if (this.#chunks.get(number - 1)?.live === 0) this.#chunks.delete(number - 1);
-    const memory = new ArrayBuffer(chunkBytes);
+    const memory = Buffer.allocUnsafeSlow(chunkBytes).buffer;
     const chunk = { bytes: new Uint8Array(memory), memory, live: 0 };
     this.#chunks.set(number, chunk);
     if (this.#chunks.size > this.#chunksMax) {

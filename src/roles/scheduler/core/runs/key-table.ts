@@ -1,3 +1,4 @@
+import { shortText } from '../../../../base/short-text.js';
 import { chunkRows, WordColumn } from './columns.js';
 
 /** A cell is the position of the next cell, followed by this many words of a key. A UUID and its scope fill two. */
@@ -7,6 +8,7 @@ const scopeBytes = 4;
 /** Fills the rest of a key's last cell. UTF-8 never contains this byte. */
 const padding = 0xff;
 const lineBreak = 0x0a;
+const equalsSign = 0x3d;
 
 /**
  * Interns keys outside the heap. A key is a text without lone surrogates, in a *scope*, which is an unsigned 32-bit
@@ -142,7 +144,19 @@ export class KeyTable {
   }
 
   text(slot: number): string {
-    return this.#probeBytes.toString('utf8', scopeBytes, this.#load(slot));
+    return this.#probeTextIn(scopeBytes, this.#load(slot));
+  }
+
+  /** Returns the parts of a key `NAME=VALUE`. */
+  pair(slot: number): { name: string; value: string } {
+    const end = this.#load(slot);
+    let at = scopeBytes;
+    while (at < end && this.#probeBytes[at] !== equalsSign) at++;
+    return { name: this.#probeTextIn(scopeBytes, at), value: this.#probeTextIn(Math.min(at + 1, end), end) };
+  }
+
+  #probeTextIn(start: number, end: number): string {
+    return shortText(this.#probeBytes, start, end) ?? this.#probeBytes.toString('utf8', start, end);
   }
 
   /** Returns the keys in UTF-8, each followed by a line break. This is several times faster than `text` for each. */

@@ -3,15 +3,15 @@ import type { LabelList } from '../../../../model/labels.js';
 import { labelsProblem } from '../../../../model/policy-rules.js';
 import { FieldReader, type Range } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { noBytes, tryDecode } from '../hot-records.js';
+import { tryDecode } from '../hot-records.js';
 
 const labelTag = 0x7a;
 const reader = new FieldReader();
 
 export interface LabelledPolicy {
   readonly labels: LabelList;
-  /** The policy without its labels, encoded. */
-  readonly rest: Uint8Array;
+  /** The policy without its labels. Undefined if it has nothing else. */
+  readonly rest: taskd.RunPolicy | undefined;
 }
 
 /** Returns undefined if the policy has no labels, or invalid ones. The check of the whole policy then reports these. */
@@ -27,9 +27,8 @@ export function labelledPolicy(value: Uint8Array, { start, end }: Range): Labell
   const policy = hasLabels ? tryDecode(taskd.RunPolicy, value.subarray(start, end)) : undefined;
   if (policy === undefined || labelsProblem(policy.labels) !== '') return undefined;
   const { labels } = policy;
-  // Changing our own copy is several times faster than `encodedWithoutLabels`.
   policy.labels = [];
-  return { labels, rest: hasOthers ? taskd.RunPolicy.encode(policy).finish() : noBytes };
+  return { labels, rest: hasOthers ? policy : undefined };
 }
 
 export function encodedWithoutLabels(policy: taskd.RunPolicy.$Properties): Uint8Array {

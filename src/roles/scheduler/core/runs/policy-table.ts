@@ -1,6 +1,7 @@
 import { isBreak } from '../../../../base/sliced.js';
-import { checkedPolicy, decodedPolicy } from '../../../../model/policy-rules.js';
-import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { checkedPolicy, runPolicyProblem } from '../../../../model/policy-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { encodeBriefly } from '../../../../net/wire/protobuf.js';
 import { ByteColumn } from './columns.js';
 import { KeyTable } from './key-table.js';
 
@@ -28,6 +29,16 @@ export class PolicyTable {
     return index;
   }
 
+  /** Like `intern`, for a run's policy that is decoded already, and never changes. Returns 0 if it has only defaults. */
+  internDecoded(policy: taskd.RunPolicy): number {
+    const { buf, pos } = encodeBriefly(taskd.RunPolicy, policy);
+    if (pos === 0) return 0;
+    const index = this.intern(buf, 0, pos, 0);
+    if (this.#cache[index % cachedMax]?.index !== index) this.#cache[index % cachedMax] = { index, policy };
+    if (this.#isValid.get(index) === 0 && runPolicyProblem(policy, false) === '') this.#isValid.set(index, 1);
+    return index;
+  }
+
   /** Returns why the policy is invalid, or ''. */
   problem(index: number): string {
     if (this.#isValid.get(index) === 1) return '';
@@ -41,7 +52,7 @@ export class PolicyTable {
   at(index: number): taskd.RunPolicy {
     const cached = this.#cache[index % cachedMax];
     if (cached?.index === index) return cached.policy;
-    const policy = decodedPolicy(this.#table.bytesOf(index));
+    const policy = taskd.RunPolicy.decode(this.#table.bytesOf(index));
     this.#cache[index % cachedMax] = { index, policy };
     return policy;
   }

@@ -11,6 +11,7 @@ import {
   replayRulesTasks,
   replayRulesTiming,
 } from '../../../../model/replay-rules.js';
+import { textIn } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { routeOf } from '../dispatch/route.js';
@@ -39,8 +40,6 @@ const { RunState, Overlap } = taskd;
 
 /** An encoded RunSubmit, and the offset of the record that contains it. */
 type Submission = Pick<StoredRecord, 'offset' | 'value'>;
-
-const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
  * Applies the records that create runs, and those that split a run into parts, move or join the parts. `RunMachine` applies
@@ -93,7 +92,7 @@ export class RunCreator {
     if (isRead && hasPolicies && fields.parent >= 0) return this.#itemSubmitted(record, isArtifact, appendMs);
     const { processor, retry, idempotencyKey } = fields;
     const hasKeys = isRead && hasPolicies && fields.policy.end + idempotencyKey.end > 0;
-    const key = hasKeys ? fromUtf8.decode(value.subarray(idempotencyKey.start, idempotencyKey.end)) : '';
+    const key = hasKeys ? textIn(value, idempotencyKey) : '';
     if (key !== '' && this.#isDuplicate(record.offset, queues.app(fields.appId).idempotencyKeys?.find(key, appendMs))) {
       this.#noteOutcome(record.offset, key);
       this.#noteDuplicate(record, key, appendMs);
@@ -148,7 +147,7 @@ export class RunCreator {
     if (hasKeys) {
       // A refused run has its labels too, because an erasure must find its arguments.
       const labelled = this.#applyLabels(row, value);
-      refusal ??= asInvalid(keysProblem(fields)) ?? this.#applyKeys(row, value, labelled?.rest, key, appendMs);
+      refusal ??= asInvalid(keysProblem(fields)) ?? this.#applyKeys(row, value, labelled, key, appendMs);
     }
     if (hasKeys && refusal === undefined) {
       this.#state.lines.join(row);
@@ -530,21 +529,23 @@ export class RunCreator {
   }
 
   /**
-   * Gives a submitted run its policy and its idempotency key. `rest` replaces a policy that has labels. Returns the
+   * Gives a submitted run its policy and its idempotency key. `labelled` replaces a policy that has labels. Returns the
    * reason for refusing the run, if there is one.
    */
   #applyKeys(
     row: number,
     value: Uint8Array,
-    rest: Uint8Array | undefined,
+    labelled: LabelledPolicy | undefined,
     key: string,
     appendMs: number,
   ): Refusal | undefined {
     const { runs, queues } = this.#state;
     const { policy } = this.#submit;
     const { app, processor } = queues.of(row);
-    const { start, end } = rest === undefined ? policy : { start: 0, end: rest.length };
-    const index = end === start ? 0 : runs.policies.intern(rest ?? value, start, end, 0);
+    let index = 0;
+    if (labelled?.rest !== undefined) index = runs.policies.internDecoded(labelled.rest);
+    else if (labelled === undefined && policy.end > policy.start)
+      index = runs.policies.intern(value, policy.start, policy.end, 0);
     let problem = index === 0 ? '' : runs.policies.problem(index);
     if (problem === '' && index !== 0) {
       problem = this.#state.budgets.problem(app, runs.policies.at(index).uses, row);

@@ -188,9 +188,7 @@ export class RunTerms {
   }
 
   labelOf(term: number): { name: string; value: string } {
-    const text = this.#table.text(term);
-    const at = text.indexOf('=');
-    return { name: text.slice(0, at), value: text.slice(at + 1) };
+    return this.#table.pair(term);
   }
 
   /** Yields the rows of the term's runs below `bound`, highest first. */
