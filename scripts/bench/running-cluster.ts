@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
+import { retentionMsMin } from '../../src/base/topic-config.js';
 import { TaskdClient, type TopicOptions } from '../../src/client/client.js';
 import { brokerService, nameServerService, schedulerService } from '../../src/discovery/instance.js';
 import { parseServers } from '../../src/discovery/name-servers.js';
 import { formatAddress } from '../../src/runtime/net.js';
 import { sleep } from './closed-loop.js';
 import { failBenchmark, interruptible } from './interruption.js';
-import { retentionMsMin } from '../../src/base/topic-config.js';
 
 const services = { nameserver: nameServerService, broker: brokerService, scheduler: schedulerService };
 type Role = keyof typeof services;
@@ -70,10 +70,12 @@ export function withOwnTopic<T>(server: string, options: TopicOptions, load: Loa
 
 /** Frees a topic's disk space. A removal alone would keep its files for a day, in case it was a mistake. */
 async function expire(topics: TaskdClient['topics'], topic: string): Promise<void> {
-  const isEmpty = async (): Promise<boolean> => (await topics.describe(topic)).states.every(({ logStart, logEnd }) => logStart === logEnd);
+  const isEmpty = async (): Promise<boolean> =>
+    (await topics.describe(topic)).states.every(({ logStart, logEnd }) => logStart === logEnd);
   await topics.alter(topic, { retentionMs: retentionMsMin });
   tell(`waiting until the records of ${topic} have expired`);
-  for (const endMs = performance.now() + expiryMsMax; performance.now() < endMs && !(await isEmpty()); ) await sleep(200);
+  for (const endMs = performance.now() + expiryMsMax; performance.now() < endMs && !(await isEmpty()); )
+    await sleep(200);
 }
 
 /** The load deregisters its instances itself, because they belong to its connections. */

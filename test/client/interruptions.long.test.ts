@@ -94,7 +94,8 @@ async function outcome(cluster: Cluster, call: Call, fault: Fault): Promise<stri
 }
 
 /** Calls that remove something come late, so that the others find it. */
-const rank = (name: string): number => [/\.(cancel|erase|remove)/, /(apps|topics).remove/].filter((it) => it.test(name)).length;
+const rank = (name: string): number =>
+  [/\.(cancel|erase|remove)/, /(apps|topics).remove/].filter((it) => it.test(name)).length;
 const names = Object.keys(calls).sort((a, b) => rank(a) - rank(b));
 
 async function outcomes(newFault: () => Fault): Promise<string[]> {

@@ -7,8 +7,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Program, root, whenReady } from '../../scripts/support/programs.js';
-import t from '../support/tap.js';
 import { ownNetwork } from '../support/own-network.js';
+import t from '../support/tap.js';
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 const skip = spawnSync('unshare', ['--map-root-user', '--net', 'true']).status !== 0 && 'namespaces are refused here';

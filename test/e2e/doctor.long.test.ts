@@ -11,8 +11,8 @@ import { Program, root, runProgram, startTaskd } from '../../scripts/support/pro
 import type { Finding } from '../../src/programs/taskd/doctor/report.js';
 import { acceptBacklog } from '../../src/runtime/node/node-net.js';
 import { needs } from '../support/needs.js';
-import t, { type Test } from '../support/tap.js';
 import { ownNetwork } from '../support/own-network.js';
+import t, { type Test } from '../support/tap.js';
 
 const taskd = join(root, 'bin', 'taskd.cjs');
 const folder = mkdtempSync(join(tmpdir(), 'taskd-doctor-'));

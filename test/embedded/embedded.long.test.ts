@@ -47,7 +47,10 @@ t.test('a server names the settings that its folder contradicts', async (t) => {
   await (await startServer({ data, shards: 4 })).close();
   t.match(written.args().join(), /startServer's shards is ignored, .* fixed the number at 2/);
   cpSync(join(data, 'nameserver'), join(names, 'nameserver'), { recursive: true });
-  await t.rejects(startServer({ data: names }), { codeName: 'CONFLICT', message: `set startServer's data to ${data}.` });
+  await t.rejects(startServer({ data: names }), {
+    codeName: 'CONFLICT',
+    message: `set startServer's data to ${data}.`,
+  });
 });
 
 t.test('a server leaves its host alone, and says why it cannot start or continue', async (t) => {

@@ -61,7 +61,12 @@ export function readConfig(
   const faults = [...given.faults, ...setupFaults(given, setup)];
   if (faults.length > 0) throw new ConfigError(faults);
   const warnings = [...setupWarnings(given, setup)];
-  return { ...fieldsOf(given.values, setup), ...pathsOf(given.values, setup, workingDirectory), warnings, ...(given.fromFlags.includes('shards') && { hasShardsFlag: true }) };
+  return {
+    ...fieldsOf(given.values, setup),
+    ...pathsOf(given.values, setup, workingDirectory),
+    warnings,
+    ...(given.fromFlags.includes('shards') && { hasShardsFlag: true }),
+  };
 }
 
 /** The fields that name files and folders. */

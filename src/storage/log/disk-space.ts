@@ -22,12 +22,12 @@
  */
 import type { DiskPressure } from '../../base/disk-pressure.js';
 import { loggedText } from '../../base/logged-error.js';
+import { settingName } from '../../base/setting-names.js';
 import { type Timer, untilMultiple } from '../../runtime/clock.js';
 import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { MinFree } from './min-free.js';
 import { ReserveFile } from './reserve-file.js';
-import { settingName } from '../../base/setting-names.js';
 
 export interface SpaceOptions {
   /** Refuse new work when less than this is free. Default: see `defaultMinFreeBytes`. */

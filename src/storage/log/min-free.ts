@@ -59,7 +59,9 @@ export class MinFree {
     this.#totalBytes = totalBytes;
     const atMs = clock.monotonicMs();
     if (this.#bytesFor(0) === this.#bytesMax || atMs < this.#pauseEndMs) return;
-    const hasChanged = freeBytes < ampleFactor * this.#bytesMax && Math.abs(freeBytes - this.#measured.freeBytes) >= this.bytes * changeShare;
+    const hasChanged =
+      freeBytes < ampleFactor * this.#bytesMax &&
+      Math.abs(freeBytes - this.#measured.freeBytes) >= this.bytes * changeShare;
     if (!hasChanged && atMs < this.#measured.atMs + staleMs) return;
     this.#measured = { atMs, freeBytes };
     this.#pauseEndMs = Number.POSITIVE_INFINITY;
