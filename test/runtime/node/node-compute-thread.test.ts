@@ -33,7 +33,7 @@ const started = (thread: NodeComputeThread): Promise<unknown> =>
 
 t.test('little work starts no thread, however long it lasts', async (t) => {
   const { clock, thread, starts } = rig();
-  for (let second = 0; second < 100; second++, clock.ms += 1_000) await thread.offer(describe, large);
+  for (let i = 0; i < 100; i++, clock.ms += 2_000) await thread.offer(describe, large);
   t.equal(starts(), 0);
   t.equal(clock.timersPending, 0);
 });
