@@ -24,7 +24,8 @@ t.test('a conflict with a server of this process is told apart from one with ano
   const port = Number(server.servers[0]!.split(':')[1]);
   await t.rejects(startServer({ data: join(folder, 'other'), port }), ownConflict, 'only the port');
   const copy = await import(`${new URL('../../src/embedded/own-servers.js', import.meta.url)}?copy`);
-  await t.rejects(copy.startOwnServer({ dataFolder: data, port: 0 }), ownConflict, 'another copy of taskd');
+  const settings = { dataFolder: data, port: 0, flags: {}, workingDirectory: folder };
+  await t.rejects(copy.startOwnServer(settings), ownConflict, 'another copy of taskd');
   await server.close();
 
   const { program } = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', '0']);
