@@ -6,6 +6,8 @@ import { isSameRoute, type Route } from '../../../../src/roles/scheduler/core/di
 import { labelledPolicy } from '../../../../src/roles/scheduler/core/runs/policy-labels.js';
 import { PolicyTable } from '../../../../src/roles/scheduler/core/runs/policy-table.js';
 import t from '../../../support/tap.js';
+import { ReadyQueues } from '../../../../src/roles/scheduler/core/dispatch/ready-queue.js';
+import { RunTable } from '../../../../src/roles/scheduler/core/runs/run-table.js';
 
 /** Yields `bytes` cut at each length, and with each byte replaced. */
 function* damaged(bytes: Uint8Array): Generator<Uint8Array> {
@@ -85,4 +87,14 @@ t.test('routes differ in each of their fields', async (t) => {
   t.ok(isSameRoute(full, structuredClone(full)));
   t.notOk(isSameRoute(plain, undefined));
   for (const [name, value] of Object.entries(full)) t.notOk(isSameRoute(plain, { ...plain, [name]: value }), name);
+});
+
+t.test('a recent queue is found only by its own name, and only while it exists', async (t) => {
+  const queues = new ReadyQueues(new RunTable());
+  const marked = queues.internName(1, '\ufeffa');
+  const plain = queues.internName(1, 'a');
+  t.not(plain, marked);
+  queues.release(plain);
+  t.equal(queues.internName(1, 'b'), plain, 'the index is used again');
+  t.equal(queues.at(queues.internName(1, 'a')).processor, 'a');
 });

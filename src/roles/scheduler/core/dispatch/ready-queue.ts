@@ -602,7 +602,9 @@ export class ReadyQueues {
     const isPlain = route === undefined && !needsArtifacts;
     const bytes = Buffer.from(isPlain ? processor : JSON.stringify({ processor, needsArtifacts, route }));
     const index = this.table.intern(bytes, 0, bytes.length, isPlain ? appId : -appId - 1);
-    if (this.#recent.unshift(this.at(index)) > recentQueuesMax) this.#recent.pop();
+    const queue = this.at(index);
+    // Decoding drops a byte order mark, so a queue can show another name than the one that finds it.
+    if (queue.processor === processor && this.#recent.unshift(queue) > recentQueuesMax) this.#recent.pop();
     return index;
   }
 
