@@ -189,7 +189,7 @@ t.test('an invalid flag or variable: exit code 2, and no files', async (t) => {
     [['standalone', '--data', data, '--listen', '7400'], {}, /must be host:port/],
     [['standalone', '--data', data, '--colour'], {}, /unknown option '--colour'/],
     [['standalone', '--data', data], { TASKD_PROT: '1' }, /TASKD_PROT is "1": there is no such setting/],
-    [['--role=scheduler', '--data', data], {}, /--name-servers .* is missing/],
+    [['--role=artifacts', '--log=kafka://127.0.0.1:1', '--data', data], {}, /--name-servers .* is missing/],
   ];
   const check = async ([argv, environment, line]: (typeof cases)[number]): Promise<void> => {
     const ended = await runProgram('taskd', argv, { environment, cwd: folder });
