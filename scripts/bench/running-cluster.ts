@@ -70,8 +70,9 @@ export function withOwnTopic<T>(server: string, options: TopicOptions, load: Loa
 
 /** Frees a topic's disk space. A removal alone would keep its files for a day, in case it was a mistake. */
 async function expire(topics: TaskdClient['topics'], topic: string): Promise<void> {
+  // To delete its last segment, a partition begins a new one with an empty record.
   const isEmpty = async (): Promise<boolean> =>
-    (await topics.describe(topic)).states.every(({ logStart, logEnd }) => logStart === logEnd);
+    (await topics.describe(topic)).states.every(({ logStart, logEnd }) => logEnd - logStart <= 1);
   await topics.alter(topic, { retentionMs: retentionMsMin });
   tell(`waiting until the records of ${topic} have expired`);
   for (const endMs = performance.now() + expiryMsMax; performance.now() < endMs && !(await isEmpty()); )

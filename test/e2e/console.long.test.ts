@@ -10,6 +10,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import { formatSearchCursor } from '../../src/client/jobs/search-merge.js';
 import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.js';
+import { poll } from '../support/poll.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 import { useAudit } from './console-audit.js';
@@ -379,6 +380,8 @@ async function editAndReplay(t: Test, cluster: Cluster, client: TaskdClient): Pr
   await shown(page, 'The label tenant cannot be removed');
   await dialog.getByLabel('Labels').fill('fixed=mail\ntenant=acme');
   await dialog.getByRole('button', { name: 'Replay' }).click();
+  // The dead letter's page says "Succeeded" too, of its step.
+  await poll(async () => (await client.runs.list('till'))[0]!.state === 'SUCCEEDED');
   await shown(page, /^Succeeded$/);
   t.equal(charges, 1);
   t.match((await client.runs.list('till'))[0], { labels: { fixed: 'mail', tenant: 'acme' } });
