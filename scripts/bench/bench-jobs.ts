@@ -153,8 +153,11 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   }
   const { server } = args;
   if (typeof server === 'string') {
-    const figures = await withOwnApp(server, (app) =>
-      load('jobs-load', loadScript, [root, server, app, concurrency, seconds, lightSeconds, computeMs]),
+    // Tokens that were made for earlier releases allow only the app "bench", and no removal.
+    const figures = await withOwnApp(
+      server,
+      (app) => load('jobs-load', loadScript, [root, server, app, concurrency, seconds, lightSeconds, computeMs]),
+      'bench',
     );
     const config = { server: addressesOf(server).join(), concurrency, seconds, computeMs };
     return { name: 'jobs', metrics: { ...figures }, config };

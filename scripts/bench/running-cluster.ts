@@ -32,10 +32,18 @@ function unlessAbsent(error: unknown): void {
   if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
 }
 
-export function withOwnApp<T>(server: string, load: Load<T>): Promise<T> {
+/** If the token may not remove an app, the load uses `lastingApp` and leaves it. Without that, it is refused. */
+export function withOwnApp<T>(server: string, load: Load<T>, lastingApp?: string): Promise<T> {
   return withCluster(server, 'scheduler', async ({ apps }, app) => {
-    // The app doesn't exist yet. This only checks that the token will be allowed to remove it.
-    await interruptible(apps.remove(app).catch(unlessAbsent)).catch(naming("--manage 'bench-*' --work 'bench-*'"));
+    try {
+      // The app doesn't exist yet. This only checks that the token will be allowed to remove it.
+      await interruptible(apps.remove(app).catch(unlessAbsent));
+    } catch (error) {
+      const rights = "--manage 'bench-*' --work 'bench-*'";
+      if (lastingApp === undefined || !isTaskdError(error, ErrorCode.FORBIDDEN)) return naming(rights)(error);
+      tell(`warning: the runs stay in the app ${lastingApp}. To leave nothing, use a token with ${rights}`);
+      return interruptible(load(lastingApp));
+    }
     tell(`using the app ${app}`);
     try {
       return await whileAnswering(load(app), () => apps.stats(app).catch(unlessAbsent));

@@ -86,7 +86,7 @@ t.test('three roles: a missing one is named, and each load leaves the cluster as
   }
 });
 
-t.test('with TLS, each load works with the documented rights, and makes nothing with fewer', async (t) => {
+t.test('with TLS, each load works with the documented rights, and only jobs with fewer', async (t) => {
   const data = newFolder();
   await serve(t, 'standalone', '--security', 'on', '--data', data);
   const admin = adminOf(data);
@@ -107,13 +107,16 @@ t.test('with TLS, each load works with the documented rights, and makes nothing 
   const { contents } = await withUserData(t, admin);
   const before = await contents();
   for (const name of names) {
-    await expectEnd(t, bench(t, name, `--rounds 2 --server ${weak}`), 1, /manage:|admin|register:/);
+    if (name !== 'jobs')
+      await expectEnd(t, bench(t, name, `--rounds 2 --server ${weak}`), 1, /manage:|admin|register:/);
     await expectEnd(t, bench(t, name, `--seconds 1 --server ${tokens[name]}`), 0, loads[name].figure);
     t.same(await contents(), before, name);
   }
   await expectEnd(t, bench(t, 'jobs', `--server ${await issue('m --manage bench-*')}`), 1, /work:/);
   await expectEnd(t, bench(t, 'jobs', `--json ${admin}`), 2, /takes no value/);
   t.same(await contents(), before);
+  const older = await issue('older --submit bench --work bench');
+  await expectEnd(t, bench(t, 'jobs', `--seconds 1 --server ${older}`), 0, /the runs stay in the app bench\./);
 });
 
 const nameIn = (program: Program): Promise<string> =>
