@@ -57,6 +57,8 @@ interface AppLookup {
   readonly verb?: Verb | undefined;
   /** Creates a missing app, instead of rejecting with NOT_FOUND. */
   readonly create?: boolean;
+  /** Waits while the shard is being loaded. Otherwise `App.rules` may be too low then. */
+  readonly needsRules?: boolean;
   readonly deadline?: Deadline | undefined;
 }
 
@@ -248,8 +250,9 @@ export class Schedulers implements Paging {
 
   /** Looks the app up again in the same shard. An extra shard can get new rules later than the home shard. */
   async #again({ name, shard }: App, deadline: Deadline | undefined): Promise<App> {
-    const { app } = await this.locate(name, { deadline });
-    return app.shard === shard ? app : (await this.locateIn(name, shard, { deadline })).app;
+    const lookup = { deadline, needsRules: true };
+    const { app } = await this.locate(name, lookup);
+    return app.shard === shard ? app : (await this.locateIn(name, shard, lookup)).app;
   }
 
   /** Returns the shards that any app has ever used. `what` names the feature in the error for an older scheduler. */
@@ -266,9 +269,12 @@ export class Schedulers implements Paging {
   }
 
   /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
-  async locate(name: string, { create = false, verb, deadline }: AppLookup = {}): Promise<Location> {
+  async locate(
+    name: string,
+    { create = false, needsRules = false, verb, deadline }: AppLookup = {},
+  ): Promise<Location> {
     checkName(name, 'the app');
-    const location = await this.#resolve({ app: name, create, verb: verb ?? '' }, deadline);
+    const location = await this.#resolve({ app: name, create, needsRules, verb: verb ?? '' }, deadline);
     if (this.#apps.size >= appsMax) this.#apps.clear();
     this.#apps.set(name, location.app);
     return location;
@@ -292,8 +298,8 @@ export class Schedulers implements Paging {
   }
 
   /** Like `locate`, but for an extra shard of a split app. Doesn't update the cache of apps. */
-  async locateIn(name: string, shard: number, { verb, deadline }: AppLookup = { verb: 'work' }): Promise<Location> {
-    const location = await this.#resolve({ app: name, verb: verb ?? '', shard }, deadline);
+  async locateIn(name: string, shard: number, { verb, deadline, needsRules = false }: AppLookup): Promise<Location> {
+    const location = await this.#resolve({ app: name, verb: verb ?? '', shard, needsRules }, deadline);
     // An older scheduler ignores `shard` and returns the home shard. The extra shard's owner is then unknown.
     return location.app.shard === shard ? location : { app: { ...location.app, shard }, owner: undefined };
   }

@@ -64,8 +64,8 @@ export class ClusterLink implements OwnerLink {
   async locate(silent?: Address, extraShard?: number): Promise<AppLocation> {
     if (silent !== undefined) this.#schedulers.avoid(silent);
     const { app, owner } = await (extraShard === undefined
-      ? this.#schedulers.locate(this.#app, { verb: 'work', create: true })
-      : this.#schedulers.locateIn(this.#app, extraShard));
+      ? this.#schedulers.locate(this.#app, { verb: 'work', needsRules: true, create: true })
+      : this.#schedulers.locateIn(this.#app, extraShard, { verb: 'work', needsRules: true }));
     this.#network.schedulers().then(
       (known) => {
         this.#known = known;

@@ -43,7 +43,8 @@ export class DetachedReports {
    * for detached leases.
    */
   async prepare(shard: number, run: number): Promise<Pick<LeaseId, 'jobsTopicId' | 'createdMs'>> {
-    const { jobsTopicId, rules } = (await this.#schedulers.locateIn(this.#app, shard)).app;
+    const { app } = await this.#schedulers.locateIn(this.#app, shard, { verb: 'work', needsRules: true });
+    const { jobsTopicId, rules } = app;
     if (rules < replayRulesDetached) {
       const message =
         'callbacks are unavailable while a scheduler of an older release is still running: update it first';

@@ -82,7 +82,9 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
     apps.resolve(request.app, request.create && mayCreateApp(request.app, call.peer)).then(
       ({ appId, shard: home }) => {
         const shard = request.shard ?? home;
-        const core = drivers[shard]?.core;
+        const driver = drivers[shard];
+        if (request.needsRules && driver?.isLoading) return call.fail(driver.notOwner());
+        const core = driver?.core;
         const owner = core?.owner ?? scheduler.address();
         const location = { appId, shard, jobsTopicId: topics.jobs.topicId, rules: core?.rules ?? 0 };
         const mark = { appsTopicId: topics.apps.topicId, appCreatedMs: apps.createdMs(appId) };
