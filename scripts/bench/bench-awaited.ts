@@ -91,9 +91,9 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const compareWith = async (side: string, clone: string, change: Partial<Shape>): Promise<void> => {
     const other = await measureTaskd(clone, { ...shape, ...change });
     Object.assign(metrics, metricsOf(side, other));
-    for (const name of ['runsPerSec', 'p50ms', 'cpuUsPerRun'] as const) {
-      metrics[`ratios.${side}.${name}`] = mine[name] / other[name];
-    }
+    // Only `npm run cost` can tell the CPU times of two builds apart.
+    const figures = ['runsPerSec', 'p50ms', ...(clone === root ? (['cpuUsPerRun'] as const) : [])] as const;
+    for (const name of figures) metrics[`ratios.${side}.${name}`] = mine[name] / other[name];
   };
   if (shape.labels === 'labels') await compareWith('unlabelled', root, { labels: 'none' });
   if (shape.keys === 'options') await compareWith('plain', root, { keys: 'plain' });
