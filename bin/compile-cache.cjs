@@ -1,6 +1,6 @@
 'use strict';
 /** Lets Node.js 22.8 and later keep the compiled code of a program, so that its next start is faster. */
-const { lstatSync, mkdirSync } = require('node:fs');
+const { existsSync, lstatSync, mkdirSync } = require('node:fs');
 const { enableCompileCache } = require('node:module');
 const { tmpdir } = require('node:os');
 const { join } = require('node:path');
@@ -17,7 +17,7 @@ function useCompileCache() {
   const user = process.geteuid?.();
   const folder = join(tmpdir(), `taskd-compiled-${user ?? 'code'}`);
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    if (!existsSync(folder)) mkdirSync(folder, { mode: 0o700 });
     const stat = lstatSync(folder);
     if (user === undefined || (stat.isDirectory() && stat.uid === user && (stat.mode & 0o022) === 0))
       enableCompileCache(folder);

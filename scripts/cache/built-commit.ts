@@ -6,7 +6,7 @@ import { cached } from './cached.js';
 
 /** Returns the folder of a built clone. `base` is such a folder, or a commit of this repository, which is built once. */
 export async function builtClone(base: string): Promise<string> {
-  if (existsSync(join(base, 'build', 'src', 'client', 'client.js'))) return resolve(base);
+  if (base !== '' && existsSync(join(base, 'build', 'src', 'client', 'client.js'))) return resolve(base);
   const argv = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${base}^{commit}`];
   const commit = spawnSync('git', argv, { cwd: root, encoding: 'utf8' }).stdout?.trim();
   if (!commit) {

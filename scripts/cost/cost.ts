@@ -69,7 +69,7 @@ const program = new Command('npm run cost --')
   .action(compare);
 
 // An exit removes the processes and folders of the round.
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(2));
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(2));
 checkFlags(program, process.argv.slice(2), () => false);
 await program.parseAsync().catch((error: unknown) => {
   console.error(`cost: ${thrownMessage(error)}`);

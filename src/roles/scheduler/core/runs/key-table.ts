@@ -133,6 +133,8 @@ export class KeyTable {
     const references = this.#references.get(slot) - 1;
     this.#references.set(slot, references);
     if (references > 0) return;
+    // The key of an erased run must not stay on the heap.
+    this.#probeText = undefined;
     this.#unlink(slot);
     this.#next.set(slot, this.#freeSlot);
     this.#freeSlot = slot;
