@@ -16,7 +16,7 @@ t.test('a scheduler that still reads a shard is not taken for one of an older re
     await outage(100);
     await t.resolves(newClient().runs.submit('a', { processor: 'p' }), 'a plain submit does not wait for the shard');
     // With older rules, the proxy of an HTTP worker would give up the runs that the worker brings along.
-    const located = new ClusterLink(runtime, { servers: [address] }, 'a', 'w').locate();
+    const located = new ClusterLink(runtime, { credentials: undefined, servers: [address] }, 'a', 'w').locate();
     await elapse(2_000);
     for (const driver of late) start.call(driver);
     t.equal((await located).rules, replayRulesNewest);
