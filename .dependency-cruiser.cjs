@@ -46,7 +46,7 @@ const layers = {
     packages: ['zod', 'lossless-json', 'prom-client', 'nodemailer', 'openid-client', 'jose', node],
   },
   'admin/console': {
-    files: ['model/setting-catalogue.ts'],
+    files: ['model/setting-catalogue.ts', 'model/processor-figures.ts'],
     layers: ['timer', 'base'],
     packages: ['preact', 'cronstrue', 'lossless-json', 'uplot'],
   },

@@ -29,6 +29,11 @@ groups:
         for: 1m
         annotations:
           summary: "A run of app {{ $labels.app }} has been due for more than 5 minutes: check its workers, budgets and throttles"
+      - alert: TaskdRunsHeld
+        expr: max by (app, hold) (taskd_oldest_held_run_seconds) > 1800
+        for: 1m
+        annotations:
+          summary: "A limit ({{ $labels.hold }}) has held a run for more than 30 minutes: see taskctl apps processors {{ $labels.app }}"
       - alert: TaskdProcessorFailing
         expr: max by (app, processor) (taskd_processor_failing) == 1
         for: 1m

@@ -16,7 +16,7 @@ export const adoptionMutants: MutantList = {
     },
     {
       name: 'an adopted attempt is dispatched like a new one',
-      edits: [[`${core}/owner.js`, 'else if (note !== undefined) {', 'else if (false) {']],
+      edits: [[`${core}/dispatch/leases.js`, 'else if (note !== undefined) {', 'else if (false) {']],
     },
     {
       name: 'a checkpoint lacks the notes',

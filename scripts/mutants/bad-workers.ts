@@ -13,7 +13,7 @@ const rules: Record<string, Edit> = {
   'runs pass a retry that waits': [avoidance, 'placed !== undefined || this.#failures.of(row) === undefined', 'true'],
   'RetryAfter is no failure': [avoidance, 'if (isPostponed(report))', 'if (false)'],
   'an unfit worker passes the run on': [avoidance, 'if (unfit === undefined)', 'if (true)'],
-  'a run avoids its unfit workers': [avoidance, 'fit.length > 0 || mayCome', 'false'],
+  'a run avoids its unfit workers': [avoidance, 'exists(fit) || mayCome', 'false'],
   'the last unfit worker fails the run': [avoidance, '!hasOther && !this.#router.mayReconnect(monoMs)', 'false'],
   'a failing worker gets only probes': [avoidance, 'standing.isProbeDue(isLast, monoMs) &&', ''],
   'a failing worker gets probes': [avoidance, 'standing.isProbeDue(isLast, monoMs)', 'false'],

@@ -9,6 +9,8 @@ const outputs = 'model/output-ledger.js';
 const readyQueue = `${core}/dispatch/ready-queue.js`;
 const rivals = `${core}/runs/rivals.js`;
 const savedRuns = `${core}/runs/saved-runs.js`;
+const stops = `${core}/holds/stops.js`;
+const throttleTimers = `${core}/runs/throttle-timers.js`;
 const throttles = `${core}/runs/throttles.js`;
 const turnLine = `${core}/budgets/turn-line.js`;
 
@@ -47,13 +49,7 @@ export const budgetMutants: MutantList = {
     },
     {
       name: 'a lease counts before it is stored',
-      edits: [
-        [
-          `${core}/budgets/budget-ledger.js`,
-          'this.#granted.set(this.#state.runs.id.get(row), charges);',
-          'return charges;',
-        ],
-      ],
+      edits: [[`${core}/budgets/grants.js`, 'this.#pending.set(runs.id.get(row), charges);', 'return charges;']],
     },
     {
       name: 'an ended lease gives its cost back',
@@ -61,7 +57,13 @@ export const budgetMutants: MutantList = {
     },
     {
       name: 'a new owner knows what is spent',
-      edits: [[`${core}/budgets/holding.js`, 'budget.spend(rateCost, paidMs);', ';']],
+      edits: [
+        [
+          `${core}/budgets/holding.js`,
+          'this.#phase = phase;',
+          "this.#phase = phase === 'unknown' ? 'started' : phase;",
+        ],
+      ],
     },
     { name: 'a checkpoint has what is spent', edits: [[budget, 'this.window.restore(saved);', '']] },
     {
@@ -100,7 +102,7 @@ export const turnMutants: MutantList = {
 };
 
 /** The owner also checks each lease that it has read back, and returns it if a throttle holds its run. */
-const unchecked: Edit = [`${core}/owner.js`, 'this.#state.throttles.holds(row) || ', ''];
+const unchecked: Edit = [`${core}/dispatch/leases.js`, 'this.#state.throttles.holds(row) || ', ''];
 
 export const throttleMutants: MutantList = {
   subject: 'throttles',
@@ -111,26 +113,26 @@ export const throttleMutants: MutantList = {
       name: 'a throttle uses no attempt',
       edits: [[machine, 'isThrottled && fields.outcome ===', 'false && fields.outcome ===']],
     },
-    { name: 'a budget is held', edits: [[readyQueue, 'throttles.budget.has(name)', 'false'], unchecked] },
+    { name: 'a budget is held', edits: [[stops, 'throttles.budget.has(name)', 'false'], unchecked] },
     {
       name: 'a key is held',
-      edits: [[`${core}/decider.js`, 'this.#state.throttles.mayLease(row) && ', ''], unchecked],
+      edits: [[stops, 'throttles.mayLease(row)', 'true'], unchecked],
     },
     {
       name: 'a processor is held',
-      edits: [[readyQueue, 'throttles?.processor.has(this.processor)', 'false'], unchecked],
+      edits: [[stops, 'throttles.processor.has(processor)', 'false'], unchecked],
     },
     {
       name: 'a throttle ends',
-      edits: [[`${core}/decider.js`, 'this.#endThrottles(elapsedMs);', 'this.#state.throttles.drop();']],
+      edits: [[throttleTimers, 'this.#decisions.add(', 'void (']],
     },
     {
       name: 'a shorter throttle does not end a longer one',
-      edits: [[throttles, 'Math.max(throttle.dueMs, ', 'Math.max(']],
+      edits: [[throttleTimers, 'Math.max(this.#ends.dueMs(id) ?? 0, ', 'Math.max(']],
     },
-    { name: 'a new owner keeps a throttle', edits: [[throttles, 'elapsedMs + throttle.leftMs(logMs)', 'elapsedMs']] },
+    { name: 'a new owner keeps a throttle', edits: [[throttleTimers, 'throttle.sinceMs, throttle.untilMs', '0, 0']] },
     { name: 'a checkpoint has the throttles', edits: [[checkpoints, 'throttles: state.throttles,', '']] },
-    { name: 'prefetched runs are taken back', edits: [[throttles, 'observer.throttled(throttle);', ';']] },
+    { name: 'prefetched runs are taken back', edits: [[throttles, 'observer?.recalls.throttled(throttle);', ';']] },
     {
       name: 'the worker that threw starts none',
       edits: [['worker/attempts/throttles.js', 'names.some((name) => this.#isPending(name))', 'false']],

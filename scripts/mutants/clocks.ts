@@ -1,5 +1,7 @@
 import type { MutantList } from './mutant.js';
 
+const runTimers = 'roles/scheduler/core/runs/run-timers.js';
+
 /** The rules that protect data and waits from a wall clock that is wrong for a while. */
 export const clockMutants: MutantList = {
   subject: 'clocks',
@@ -12,7 +14,7 @@ export const clockMutants: MutantList = {
     },
     {
       name: 'jobs are planned again when the clock is set back',
-      edits: [['roles/scheduler/core/jobs/plan-review.js', 'jumpMs < -setBackMs', 'false']],
+      edits: [['roles/scheduler/core/jobs/plan-review.js', ' || isSetBack', '']],
     },
     {
       name: "clients use the broker's clock",
@@ -32,15 +34,16 @@ export const clockMutants: MutantList = {
     },
     {
       name: 'a run waits for a time that only a wrong clock has shown',
-      edits: [['roles/scheduler/core/runs/run-waits.js', 'Math.max(sinceMs, logMs)', 'logMs']],
+      edits: [[runTimers, 'waitsSince.get(row), due.get(row)', '0, due.get(row)']],
     },
     {
       name: 'plans that were made with a wrong clock are corrected',
-      edits: [['roles/scheduler/core/jobs/plan-review.js', 'if (epoch !== this.#epoch ||', 'if (false && ']],
+      edits: [['roles/scheduler/core/jobs/plan-review.js', 'this.#isNew || isSetBack', 'false']],
     },
   ],
 };
 
+const ends = 'roles/scheduler/core/dispatch/lease-ends.js';
 const driver = 'roles/scheduler/shard/shard-driver.js';
 
 /** The rules for the time in which the host was suspended. */
@@ -52,18 +55,13 @@ export const suspensionMutants: MutantList = {
     { name: 'a suspension counts for waits', edits: [[driver, 'this.#runtime.clock.suspendedMs?.() ?? 0', '0']] },
     {
       name: 'a suspension does not count for a wait that begins after it',
-      edits: [
-        ['roles/scheduler/core/shard-core.js', 'waits.observeTime(logClock.elapsedMs)', 'waits.observeTime(monoMs)'],
-      ],
+      edits: [[runTimers, 'endOf(Follows.ELAPSED,', 'endOf(Follows.MONO,']],
     },
     {
       name: 'a suspension does not count for an attempt',
       edits: [
-        [
-          'roles/scheduler/core/dispatch/lease-ends.js',
-          'advance(this.#owner.monoMs,',
-          'advance(this.#state.logClock.elapsedMs,',
-        ],
+        [ends, '#expiries = owner.timers.indexed(Follows.MONO)', '#expiries = owner.timers.indexed(Follows.ELAPSED)'],
+        [ends, '#attempts = owner.timers.indexed(Follows.MONO)', '#attempts = owner.timers.indexed(Follows.ELAPSED)'],
       ],
     },
     {

@@ -1,6 +1,7 @@
 import type { MutantList } from './mutant.js';
 
-const decider = 'roles/scheduler/core/decider.js';
+const core = 'roles/scheduler/core';
+const timers = `${core}/timers/deadline-timers.js`;
 
 /** The rules that keep an attempt from starting after its deadline. */
 export const deadlineMutants: MutantList = {
@@ -8,20 +9,18 @@ export const deadlineMutants: MutantList = {
   simulation: 'timing',
   seeds: 20,
   mutants: [
-    { name: 'a run expires at its deadline', edits: [[decider, 'this.#expireRuns(wallMs, elapsedMs);', '']] },
+    { name: 'a run expires at its deadline', edits: [[`${core}/ownership.js`, 'this.lateStarts.decide();', '']] },
     {
       name: 'a prefetched run does not start late',
       edits: [
-        [decider, ' || this.#state.deadlines.applies(row)', ''],
+        [`${core}/dispatch/dispatcher.js`, ' || lateStarts.applies(row)', ''],
         ['worker/lease-driver.js', 'attempt.isHeld || this.isLate(attempt)', 'attempt.isHeld'],
         ['worker/lease-driver.js', ' || this.isLate(attempt) || ', ' || '],
       ],
     },
     {
       name: 'a new owner counts the time that has passed',
-      edits: [
-        ['roles/scheduler/core/runs/start-deadlines.js', 'Math.max(0, sinceMs - appendMs)', '(sinceMs - appendMs)'],
-      ],
+      edits: [[timers, 'Math.max(0, sinceMs - this.#log.appendMs)', '(sinceMs - this.#log.appendMs)']],
     },
   ],
 };
@@ -34,11 +33,11 @@ export const rareDeadlineMutants: MutantList = {
   mutants: [
     {
       name: 'a run expires if its attempt fails after the deadline',
-      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.#state.deadlines.leaseEnded(row);', '']],
+      edits: [[`${core}/runs/run-machine.js`, 'this.#state.observer?.lateStarts.leaseEnded(row);', '']],
     },
     {
       name: 'a submit that is read late gets no extra time',
-      edits: [['roles/scheduler/core/runs/start-deadlines.js', 'timers.isTentative.set(row, 1);', ';']],
+      edits: [[timers, 'this.#tentative.add(row);', ';']],
     },
   ],
 };

@@ -29,11 +29,11 @@ export const detachedMutants: MutantList = {
     },
     {
       name: 'a repeated report blocks the timeout',
-      edits: [['roles/scheduler/core/owner.js', 'isLeased && !detached.has(row)', 'isLeased']],
+      edits: [['roles/scheduler/core/dispatch/leases.js', 'isActive && !detached.has(row)', 'isActive']],
     },
     {
-      name: 'an owner that acquires the shard again forgets the timeouts',
-      edits: [[ends, 'this.#state.detached.drop();', '']],
+      name: 'a new owner forgets the timeouts',
+      edits: [[ends, 'detached.all.rows(runs)', '[]']],
     },
   ],
 };

@@ -24,7 +24,7 @@ export const fullDiskMutants: MutantList = {
     {
       name: 'reports leave room for deletions',
       edits: [
-        [`${core}/decider.js`, 'shortage?.leases ?? ', ''],
+        [`${core}/dispatch/dispatcher.js`, 'shortage?.leases ?? ', ''],
         [`${shard}/shard-driver.js`, 'if (waiting >= 0)', 'if (false)'],
       ],
     },
@@ -36,7 +36,7 @@ export const fullDiskMutants: MutantList = {
       ';',
     ),
     without('a step copies only what fits', `${shard}/reclaimer.js`, 'return bases[last];', 'return bases.at(-1);'),
-    without('a held fire is not missed', `${core}/jobs/job-decider.js`, 'this.held.wasHeld(job)', 'false'),
+    without('a held fire is not missed', `${core}/jobs/job-decider.js`, 'this.#held.wasHeld(job)', 'false'),
     {
       // Trimming covers for dropping in this world, so both are removed.
       name: 'a follower trims or drops a log that is stuck on its full disk',

@@ -7,10 +7,10 @@ import type { MutantList } from './mutant.js';
  *   or over the network. Within one process, all appends of an epoch come before the next Acquire, or are lost with the
  *   process.
  * - LeaseLost, LeaseReturned and AttemptTimedOut with an outdated token have no effect. Within an epoch the overlay
- *   (`Mark.PENDING`) prevents a lease while another decision about the run is pending. Across epochs, fencing voids
+ *   (`Decisions`) prevents a lease while another decision about the run is pending. Across epochs, fencing voids
  *   them.
  * - LeaseLost after the report of the same lease has no effect. Reports arrive over the session first, and
- *   `Mark.REPORTED` delays the expiry. Only a worker that can reach the broker but not the owner gets its report into
+ *   `PendingReports` delays the expiry. Only a worker that can reach the broker but not the owner gets its report into
  *   the log unnoticed, just before the lease expires.
  *
  * Another rule is missing because the scenario does not detect its removal yet (60 seeds passed):

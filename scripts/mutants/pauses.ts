@@ -11,13 +11,13 @@ export const pauseMutants: MutantList = {
     {
       name: 'a pause takes back prefetched runs, and waits for that',
       edits: [
-        [`${core}/owner.js`, 'this.recalls.recall(control);', ''],
+        [`${core}/dispatch/recalls.js`, 'recall(control) {', 'recall(control) { return;'],
         ['client/jobs/controls.js', 'answer.unconfirmed.length === 0', 'true'],
       ],
     },
     {
       name: 'running attempts begin no step in a pause',
-      edits: [[`${core}/owner.js`, 'held.push(token);', ';']],
+      edits: [[`${core}/dispatch/leases.js`, 'held.push(token);', ';']],
     },
     {
       name: "an app's new limit takes back prefetched runs",

@@ -6,12 +6,12 @@ const edit = (file: string, find: string, replace: string): Edit[] => [
 
 /** Each mutant is named after the rule that it removes. */
 const rules: Record<string, Edit[]> = {
-  'the concurrency of a key or job': edit('runs/gates', 'concurrency > 0 && permits >= concurrency', 'false'),
+  'the concurrency of a key or job': edit('runs/gate', 'concurrency > 0 && permits >= concurrency', 'false'),
   'the rate of a key or job': edit('runs/gates', 'gate.countStart(rate, appendMs);', ';'),
-  'pending leases count for the rate of a key': edit('runs/gates', '> starting', '> 0'),
+  'pending leases count for the rate of a key': edit('runs/gate', '> permits - this.leased - this.resting', '> 0'),
   'limits are checked again before each lease': edit(
     'runs/gates',
-    'this.#allows(gate, runs.policyOf(row), gate.permits - 1)',
+    'gate.allows(runs.policyOf(row), gate.permits - 1, logClock)',
     'true',
   ),
   'a replayed lease takes a permit': edit(
@@ -20,12 +20,20 @@ const rules: Record<string, Edit[]> = {
     ';\nruns.setPlace(row, Place.PERMIT);',
   ),
   'an ended run frees its permit': edit('runs/run-machine', '        gates.release(row);', ''),
-  'a gate opens when its rate has room': edit('decider', 'this.#state.gates.advance(elapsedMs);', ''),
-  'the concurrency of an app': edit('dispatch/ready-queue', 'leases >= concurrency', 'false'),
-  'pending leases count for the concurrency of an app': edit('dispatch/ready-queue', '] + this.leasing', ']'),
+  'a gate opens when its rate has room': edit('ownership', ' + this.#state.gates.wake(name)', ''),
+  'the concurrency of an app': edit('dispatch/app-limits', 'this.leasesOf(app) >= concurrency', 'false'),
+  'pending leases count for the concurrency of an app': edit(
+    'dispatch/app-limits',
+    '] + this.#sessions.leasing(id)',
+    ']',
+  ),
   'the rate of an app': edit('runs/gates', 'window.add(limits.rate, appendMs);', ';'),
-  'pending leases count for the rate of an app': edit('dispatch/ready-queue', '<= this.leasing', '<= 0'),
-  'pending leases are forgotten with the shard': edit('owner', 'app.leasing = 0;', ';'),
+  'pending leases count for the rate of an app': edit(
+    'dispatch/app-limits',
+    '<= this.#sessions.leasing(app.id)',
+    '<= 0',
+  ),
+  'a former owner queues the runs of its pending leases again': edit('ownership', 'this.decisions.settled(run)', '{}'),
 
   'an unfinished run holds its idempotency key': edit('runs/idempotency-keys', 'this.#runs.isLive(row);', 'false;'),
   'an ended run frees its idempotency key': edit('runs/idempotency-keys', 'this.#runs.isLive(row);', 'true;'),
@@ -44,8 +52,8 @@ const rules: Record<string, Edit[]> = {
   "'cancel-previous' spares replays": edit('jobs/cancel-previous', 'runs.hasFlag(row, Flag.IS_REPLAY)', 'false'),
   "'cancel-previous' spares delayed runs": edit('jobs/cancel-previous', '!keptRows.has(row)', 'true'),
   "only overlap 'allow' lets runs execute together": edit(
-    'runs/run-creator',
-    'overlap === Overlap.OVERLAP_ALLOW',
+    'jobs/job-turns',
+    'job.policy.overlap === taskd.Overlap.OVERLAP_ALLOW',
     'true',
   ),
   "parts don't wait for their job's turn": edit(

@@ -2,9 +2,9 @@ import type { Edit, MutantList } from './mutant.js';
 
 const machine = 'roles/scheduler/core/runs/run-machine.js';
 const replayer = 'roles/scheduler/core/replayer.js';
-const owner = 'roles/scheduler/core/owner.js';
+const leases = 'roles/scheduler/core/dispatch/leases.js';
 const times = 'roles/scheduler/core/dispatch/lease-times.js';
-const decider = 'roles/scheduler/core/decider.js';
+const dispatcher = 'roles/scheduler/core/dispatch/dispatcher.js';
 const ends = 'roles/scheduler/core/dispatch/lease-ends.js';
 const worker = 'worker/lease-core.js';
 const table = 'roles/scheduler/core/dispatch/session-table.js';
@@ -26,16 +26,12 @@ const otherEpoch: Edit = [
   'this.#decisionOnRun(taskd.LeaseBegun, value);',
   'tryDecode(taskd.LeaseBegun, value); if (message) this.target.decidedRun = message.run;',
 ];
-const freshPing: Edit = [owner, 'ping.arrivedMs > beganMs', 'false'];
-const freshClaim: Edit = [owner, 'arrivedMs > beganMs || isBehind', 'isBehind'];
-const barrier: Edit = [owner, 'arrivedMs > beganMs || isBehind', 'arrivedMs > beganMs'];
-const basis: Edit = [owner, 'session.renewedMs = Math.max(session.renewedMs, previous.renewedMs);', ''];
+const freshPing: Edit = [leases, 'ping.arrivedMs > beganMs', 'false'];
+const freshClaim: Edit = [leases, 'arrivedMs > beganMs || isBehind', 'isBehind'];
+const barrier: Edit = [leases, 'arrivedMs > beganMs || isBehind', 'arrivedMs > beganMs'];
+const basis: Edit = [leases, 'session.renewedMs = Math.max(session.renewedMs, previous.renewedMs);', ''];
 const armedFromNow: Edit = [ends, 'session.renewedMs, this.#owner.monoMs) + leaseMs', 'session.renewedMs) + leaseMs'];
-const acquiredArms: Edit = [
-  ends,
-  'this.#wheel.add(monoMs + leaseMs, sessionPayload(0))',
-  'this.#wheel.add(monoMs, sessionPayload(0))',
-];
+const acquiredArms: Edit = [ends, 'set(0, this.#owner.monoMs + leaseMs)', 'set(0, this.#owner.monoMs)'];
 const acquiredCounts: Edit = [
   ends,
   'this.#expireList(unclaimed, owner.activeSinceMs)',
@@ -43,7 +39,7 @@ const acquiredCounts: Edit = [
 ];
 
 const deadUnanswered: Edit = [
-  owner,
+  leases,
   'session.isSuperseded || session.isFenced)\n            return;\n        session.lastPongMs',
   'session.isSuperseded)\n            return;\n        session.lastPongMs',
 ];
@@ -81,7 +77,7 @@ export const schedulerCoreMutants: MutantList = {
       name: 'a ping is answered after a check of the log',
       edits: [
         [
-          owner,
+          leases,
           'this.#pings.push({ session, sentMs, arrivedMs });',
           'this.#answer({ session, sentMs, arrivedMs }, arrivedMs);',
         ],
@@ -96,7 +92,7 @@ export const schedulerCoreMutants: MutantList = {
     {
       name: 'a claim is answered after a later check of the log and after the acknowledged offset',
       seeds: 600,
-      edits: [[owner, 'arrivedMs > beganMs || isBehind', 'false']],
+      edits: [[leases, 'arrivedMs > beganMs || isBehind', 'false']],
     },
     {
       name: 'pings of an expired session are not answered',
@@ -130,17 +126,11 @@ export const schedulerCoreMutants: MutantList = {
     {
       name: 'overlay: leasing',
       coveredBy: 'a leased run is no longer queued, and a second RunLeased would be void',
-      edits: [[decider, 'if (!isPending)\n', 'if (true)\n']],
+      edits: [[dispatcher, 'decisions.isPending(row)', 'false']],
     },
     {
       name: 'overlay: expiry',
-      edits: [
-        [
-          ends,
-          'else if (runs.hasMark(row, Mark.PENDING | Mark.REPORTED)) {',
-          'else if (runs.hasMark(row, Mark.REPORTED)) {',
-        ],
-      ],
+      edits: [[ends, 'else if (this.#isUnsettled(row)) {', 'else if (owner.reports.has(row)) {']],
     },
     {
       name: 'overlay: a returned lease',
@@ -148,32 +138,35 @@ export const schedulerCoreMutants: MutantList = {
       edits: [
         [
           ends,
-          'if (row !== 0 && runs.hasMark(row, Mark.PENDING))\n                continue;\n            this.#toReturn',
+          'if (row !== 0 && this.#owner.decisions.isPending(row))\n                continue;\n            this.#toReturn',
           'this.#toReturn',
         ],
       ],
     },
     {
       name: 'overlay: timeouts',
-      edits: [[ends, 'if (runs.hasMark(row, Mark.PENDING)) {', 'if (false) {']],
+      edits: [[ends, 'if (this.#owner.decisions.isPending(row)) {', 'if (false) {']],
     },
-    { name: 'a claim does not touch leases that are ending', edits: [[owner, 'Mark.ENDING | Mark.HUNG', 'Mark.HUNG']] },
+    {
+      name: 'a claim does not touch leases that are ending',
+      edits: [[leases, 'this.#owner.decisions.isEnding(row) || ', '']],
+    },
     {
       name: 'a return counts from the current session',
       seeds: 800,
-      edits: [[owner, 'row === 0 || session.isSuperseded || session.isFenced || !runs', 'row === 0 || !runs']],
+      edits: [[leases, 'row === 0 || session.isSuperseded || session.isFenced || !runs', 'row === 0 || !runs']],
     },
     {
       name: 'a bound lease is not returned',
-      edits: [[owner, 'this.#ends.keep(row);', '']],
+      edits: [[leases, 'this.#ends.keep(row);', '']],
     },
     {
       name: 'a cancelled lease that is not claimed is not sent again',
-      edits: [[owner, 'else if (isCancelling ||', 'else if (']],
+      edits: [[leases, 'else if (isCancelling ||', 'else if (']],
     },
     {
       name: 'a claimed lease is not sent again',
-      edits: [[owner, 'if (running.has(token) || unreported.has(token)) {', 'if (false) {']],
+      edits: [[leases, 'if (running.has(token) || unreported.has(token)) {', 'if (false) {']],
     },
     {
       name: 'a session is the latest of its worker',
@@ -217,7 +210,9 @@ export const schedulerCoreMutants: MutantList = {
     },
     {
       name: 'claimed leases have started',
-      edits: [[owner, 'runs.markStarted(row);\n                kept.push(token);', 'kept.push(token);']],
+      edits: [
+        [leases, 'this.#owner.starts.started(session, row);\n                kept.push(token);', 'kept.push(token);'],
+      ],
     },
     { name: 'a guarded lease waits for its LeaseBegun', edits: [[worker, 'if (!lease.isGuarded)', 'if (true)']] },
   ],

@@ -12,7 +12,7 @@ export const schedulerOutagesMutants: MutantList = {
     },
     {
       name: 'leases get their full time again when the log is back',
-      edits: [['roles/scheduler/core/owner.js', 'if (monoMs - this.#logReadMs > cutOffMs)', 'if (false)']],
+      edits: [['roles/scheduler/core/ownership.js', 'if (monoMs - this.#logReadMs > cutOffMs)', 'if (false)']],
     },
   ],
 };

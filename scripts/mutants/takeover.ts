@@ -49,8 +49,8 @@ export const takeoverMutants: MutantList = {
         ],
         [
           'roles/scheduler/core/dispatch/lease-ends.js',
-          'this.#wheel.add(monoMs + leaseMs, sessionPayload(0))',
-          'this.#wheel.add(monoMs, sessionPayload(0))',
+          'set(0, this.#owner.monoMs + leaseMs)',
+          'set(0, this.#owner.monoMs)',
         ],
       ],
     },

@@ -25,7 +25,22 @@ export const togetherMutants: readonly MutantList[] = [
     'this.#byPlace.size === 0',
     'true',
   ]),
-  among(['rate'], 'each period of a key has its own window', [`${core}/runs/gates.js`, 'each.perMs === perMs', 'true']),
+  among(['rate'], 'each period of a key has its own window', [`${core}/runs/gate.js`, 'each.perMs === perMs', 'true']),
+  among(['lagging owner'], 'a read waits for the end of its log', [
+    'roles/scheduler/queries/read-barrier.js',
+    'this.#log.isAtEnd()',
+    'true',
+  ]),
+  among(['late leases'], 'a new owner counts no start from the time of its lease', [
+    `${core}/budgets/budget-ledger.js`,
+    'grants?.leased(row, holding);',
+    'if (grants) grants.leased(row, holding); else holding.start(appendMs);',
+  ]),
+  among(['tenants on one key'], "a run that waits for its tenant's budget takes no place of its key", [
+    `${core}/holds/key-holds.js`,
+    'keyPlaces.yieldPermits()',
+    'undefined',
+  ]),
   among(['retention', 'erase', 'children', 'failures'], 'an erasure passes expired runs', [
     'client/jobs/run-eraser.js',
     'withDescendants: true',

@@ -56,7 +56,7 @@ export const clientSubjects: readonly Subject[] = [
     file: 'client-apps.md',
     title: 'Client: apps and their statistics',
     introduction: 'Begin with [`Apps`](#apps).',
-    names: /^(App|AttachedWorker|Chart|HeldBack|Pause|Percentiles|Processor|RemoveApp)/,
+    names: /^(App|AttachedWorker|Blocker|Chart|HeldBack|Pause|Percentiles|Processor|RemoveApp)/,
   },
   {
     file: 'client-budgets.md',

@@ -47,6 +47,7 @@ const ofRunsAndJobs = {
   budgetRate: 'the rate of the budget {"budget"}[ for {"value"}], {limit} (spent: {spent}, its cost: {cost})',
   budgetConcurrency:
     'the concurrency of the budget {"budget"}[ for {"value"}], {limit} at a time (in use: {inUse}, its cost: {cost})',
+  tenantTurn: 'the start of run [{shard}:]{run} with the same key and tenant, which waits for {first}',
   budgetTurn: 'its turn at the budget {"budget"}[ for {"value"}]: an earlier run comes first',
   budgetTooSmall:
     'the budget {"budget"}[ for {"value"}] to be raised: it allows {limit}, but the cost is {cost}; raise it, or cancel the run',

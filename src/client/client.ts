@@ -106,7 +106,7 @@ export type { AppEvent, AppEvents, AppEventsOptions } from './events/app-events.
 export { type RunEventsOptions, runEventsResponse, sendRunEvents } from './events/run-events.js';
 export type { Alarm, AlarmList, AlarmReceiver } from './jobs/alarms.js';
 export type { Paused, PauseOptions, PauseResult } from './jobs/app-pauses.js';
-export type { Percentiles, ProcessorList, ProcessorStats } from './jobs/app-processors.js';
+export type { Blocker, Percentiles, ProcessorList, ProcessorStats } from './jobs/app-processors.js';
 export type {
   AppPlacement,
   AppSplit,

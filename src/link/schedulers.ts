@@ -387,6 +387,8 @@ export class Schedulers implements Paging {
   /** Notes a scheduler's error, and adds a missing broker as its likely cause. */
   #noteFailure(deadline: Deadline, error: TaskdError): void {
     const { code, message, retry, retryAfterMs, hint } = error;
+    // The owner's own reason says more than a hint that leads back to it.
+    if (code === ErrorCode.NOT_OWNER && hint !== '' && deadline.cause?.code === ErrorCode.NOT_READY) return;
     const cause =
       code === ErrorCode.DEADLINE || code === ErrorCode.NOT_READY ? this.#network.missingBroker?.() : undefined;
     deadline.failed(

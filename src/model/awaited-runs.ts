@@ -48,15 +48,32 @@ export function awaitedFields({ id, app, processor, waitsFor, waitReason }: Awai
   return { id, app, processor, waitsFor, ...(waitReason && { waitReason }) };
 }
 
+function usualReason(reason: AwaitedRun['waitReason']): AwaitedRun['waitReason'] {
+  return hasCode(reason, 'runDeadlock') ? (reason!['first'] as typeof reason) : reason;
+}
+
+/** True if the run waits for a limit that counts prefetched runs too. */
+export function waitsForPlace({ waitReason }: AwaitedRun): boolean {
+  return hasCode(waitReason, 'budgetConcurrency', 'appConcurrency', 'concurrency');
+}
+
 /** True if the run only lacks a slot at some worker. */
 export function waitsForSlot({ waitReason, waitsFor }: AwaitedRun): boolean {
-  return hasCode(waitReason ?? olderReason(waitsFor), 'slot', 'batch', 'freeSlot', 'otherSlot', 'noWorker');
+  return hasCode(
+    usualReason(waitReason) ?? olderReason(waitsFor),
+    'slot',
+    'batch',
+    'freeSlot',
+    'otherSlot',
+    'noWorker',
+  );
 }
 
 /** True if the run can't start until the run with the id `runId` has ended. */
 export function waitsBehind({ waitReason }: AwaitedRun, runId: string): boolean {
-  if (!hasCode(waitReason, 'orderTurn', 'debounceTurn', 'jobTurn', 'descendantEnd')) return false;
-  return `${waitReason!['shard']}:${waitReason!['run']}` === runId;
+  const reason = usualReason(waitReason);
+  if (!hasCode(reason, 'orderTurn', 'debounceTurn', 'jobTurn', 'descendantEnd')) return false;
+  return `${reason!['shard']}:${reason!['run']}` === runId;
 }
 
 /** The runs that each handler waits for. A handler that has never waited has no entry. */

@@ -1,4 +1,4 @@
-/** The histograms of a processor's times, and the rules for "failing" and "slower". Schedulers and clients share them. */
+/** The histograms of a processor's times, and the rules for "failing", "slower" and "blocked". Schedulers and clients share them. */
 
 /** Bucket 0 is for 0 ms. Each further one is 19 % wider than the one before. The last has all times above 9 days. */
 export const bucketCount = 120;
@@ -60,4 +60,16 @@ export function isSlower(recent: readonly number[], earlier: readonly number[]):
   if (Math.min(sumOf(recent), sumOf(earlier)) < samplesMin) return false;
   const earlierMs = percentileMs(earlier, 50)!;
   return percentileMs(recent, 50)! >= Math.max(slowerFactor * earlierMs, earlierMs + slowerMsMin);
+}
+
+const blockedMsMin = 30_000;
+
+/** True if held runs haven't moved for 30 s, and for twice as long as the processor's slow attempts take. */
+export function isBlocked(stats: {
+  readonly blocker?: { readonly forMs: number };
+  readonly duration: { readonly p95Ms: number } | null;
+  readonly earlierDuration: { readonly p95Ms: number } | null;
+}): boolean {
+  const usualMs = (stats.duration ?? stats.earlierDuration)?.p95Ms ?? 0;
+  return (stats.blocker?.forMs ?? 0) >= Math.max(blockedMsMin, 2 * usualMs);
 }

@@ -10,7 +10,7 @@ export type MemoryLevel = (typeof MemoryLevel)[keyof typeof MemoryLevel];
  * - `run`: a client creates a run. Refused from LOW on.
  * - `addition`: a client adds something else. Refused from CRITICAL on, unless it replaces or removes as much.
  * - `app`: creates an app, whose memory is never freed. See `MemoryWatch.admitApp`.
- * - `step`: the owner stores every outcome, but holds the run back. See core/dispatch/held-runs.ts.
+ * - `step`: the owner stores every outcome, but holds the run back. See core/dispatch/low-memory.ts.
  * - `attempt`: follows from an attempt or a step that was let through. The owner holds further runs back.
  * - `decision`: the owner creates runs, and postpones that. See core/shortage.ts.
  *

@@ -36,6 +36,7 @@ import { ownSlots, type Slots } from './slots.js';
 import { StartPace } from './start-pace.js';
 import { drainGraceMs, SessionSteps } from './steps/session-steps.js';
 import type { StepCallers } from './steps/step-callers.js';
+import type { WaitReports } from './wait-reports.js';
 import { Waits } from './waits.js';
 import type { WorkerEmitter } from './worker-events.js';
 
@@ -90,6 +91,7 @@ export interface WorkerParts {
   readonly slots: Slots;
   readonly deadlock: SlotDeadlock;
   readonly callers: StepCallers;
+  readonly waitReports: WaitReports;
   state: WorkerState;
 }
 
@@ -343,6 +345,7 @@ export class LeaseDriver {
       this.session.rest(!this.#shards.isWanted(this) && (standsBy || this.isIdle));
       // A worker that may not start runs reports itself as full, so that the owner prefers other workers.
       const isBlocked = this.#options.mayStart?.() === false;
+      this.#worker.waitReports.tick(now);
       this.#worker.deadlock.tick(now);
       this.session.isDeadlocked = this.#worker.deadlock.isFound;
       // The owner can't count the used slots of a worker that serves other shards too, or runs incomplete batches.

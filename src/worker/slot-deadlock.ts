@@ -5,7 +5,7 @@
  * may still end the wait.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { type AwaitedRun, awaitedBy, waitsForSlot } from '../model/awaited-runs.js';
+import { type AwaitedRun, awaitedBy, waitsForPlace, waitsForSlot } from '../model/awaited-runs.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Attempt } from './attempts/attempt.js';
 import { LeasePhase } from './lease-core.js';
@@ -86,11 +86,13 @@ export class SlotDeadlock {
     this.#isChecking = false;
   }
 
-  /** True if this worker could start `run` if one of `slots` were free. */
+  /** True if this worker could start `run` if one of `slots` were free. Prefetched runs may have to end first. */
   #needs(run: AwaitedRun, slots: Slots): boolean {
     const { app, processors } = this.#worker;
     const processor = processors.get(run.processor);
-    if (run.app !== app || processor === undefined || !waitsForSlot(run)) return false;
+    if (run.app !== app || processor === undefined) return false;
+    const isBehindPrefetched = waitsForPlace(run) && this.#held().some(({ phase }) => phase === LeasePhase.QUEUED);
+    if (!waitsForSlot(run) && !isBehindPrefetched) return false;
     return slots === this.#slots || slots === ownSlots(processor);
   }
 

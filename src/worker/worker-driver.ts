@@ -27,6 +27,7 @@ import { SlotDeadlock } from './slot-deadlock.js';
 import { Slots } from './slots.js';
 import { StepCallers } from './steps/step-callers.js';
 
+import { WaitReports } from './wait-reports.js';
 import type { Waits } from './waits.js';
 import { WorkerEmitter } from './worker-events.js';
 
@@ -65,8 +66,12 @@ export class WorkerDriver {
   constructor(runtime: Runtime, link: OwnerLink, options: WorkerDriverOptions) {
     const events = new WorkerEmitter(runtime.clock, runtime.logger);
     const slots = new Slots(options.slots);
-    const deadlock = new SlotDeadlock(options, slots, () => this.#running(), events);
+    const deadlock = new SlotDeadlock(options, slots, () => this.#held(), events);
     const callers = new StepCallers(runtime.clock, () => this.shards.home.session);
+    const waitReports = new WaitReports(
+      () => this.#running(),
+      () => this.shards.all.map(({ session }) => session),
+    );
     const home: HomeEvents = {
       claimed: () => {
         if (this.#endStart() && this.state === 'working') events.ready();
@@ -83,7 +88,7 @@ export class WorkerDriver {
     };
     this.events = events;
     this.#link = link;
-    this.#parts = { runtime, options, events, slots, deadlock, callers, state: 'idle' };
+    this.#parts = { runtime, options, events, slots, deadlock, callers, waitReports, state: 'idle' };
     this.shards = new ShardDrivers(
       link,
       (all, to) => new LeaseDriver(this.#parts, all, to, to === link ? home : undefined),
@@ -197,9 +202,13 @@ export class WorkerDriver {
     await this.stop();
   }
 
-  /** The running attempts of all shards. */
+  /** The attempts of all shards, including prefetched ones. */
+  #held(): Attempt[] {
+    return this.shards.all.flatMap((driver) => [...driver.core.held()]);
+  }
+
   #running(): Attempt[] {
-    return this.shards.all.flatMap((driver) => [...driver.core.held()].filter(isRunning));
+    return this.#held().filter(isRunning);
   }
 
   #warnOfSlowDrain(): void {

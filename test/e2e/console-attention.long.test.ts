@@ -122,6 +122,22 @@ t.test('the overview leads to the cause', async (t) => {
     t.match(query(), { app: 'shop', processor: 'resize', state: 'SUCCEEDED' });
   });
 
+  await t.test('a backlog that does not move leads to the run in its way', async (t) => {
+    await work('mail', { send: (_, { waitFor }) => waitFor('go') });
+    const submit = () => client.runs.submit('mail', { processor: 'send', key: 'box', concurrency: 1 });
+    const [{ id }] = [await submit(), await submit()];
+    while ((await client.apps.processors('mail')).processors[0]!.blocker?.runId !== id);
+    await page.route('**/api/v1/processors', async (route) => {
+      const json = await (await route.fetch()).json();
+      for (const { blocker } of json.processors) if (blocker) blocker.forMs += 60_000;
+      await route.fulfill({ json });
+    });
+    await visit('');
+    t.equal(await link('Blocked').getAttribute('href'), `#/runs/${encodeURIComponent(id)}`);
+    t.match(await row('Blocked').textContent(), `behind run ${id} for 1 min`);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  });
+
   await t.test('alarms show their limits, and views that fail leave the overview intact', async (t) => {
     const alarm = { app: 'shop', job: null, run: null, since: '2030-01-01T00:00:00Z', error: null, ready: null };
     const alarms = [

@@ -55,7 +55,8 @@ t.test('after an older copy was put back, the same scheduler and worker handle n
   await client.runs.cancel(cancelled.id);
   // The last of these runs are usually still on their way to the history.
   await second.program.stop('SIGKILL');
-  t.match(await client.runs.list('a', { limit: 1 }), [{ id: cancelled.id }], 'lists need no broker');
+  t.match(await client.apps.stats('a'), { cancelledTotal: 1 }, 'statistics need no broker');
+  t.same(await client.jobs.list('a'), [], 'nor do jobs');
   renameSync(data, join(folder, 'newer'));
   renameSync(join(folder, 'older'), data);
   const third = await broker(first.listen);

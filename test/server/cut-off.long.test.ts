@@ -236,3 +236,37 @@ t.test('while the broker is down, the list of alarms says so, and each message n
   await cluster.pass(40_000);
   t.same(await list(), []);
 });
+
+for (const schedulers of [1, 2]) {
+  t.test(
+    `an owner that can't read its log never says that a stored run is missing (${schedulers} schedulers)`,
+    async (t) => {
+      const cluster = new Cluster();
+      if (schedulers === 1) cluster.world.process('s2').kill();
+      let seen: unknown[] = [];
+      cluster.world.process('client').start(async (runtime) => {
+        const { runs, jobs, budgets } = new TaskdClient({ servers, runtime });
+        await jobs.put('a', 'j', { processor: 'p', cron: '0 0 1 1 *' });
+        await budgets.put('a', 'b', { concurrency: 1 });
+        const known = await runs.submit('a', { processor: 'p' });
+        await runs.get(known.id);
+        for (const name of ['s1', 's2']) cluster.cut(name, 'broker', 60_000);
+        const { id } = await runs.submit('a', { processor: 'p' });
+        const reads = [
+          ...[
+            runs.get(id),
+            runs.withKey('a', 'k'),
+            runs.count({ app: 'a', states: ['READY'] }),
+            jobs.get('other', 'j'),
+          ],
+          ...[jobs.list('a'), jobs.get('a', 'j'), budgets.get('a', 'b')],
+        ];
+        const outcome = ({ message }: Error) =>
+          /can't (read its logs|reach its broker)/.test(message) ? 'not ready' : message;
+        seen = await Promise.all(reads.map((read) => read.then(() => 'answered', outcome)));
+      });
+      await cluster.pass(50_000);
+      t.same(seen, [...Array(4).fill('not ready'), ...Array(3).fill('answered')]);
+    },
+  );
+}

@@ -11,12 +11,22 @@ import { speeds } from './scenario.js';
 import { checkNeighbours, checkTurns, checkWaiting } from './together/budget-rules.js';
 import { Cluster, roundMs } from './together/cluster.js';
 import { type Feature, featuresOf, smallestSet } from './together/features.js';
-import { checkCallOrder, checkDuplicates, checkJobs, checkNewest, checkPlaces } from './together/key-rules.js';
+import { checkIdleness } from './together/idle-rules.js';
+import {
+  checkCallOrder,
+  checkDuplicates,
+  checkJobs,
+  checkNewest,
+  checkPassing,
+  checkPlaces,
+} from './together/key-rules.js';
+import { LateStarts } from './together/late-starts.js';
 import { BrokenRule, Ledger } from './together/ledger.js';
 import { checkLimits, checkThrottles } from './together/limit-rules.js';
 import { Observer } from './together/observer.js';
 import { Operator } from './together/operator.js';
 import { metPairs } from './together/pairs.js';
+import { Reader } from './together/reader.js';
 import { checkChildren, checkEnds, checkStarts, checkUndoing } from './together/run-rules.js';
 import { Submitter } from './together/submitter.js';
 import { Tenants } from './together/tenants.js';
@@ -25,6 +35,7 @@ import type { ScenarioOptions, WorldResult } from './world-result.js';
 const checkers = [
   ...[checkPlaces, checkCallOrder, checkNewest, checkDuplicates, checkJobs, checkLimits, checkThrottles],
   ...[checkEnds, checkUndoing, checkChildren, checkStarts, checkTurns, checkNeighbours, checkWaiting],
+  ...[checkPassing, checkIdleness],
 ];
 const worldMsMax = 900_000;
 
@@ -71,7 +82,8 @@ function ruleOf(problem: Error | undefined): string | undefined {
 }
 
 async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<void> {
-  const means = [new TaskdClient({ servers: cluster.brokers, runtime }), ledger, runtime.clock] as const;
+  const connect = () => new TaskdClient({ servers: cluster.brokers, runtime });
+  const means = [connect(), ledger, runtime.clock] as const;
   const [submitter, operator, observer] = [new Submitter(...means), new Operator(...means), new Observer(...means)];
   const round = async (submissions: number, ms: number, beside?: Promise<unknown>): Promise<void> => {
     await Promise.all([
@@ -84,14 +96,29 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
     await observer.searchAll();
   };
   if (ledger.has('returning owner')) await cluster.lead(runtime);
+  if (ledger.has('lagging owner')) await cluster.shareOut(runtime);
   await submitter.prepare();
   const tenants = new Tenants(...means);
   await tenants.prepare();
-  await round(12, roundMs, tenants.act(Promise.all([cluster.strike(runtime), cluster.depose(runtime)])));
+  if (ledger.has('late leases')) cluster.delayLeases(roundMs);
+  if (ledger.has('lagging owner')) cluster.delayLogs(2 * roundMs);
+  const trouble = Promise.all([cluster.strike(runtime), cluster.depose(runtime)]);
+  const reads = ledger.has('reads') && new Reader(connect(), ledger, runtime.clock).follow(means[0]);
+  await round(12, roundMs, Promise.all([tenants.act(trouble), reads]));
   if (ledger.has('returning owner')) await cluster.bringBack(runtime);
   await observer.checkOutputs();
   if (ledger.has('retention')) await operator.expire();
   await round(4, roundMs / 3);
   for (const run of ledger.runs) if (run.did.has('erase')) await observer.checkErased(run);
+  await observer.checkCounts();
+  if (ledger.has('late leases')) {
+    await new LateStarts(...means).act(cluster);
+    await observer.awaitEnds();
+    await observer.searchAll();
+    await observer.checkCounts();
+  }
+  if (!ledger.has('tenants on one key')) return;
+  // This comes last, when no other run and no fault can excuse a wait.
+  await tenants.shareKey();
   await observer.checkCounts();
 }

@@ -1,4 +1,6 @@
 /** Decides what the overview lists under "Needs attention". The manual's page on the console states these rules. */
+
+import { isBlocked } from '../../model/processor-figures.js';
 import type { Alarm, Budget, ProcessorStats } from './generated/api.js';
 
 const longWaitMs = 30_000;
@@ -24,7 +26,7 @@ export interface Backlog {
 }
 
 export type Trouble = { readonly app: string; readonly backlog?: Backlog | undefined } & (
-  | { readonly kind: 'failing' | 'unserved'; readonly processor: ProcessorStats }
+  | { readonly kind: 'failing' | 'unserved' | 'blocked'; readonly processor: ProcessorStats }
   | { readonly kind: 'slow'; readonly processor: ProcessorStats; readonly othersMs: number | undefined }
   | { readonly kind: 'budget'; readonly budget: Budget }
   | { readonly kind: 'backlog' }
@@ -34,7 +36,7 @@ export type Trouble = { readonly app: string; readonly backlog?: Backlog | undef
   | { readonly kind: 'alarm'; readonly alarms: readonly Alarm[] }
 );
 
-const order = ['failing', 'unserved', 'slow', 'budget', 'backlog', 'paused'];
+const order = ['failing', 'unserved', 'blocked', 'slow', 'budget', 'backlog', 'paused'];
 
 /** Most urgent first. The order doesn't depend on the numbers, so rows stay in place. */
 export function troublesOf({ processors, budgets, alarms }: Facts): Trouble[] {
@@ -59,6 +61,7 @@ function troublesOfApp(all: readonly ProcessorStats[], budgets: readonly AppBudg
     const othersMs = backlog && typicalMs(all.filter((other) => other !== processor));
     const isOutlier = othersMs !== undefined && (duration?.p50Ms ?? 0) >= Math.max(slowMs, slowFactor * othersMs);
     if (isUnserved) troubles.push({ kind: 'unserved', app, processor, backlog: backlogOf(processor) });
+    else if (isBlocked(processor)) troubles.push({ kind: 'blocked', app, processor, backlog: backlogOf(processor) });
     else if (isSlower || isOutlier) troubles.push({ kind: 'slow', app, processor, othersMs, backlog });
     else if (backlog) behind.push(processor);
   }
@@ -74,8 +77,8 @@ function troublesOfApp(all: readonly ProcessorStats[], budgets: readonly AppBudg
   return troubles;
 }
 
-/** `oldestReadyMs` leaves out the runs that wait for their key. For these, use the waits of recent attempts. */
-const waitMsOf = ({ oldestReadyMs, wait }: ProcessorStats): number => oldestReadyMs ?? wait?.p50Ms ?? 0;
+const waitMsOf = ({ oldestReadyMs, oldestHeldMs = 0 }: ProcessorStats): number =>
+  Math.max(oldestReadyMs ?? 0, oldestHeldMs);
 const readyOf = (processors: readonly ProcessorStats[]): number =>
   processors.reduce((sum, { ready }) => sum + ready, 0);
 

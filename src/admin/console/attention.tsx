@@ -122,6 +122,8 @@ function receiverRows(receivers: AlarmList['receivers']): Row[] {
 const readyLink = ({ app, processor }: Backlog, label?: string): string =>
   linkTo(['apps', app, 'runs'], { state: 'READY', processor, label });
 
+const inSeconds = (ms: number): string => shownDuration(Math.round(ms / 1_000) * 1_000);
+
 function backlogParts(backlog: Backlog, causes: Causes | undefined): ComponentChildren[] {
   const { app, processor, ready, waitMs } = backlog;
   const largest = causes?.shares.get(originOf(app, processor));
@@ -132,7 +134,7 @@ function backlogParts(backlog: Backlog, causes: Causes | undefined): ComponentCh
         {text('shareOf', percent(largest.share), plainText(largest.label))}
       </a>
     ),
-    waitMs >= 1_000 && text('waitingFor', shownDuration(Math.round(waitMs / 1_000) * 1_000)),
+    waitMs >= 1_000 && text('waitingFor', inSeconds(waitMs)),
   ];
 }
 
@@ -165,6 +167,12 @@ function rowOf(trouble: Trouble, causes: Causes | undefined): Row {
     }
     case 'unserved':
       return row('alarmNoWorker', 'dead', readyLink(backlog!), trouble.processor.name);
+    case 'blocked': {
+      const { runId, forMs } = trouble.processor.blocker!;
+      const link = linkTo(['runs', runId]);
+      const cause = <a href={link}>{text('blockedBy', runId, inSeconds(forMs))}</a>;
+      return row('blockedBacklog', 'waiting', link, trouble.processor.name, cause);
+    }
     case 'slow': {
       const { name, isSlower, duration, earlierDuration } = trouble.processor;
       const times = [duration!.p50Ms, isSlower ? earlierDuration!.p50Ms : trouble.othersMs!].map(shownDuration);

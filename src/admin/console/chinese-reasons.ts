@@ -39,6 +39,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   budgetRate: '预算 {"budget"}[（{"value"}）] 的速率额度，{limit}（已用：{spent}，本运行的成本：{cost}）',
   budgetConcurrency:
     '预算 {"budget"}[（{"value"}）] 的并发额度，最多同时 {limit}（占用中：{inUse}，本运行的成本：{cost}）',
+  tenantTurn: '键和租户都相同的运行 [{shard}:]{run} 开始，它在等待：{first}',
   budgetTurn: '在预算 {"budget"}[（{"value"}）] 处轮到它：更早的运行优先',
   budgetTooSmall: '预算 {"budget"}[（{"value"}）] 提高：它只允许{limit}，而成本为 {cost}；请提高预算，或取消运行',
   budgetLabel: '预算 {"budget"} 所需的标签 {"label"}：请取消运行，并带上该标签重新提交',

@@ -338,6 +338,8 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   slowProcessor: '处理器缓慢',
   slowerThanBefore: '耗时 {0}，此前为 {1}',
   slowerThanOthers: '耗时 {0}，其他处理器为 {1}',
+  blockedBacklog: '受阻',
+  blockedBy: '已被运行 {0} 阻塞 {1}',
   budgetExhausted: '预算已用尽',
   exhausted: '已用尽',
   backlogOf: '{0} 个在等待',

@@ -338,6 +338,8 @@ export const english = {
   slowProcessor: 'Slow processor',
   slowerThanBefore: 'Takes {0}, earlier {1}',
   slowerThanOthers: 'Takes {0}, the others {1}',
+  blockedBacklog: 'Blocked',
+  blockedBy: 'behind run {0} for {1}',
   budgetExhausted: 'Budget exhausted',
   exhausted: 'Exhausted',
   backlogOf: '{0} waiting',

@@ -159,6 +159,7 @@ function causeOf(reason: Reason, run: KnownRun, steps: readonly TimelineStep[]):
     case 'debounceTurn':
     case 'orderTurn':
     case 'overlapTurn':
+    case 'tenantTurn':
       return [['openThatRun', linkTo(['runs', `${id.split(':')[0]}:${reason['run']}`])]];
     case 'descendantEnd':
       return [['openThatRun', linkTo(['runs', `${reason['shard']}:${reason['run']}`])]];

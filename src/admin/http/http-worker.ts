@@ -2,6 +2,8 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type BatchSettings, stepsInBatch } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
+import { setEndlessWaits } from '../../model/endless-waits.js';
+import { parseRunId } from '../../model/run-id.js';
 import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -300,6 +302,13 @@ export class HttpWorker {
     if (execution !== undefined) execution.log.write({ text, progress });
     else if (progress === undefined) context.log(text);
     else context.progress(progress, text);
+  }
+
+  /** Replaces the runs that the run's processor awaits. See model/endless-waits.ts. */
+  awaits(token: number, runs: readonly string[], steps: readonly string[]): void {
+    for (const run of runs) parseRunId(run);
+    const waits = runs.map((run, i) => ({ run, jobsTopicId: 0, steps: i === 0 ? steps : [] }));
+    setEndlessWaits(AttemptContext.attemptOf(this.#requireRun(token).context), waits);
   }
 
   /** Like `OutputLink.storeAt`. Resolves with the bytes that the run may still emit. */

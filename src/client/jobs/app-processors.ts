@@ -10,6 +10,7 @@ import {
   percentileMs,
   sumOf,
 } from '../../model/processor-figures.js';
+import { formatRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { listProcessors } from '../../net/wire/methods.js';
 
@@ -19,6 +20,14 @@ export interface Percentiles {
   readonly p50Ms: number;
   /** 95 % of the times are at most this long. */
   readonly p95Ms: number;
+}
+
+/** A run that keeps due runs from starting, because it holds a place of their key, job, budget or app. */
+export interface Blocker {
+  /** The run's id. If several runs fill the limit, this is the one that started first. */
+  readonly runId: string;
+  /** How long the runs behind it haven't moved. */
+  readonly forMs: number;
 }
 
 /** The figures of one processor of an app. The counts are those of now. Rates and times cover the last `windowMs`. */
@@ -39,6 +48,10 @@ export interface ProcessorStats {
   readonly dead: number;
   /** How long the oldest run has waited for a worker or a budget. A pause doesn't count. Null if none waits. */
   readonly oldestReadyMs: number | null;
+  /** How long the oldest due run has waited that a limit holds back, such as its key's. Absent if there is none. */
+  readonly oldestHeldMs?: number;
+  /** The run that is in the way of the oldest held runs. Absent if there are none, or if they wait for a rate. */
+  readonly blocker?: Blocker;
   /** How many slots the processor could use now. For autoscalers. */
   readonly demand: number;
   /** Number of connected workers that have the processor. */
@@ -85,10 +98,21 @@ export interface ProcessorList {
   readonly missingShards: readonly number[];
 }
 
+type Answer = taskd.ListProcessorsResponse & { readonly shard: number };
+type View = taskd.ProcessorView & { readonly shard: number };
+
+async function askShard(
+  schedulers: Schedulers,
+  shard: number,
+  fields: taskd.ListProcessorsRequest.$Properties,
+  deadline: Deadline,
+): Promise<Answer> {
+  return Object.assign(await schedulers.ask(shard, listProcessors, { ...fields, shard }, deadline), { shard });
+}
+
 /** Asks each shard of an app for its figures, and adds them up. @internal */
 export async function processorsOf(schedulers: Schedulers, app: App, deadline: Deadline): Promise<ProcessorList> {
-  const ask = (shard: number): Promise<taskd.ListProcessorsResponse> =>
-    schedulers.ask(shard, listProcessors, { ...appFields(app), shard }, deadline);
+  const ask = (shard: number): Promise<Answer> => askShard(schedulers, shard, appFields(app), deadline);
   const home = await ask(app.shard);
   return listOf([home, ...(await Promise.all(home.extraShards.map(ask)))], []);
 }
@@ -100,7 +124,7 @@ export async function allProcessors(schedulers: Schedulers): Promise<ProcessorLi
   const missing: number[] = [];
   const answers = await Promise.all(
     shards.map((shard) =>
-      schedulers.ask(shard, listProcessors, { shard, allApps: true }, deadline).catch((error: unknown) => {
+      askShard(schedulers, shard, { allApps: true }, deadline).catch((error: unknown) => {
         if (!isTaskdError(error, ...shardUnavailable) || missing.push(shard) === shards.length) throw error;
         return [];
       }),
@@ -112,9 +136,10 @@ export async function allProcessors(schedulers: Schedulers): Promise<ProcessorLi
   );
 }
 
-function listOf(answers: readonly taskd.ListProcessorsResponse[], missingShards: readonly number[]): ProcessorList {
-  const parts = new Map<string, taskd.ProcessorView[]>();
-  for (const view of answers.flatMap(({ processors }) => processors as taskd.ProcessorView[])) {
+function listOf(answers: readonly Answer[], missingShards: readonly number[]): ProcessorList {
+  const parts = new Map<string, View[]>();
+  const views = answers.flatMap(({ processors, shard }) => processors.map((view) => Object.assign(view, { shard })));
+  for (const view of views as View[]) {
     const key = `${view.app}\0${view.name}`;
     parts.set(key, [...(parts.get(key) ?? []), view]);
   }
@@ -122,13 +147,17 @@ function listOf(answers: readonly taskd.ListProcessorsResponse[], missingShards:
   return { processors, omitted: sumOf(answers.map(({ omitted }) => omitted)), missingShards };
 }
 
-function merged(views: readonly taskd.ProcessorView[]): ProcessorStats {
+function merged(views: readonly View[]): ProcessorStats {
   const sum = (read: (view: taskd.ProcessorView) => number): number => sumOf(views.map(read));
   const histogram = (name: 'waits' | 'durations' | 'earlierDurations'): number[] =>
     Array.from({ length: bucketCount }, (_, i) => sum((view) => view[name][i] ?? 0));
   const [durations, earlier] = [histogram('durations'), histogram('earlierDurations')];
   const outcomes = mergedOutcomes(views);
   const ages = views.flatMap(({ oldestReadyMs }) => oldestReadyMs ?? []);
+  const heldAges = views.flatMap(({ oldestHeldMs }) => oldestHeldMs ?? []);
+  const [blocker] = views
+    .flatMap(({ shard, blocker: each }) => (each ? { runId: formatRunId(shard, each.run!), forMs: each.forMs! } : []))
+    .sort((a, b) => b.forMs - a.forMs);
   return {
     app: views[0]!.app,
     name: views[0]!.name,
@@ -138,6 +167,8 @@ function merged(views: readonly taskd.ProcessorView[]): ProcessorStats {
     retryWait: sum(({ retryWait }) => retryWait),
     dead: sum(({ dead }) => dead),
     oldestReadyMs: ages.length === 0 ? null : Math.max(...ages),
+    ...(heldAges.length > 0 && { oldestHeldMs: Math.max(...heldAges) }),
+    ...(blocker && { blocker }),
     demand: sum(({ demand }) => demand),
     // A worker has a session in each shard.
     workers: Math.max(...views.map(({ workers }) => workers)),

@@ -1,6 +1,8 @@
 import { invalid } from '../../base/errors.js';
 import { type AwaitedRuns, callersAwaitedRuns, type Look, waitsBehind } from '../../model/awaited-runs.js';
+import { addEndlessWait, type WaitingHandler } from '../../model/endless-waits.js';
 import type { Clock } from '../../runtime/clock.js';
+import { callingHandler, currentScope } from '../../runtime/node/scope.js';
 import { awaitingHandler } from '../../runtime/node/who-awaits.js';
 import { orAfter } from '../../runtime/waiting.js';
 
@@ -12,7 +14,7 @@ const nothing = (): undefined => undefined;
 
 /**
  * Tells the processor that awaits a call of `runs.result`, if there is one, which run it waits for. Its worker uses that
- * to detect a slot deadlock: see model/awaited-runs.ts.
+ * to detect a slot deadlock: see model/awaited-runs.ts. For other deadlocks, see model/endless-waits.ts.
  * @internal
  */
 export class AwaitingProcessor {
@@ -20,6 +22,7 @@ export class AwaitingProcessor {
   readonly #beganMs: number;
   readonly #look: Look;
   #awaited: AwaitedRuns | undefined;
+  #removeEndless: (() => void) | undefined;
 
   constructor(clock: Clock, beganMs: number, look: Look) {
     this.#clock = clock;
@@ -50,7 +53,20 @@ export class AwaitingProcessor {
     }
   }
 
+  /**
+   * For a wait without a timeout. Until the poll ends, it counts for the processor that has made the call, unless a signal
+   * other than that of the attempt or the step may end it.
+   */
+  noteEndless(run: string, jobsTopicId: number, signal: AbortSignal | undefined): void {
+    const handler = callingHandler() as (WaitingHandler & { readonly signal?: AbortSignal }) | undefined;
+    if (handler === undefined) return;
+    const { step, signal: ofStep } = currentScope() as { readonly step?: string; readonly signal?: AbortSignal };
+    if (signal !== undefined && signal !== handler.signal && signal !== ofStep) return;
+    this.#removeEndless = addEndlessWait(handler, { run, jobsTopicId, steps: step === undefined ? [] : [step] });
+  }
+
   pollEnded(): void {
+    this.#removeEndless?.();
     this.#awaited?.pending.delete(this.#look);
   }
 

@@ -735,6 +735,13 @@ export const payments: MethodOf<typeof taskd.PaymentRequests, typeof taskd.Empty
   taskd.Empty,
   { role: 'worker', shape: 'oneway', size: 'data' },
 );
+export const reportWaits: MethodOf<typeof taskd.ReportWaitsRequest, typeof taskd.Empty> = method(
+  0x0512,
+  'worker.reportWaits',
+  taskd.ReportWaitsRequest,
+  taskd.Empty,
+  { role: 'worker', idempotent: true, size: 'data' },
+);
 
 // 6: security, served by the servers that hold the cluster's keys
 export const joinCluster: MethodOf<typeof taskd.JoinRequest, typeof taskd.JoinResponse> = method(

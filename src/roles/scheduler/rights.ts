@@ -84,11 +84,11 @@ const workerRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
  */
 export class CommandCheck {
   readonly #principal: Principal;
-  readonly #apps: Pick<AppDirectory, 'nameOf'>;
+  readonly #apps: Pick<AppDirectory, 'nameOf' | 'isUnread'>;
   readonly #core: ShardCore;
   readonly #allowed: Set<string> = new Set<string>();
 
-  constructor(principal: Principal, apps: Pick<AppDirectory, 'nameOf'>, core: ShardCore) {
+  constructor(principal: Principal, apps: Pick<AppDirectory, 'nameOf' | 'isUnread'>, core: ShardCore) {
     this.#principal = principal;
     this.#apps = apps;
     this.#core = core;
@@ -144,6 +144,7 @@ export class CommandCheck {
   #demand(verb: Verb, appId: number): void {
     const key = `${verb} ${appId}`;
     if (this.#allowed.has(key)) return;
+    if (this.#apps.isUnread(appId)) throw notReady(`app ${appId} is not known here yet: try again`, 50);
     this.#principal.demand(verb, this.#apps.nameOf(appId));
     this.#allowed.add(key);
   }

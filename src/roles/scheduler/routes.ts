@@ -9,6 +9,7 @@ import type { Address } from '../../runtime/net.js';
 import type { ListedAlarm } from './alarms/direct-alarm.js';
 import { findingRuns } from './commands/found-runs.js';
 import { answerAwaitRuns } from './queries/await-runs.js';
+import { type CallRegistry, type ReadSource, withFreshReads } from './queries/fresh-reads.js';
 import { answerNamedArtifacts } from './queries/named-artifacts.js';
 import { answerCountRuns, answerSearchRuns } from './queries/search-runs.js';
 import { answerShardBacklog } from './queries/shard-backlog.js';
@@ -21,10 +22,7 @@ import { childShard } from './steps/child-shards.js';
 const noAlarms = `this scheduler has no alarm receivers: start it with ${settingName('--alarms')} FILE`;
 
 /** What the routes need to know about the scheduler's lifecycle. */
-interface Lifecycle {
-  /** Undefined until the topics exist. */
-  shardSet(): ShardSet | undefined;
-  isCutOff(): boolean;
+interface Lifecycle extends ReadSource {
   isStopped(): boolean;
   address(): Address;
   readonly directAlarms: readonly ListedAlarm[];
@@ -47,8 +45,9 @@ export function cutOff(): TaskdError {
 }
 
 export function addRoutes(services: Routes, deps: SchedulerDeps, scheduler: Lifecycle): void {
-  addClusterRoutes(services, deps, scheduler);
-  addShardRoutes(services, deps, scheduler);
+  const calls = withFreshReads(services, scheduler);
+  addClusterRoutes(calls, deps, scheduler);
+  addShardRoutes(calls, deps, scheduler);
   addWorkerRoutes(services, scheduler);
   addFoundRuns(services, scheduler);
 }
@@ -70,7 +69,7 @@ function addFoundRuns(services: Routes, scheduler: Lifecycle): void {
 }
 
 /** Calls that concern no single shard. */
-function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, scheduler: Lifecycle): void {
+function addClusterRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler: Lifecycle): void {
   services.onCall(methods.resolveApp, (request, call) => {
     // Give no hint about the owner: a stopping scheduler doesn't read the logs, so it doesn't know the current one.
     if (scheduler.isStopped()) {
@@ -101,13 +100,13 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
       (error: unknown) => call.fail(error),
     );
   });
-  /** For queries about all shards. They see each change that was acknowledged before them, also on a lazy reader. */
+  /** For queries about all shards. */
   function onCurrent<Q, A, QIn, AIn>(
     method: methods.Method<Q, A, QIn, AIn>,
     answer: (set: ShardSet, request: Q, call: ServerCall<AIn>) => void,
   ): void {
     services.onCall(method, (request, call) =>
-      current(scheduler).afterLag(() => {
+      current(scheduler).afterChecks(() => {
         try {
           answer(current(scheduler), request, call);
         } catch (error) {
@@ -148,7 +147,7 @@ function addClusterRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedu
 }
 
 /** Calls that name a shard. */
-function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, scheduler: Lifecycle): void {
+function addShardRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler: Lifecycle): void {
   function on<Q extends ShardRequest, A, QIn, AIn>(
     method: methods.Method<Q, A, QIn, AIn>,
     answer: (set: ShardSet, driver: ShardDriver, request: Q, call: ServerCall<AIn>) => void,
@@ -214,9 +213,12 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
   on(methods.findDeadlock, ({ deadlocks }, { core, sessions }, request, call) =>
     call.reply(deadlocks.find(core.slots.worker(sessions.of(call.peer).id), request)),
   );
+  on(methods.reportWaits, ({ deadlocks }, { core, sessions }, request, call) => {
+    deadlocks.waitsReported(core.slots.worker(sessions.of(call.peer).id), request);
+    call.reply({});
+  });
   on(methods.findLease, ({ apps, queries, topics }, driver, { token }, call) => {
-    // With an offset, a scheduler answers only if no other one can have newer state.
-    queries.whenApplied(driver, 0, call, () => {
+    queries.whenApplied(driver, undefined, call, () => {
       const lease = driver.core.views.notedLease(token);
       if (lease === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no begun lease ${token}`);
       const app = apps.nameOf(lease.appId);
@@ -232,7 +234,7 @@ function addShardRoutes(services: ServiceRegistry, deps: SchedulerDeps, schedule
 }
 
 /** A worker's session, and the messages that it sends without expecting an answer. */
-function addWorkerRoutes(services: ServiceRegistry, scheduler: Lifecycle): void {
+function addWorkerRoutes(services: Omit<ServiceRegistry, 'onCall'>, scheduler: Lifecycle): void {
   services.onStream(methods.attach, (request, stream) => {
     const { appId } = request;
     const set = current(scheduler);

@@ -3,6 +3,7 @@ import { failedShare, isFailing, percentileMs, sumOf } from '../../model/process
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { AppDirectory } from './apps/app-directory.js';
+import { holdLabels } from './core/holds/holds.js';
 import type { ProcessorSnapshot } from './core/queries/processor-views.js';
 import type { AppSnapshot } from './core/queries/snapshots.js';
 import { bucketsMs, type JobStats, type Times } from './core/runs/run-stats.js';
@@ -123,6 +124,22 @@ export function addRunMetrics(
     read: perApp(({ earliestDueMs = Number.POSITIVE_INFINITY }, labels) => [
       { labels, value: Math.max(0, clock.wallMs() - earliestDueMs) / 1_000 },
     ]),
+  });
+  metrics.family({
+    name: 'oldest_held_run_seconds',
+    help: `Time since the oldest run that a limit holds back became due or was resumed, by app and hold (${holdLabels.join(', ')}); 0: none is held`,
+    kind: 'gauge',
+    *read() {
+      for (const { core, shard } of drivers()) {
+        const [byApp, nowMs] = [core.views.heldSinceMs(), clock.wallMs()];
+        for (const appId of core.views.appIds()) {
+          for (const hold of holdLabels) {
+            const value = Math.max(0, nowMs - (byApp.get(appId)?.[hold] ?? nowMs)) / 1_000;
+            yield { labels: Object.assign(appLabels(shard, appId), { hold }), value };
+          }
+        }
+      }
+    },
   });
   metrics.family({
     name: 'app_demand',

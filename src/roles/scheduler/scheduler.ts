@@ -34,6 +34,7 @@ export class Scheduler {
   #sessionId = 0;
   #isLooking = false;
   #isCutOff = false;
+  #isBrokerDown = false;
   #isStopped = false;
 
   /**
@@ -53,6 +54,7 @@ export class Scheduler {
     addRoutes(services, deps, {
       shardSet: () => scheduler.#shardSet,
       isCutOff: () => scheduler.#isCutOff && scheduler.isSilent,
+      isBrokerDown: () => scheduler.#isBrokerDown && scheduler.isSilent,
       isStopped: () => scheduler.#isStopped,
       address,
       directAlarms: scheduler.#directAlarms,
@@ -130,8 +132,12 @@ export class Scheduler {
     return [...schedulerProblems(this, this.#drivers(), logs), ...(this.#shardSet?.cleaner.problems() ?? [])];
   }
 
-  /** Pass true if another scheduler might have newer state. Calls for apps and shards then fail while `isSilent`. */
-  setCutOff(isCutOff: boolean): void {
+  /**
+   * Pass true if another scheduler might have newer state. Calls for apps and shards then fail while `isSilent`.
+   * `isBrokerDown`: no other scheduler has read the logs since this one could.
+   */
+  setCutOff(isCutOff: boolean, isBrokerDown = false): void {
+    this.#isBrokerDown = isBrokerDown;
     this.#isCutOff = isCutOff && this.isSilent;
     if (this.#isCutOff) for (const { waiters } of this.#drivers()) waiters.failAll(cutOff());
   }

@@ -20,6 +20,7 @@ import { OutputService } from './output/output-service.js';
 import { EventService } from './queries/event-service.js';
 import { FailureService } from './queries/failure-service.js';
 import { QueryService } from './queries/query-service.js';
+import { passAll } from './queries/read-barrier.js';
 import type { SchedulerDeps, TopicInfo } from './scheduler-deps.js';
 import { CallRelay } from './shard/call-relay.js';
 import { Cleaner, type CleanerPace, cleanerPace } from './shard/cleaner.js';
@@ -177,7 +178,7 @@ export class ShardSet {
     this.splits = new Splits(apps, drivers, meter, this.queries);
     this.controls = new SharedControls(runtime.clock, apps, drivers, this.queries, limits);
     const autoSplit = new AutoSplit(runtime, apps, drivers, meter, this.splits);
-    this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, this.deadlocks.graph, options.alarms);
+    this.alarms = options.alarms && new Alarms(runtime, deps, drivers, apps, this.deadlocks, options.alarms);
     this.isHistoryOff = options.writesHistory === false;
     const history = this.isHistoryOff ? undefined : new HistoryWriter(runtime, deps, apps, drivers);
     this.history = history;
@@ -201,14 +202,17 @@ export class ShardSet {
   }
 
   /**
-   * Calls `answer` when the shards that are read lazily have caught up, or when that has taken too long. For queries
-   * that any scheduler answers from all shards.
+   * Calls `answer` after the read barriers of all shards, for queries that any scheduler answers from all of them.
+   * A shard that can't be read now must not hold them up.
    */
-  afterLag(answer: () => void): void {
-    const lagging = this.drivers.filter(({ isLagging }) => isLagging);
-    let left = lagging.length;
-    if (left === 0) answer();
-    for (const { staleGuard } of lagging) staleGuard.whenChecked(() => --left === 0 && answer());
+  afterChecks(answer: () => void): void {
+    const readable = this.drivers.filter(
+      ({ isCurrent, staleGuard }) => isCurrent && !staleGuard.isSilent && !staleGuard.isBehind,
+    );
+    passAll(
+      readable.map(({ barrier }) => barrier),
+      answer,
+    );
   }
 
   /** Releases the shards and ends their sessions. Leaves the schedulers' group once the releases are on disk. */

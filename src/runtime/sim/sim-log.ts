@@ -5,6 +5,8 @@ const linesMax = 5_000;
 
 /** The latest log lines of all simulated processes, stamped with virtual time. */
 export class SimLog {
+  /** Gets the parts of each new line. */
+  onMessage: ((message: string, from: string, fields: object) => void) | undefined;
   readonly #lines: string[] = [];
   readonly #nowMs: () => number;
   readonly #print: ((line: string) => void) | undefined;
@@ -23,6 +25,7 @@ export class SimLog {
     this.#lines.push(line);
     if (this.#lines.length > linesMax) this.#lines.splice(0, linesMax / 2);
     this.#print?.(line);
+    this.onMessage?.(message, from, fields);
   }
 
   logger(from: string, bindings: object = {}): Logger {

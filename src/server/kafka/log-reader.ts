@@ -8,14 +8,14 @@
  */
 
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
-import { elapse } from '../../runtime/waiting.js';
+import { wokenWithin } from '../../runtime/waiting.js';
 import { batchFrom, type LogReader, type LogSubscription } from '../../storage/state-machine/task-log.js';
 import type { KafkaPartition } from './brokers.js';
 import { type Fetched, partitionBytesMax } from './fetches.js';
 import type { KafkaClient } from './kafka-client.js';
 import { fromKafka, toKafka } from './offset-map.js';
 
-/** Minimum time between two requests for the end offset. Without this pause, a busy shard would check continuously. */
+/** The pause between two requests for the end offset, unless a query waits. A busy shard would check continuously. */
 const checkGapMs = 10;
 
 export class KafkaLogReader implements LogSubscription {
@@ -38,6 +38,9 @@ export class KafkaLogReader implements LogSubscription {
   #check: { readonly end: number; readonly beganMs: number } | undefined;
   #isChecking = false;
   #isPoked = false;
+  /** True if a query waits for the next check. */
+  #isAwaited = false;
+  #endGap: (() => void) | undefined;
   #isClosed = false;
   #isHeld = false;
   #resume: (() => void) | undefined;
@@ -71,8 +74,10 @@ export class KafkaLogReader implements LogSubscription {
     this.#verifiedEpoch = epoch;
   }
 
-  poke(): void {
+  poke(isWaiting = false): void {
     this.#isPoked = true;
+    this.#isAwaited ||= isWaiting;
+    if (isWaiting) this.#endGap?.();
     if (this.#hasReachedEnd && !this.#isChecking) void this.#checkEnd();
   }
 
@@ -138,7 +143,7 @@ export class KafkaLogReader implements LogSubscription {
     const { offsets, runtime } = this.#client;
     this.#isChecking = true;
     while (this.#isPoked && this.#check === undefined && !this.#isClosed) {
-      this.#isPoked = false;
+      this.#isPoked = this.#isAwaited = false;
       const beganMs = runtime.clock.monotonicMs();
       try {
         const end = await offsets.end(this.#partition);
@@ -150,7 +155,7 @@ export class KafkaLogReader implements LogSubscription {
         this.#isPoked = true;
       }
       this.#finishCheck();
-      await elapse(runtime.clock, checkGapMs);
+      if (!this.#isAwaited) await wokenWithin(runtime.clock, checkGapMs, (wake) => void (this.#endGap = wake));
     }
     this.#isChecking = false;
   }

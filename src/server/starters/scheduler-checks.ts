@@ -47,6 +47,9 @@ export class SchedulerChecks {
   #registration: Finding = 'unknown';
   #timer: Timer | undefined;
   #isProbing = false;
+  /** True if this scheduler was cut off or paused since it last read its logs, so that another may have taken over. */
+  #mayBeReplaced = false;
+  #checkedMs: number = Number.POSITIVE_INFINITY;
 
   constructor(runtime: Runtime, self: ClientIdentity, scheduler: Scheduler, registry: Registry, outlet?: AlarmOutlet) {
     this.#runtime = runtime;
@@ -78,6 +81,9 @@ export class SchedulerChecks {
       logger.error({}, text);
     } else if (this.#wasReady === false && isReady) logger.info({}, 'the scheduler can read its logs again');
     if (isReady || this.#wasReady !== undefined) this.#wasReady = isReady;
+    const wasPaused = clock.monotonicMs() - this.#checkedMs > checkMs + probeMs;
+    this.#checkedMs = clock.monotonicMs();
+    this.#mayBeReplaced = isSilent && (this.#mayBeReplaced || wasPaused);
     if (!isSilent) this.#scheduler.setCutOff(false);
     else if (!this.#isProbing) void this.#probeOthers();
     this.#timer = clock.timer(checkMs, () => this.#check());
@@ -92,7 +98,8 @@ export class SchedulerChecks {
       instanceId === this.#self.clientId ? [] : addresses.slice(0, 1),
     );
     const states = await Promise.all(others.map((address) => this.#probe(address)));
-    this.#scheduler.setCutOff(isCutOff(states));
+    this.#mayBeReplaced ||= isCutOff(states);
+    this.#scheduler.setCutOff(isCutOff(states), others.length === 0 || !this.#mayBeReplaced);
     this.#isProbing = false;
   }
 

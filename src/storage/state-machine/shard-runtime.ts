@@ -121,8 +121,13 @@ export class ShardRuntime<V> {
   }
 
   /** Asks the reader to check for new records. `caughtUp` is called once the reader has reached the end of the log. */
-  poke(): void {
-    this.#subscription?.poke();
+  poke(isWaiting?: boolean): void {
+    this.#subscription?.poke(isWaiting);
+  }
+
+  /** See `LogSubscription.isAtEnd`. */
+  isAtEnd(): boolean {
+    return this.#subscription?.isAtEnd?.() === true;
   }
 
   /** Stops reading. Rejects pending writes with `closedError`. Their records may be in the log anyway. */

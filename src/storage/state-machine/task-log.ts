@@ -61,8 +61,13 @@ export function needsRepair(error: unknown): error is TaskdError {
 }
 
 export interface LogSubscription {
-  /** Checks the end of the log again. `caughtUp` is called when this check is complete. */
-  poke(): void;
+  /**
+   * Checks the end of the log again. `caughtUp` is called when this check is complete. Unless a query `isWaiting` for
+   * that, the check may be put off for a moment.
+   */
+  poke(isWaiting?: boolean): void;
+  /** True if the reader has each committed record. Only a log in the same process knows that without a check. */
+  isAtEnd?(): boolean;
   /** While `isHeld` is true, no more records are requested. Those that were requested before still arrive. */
   hold(isHeld: boolean): void;
   /** True if each request is a call of its own to a broker. */

@@ -4,6 +4,7 @@
  */
 
 import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
+import { endlessWaitsOf } from '../../model/endless-waits.js';
 import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -91,7 +92,7 @@ attributeWaits(() => {
   return awaitedBy.get(present);
 });
 
-/** Until the attempt ends, tells the worker whether it waits for other runs. See slot-deadlock.ts. */
+/** Until the attempt ends, tells the worker whether it waits for other runs. See slot-deadlock.ts and wait-reports.ts. */
 async function reportWaits(attempt: Attempt): Promise<void> {
   const awaited = new AwaitedRuns();
   awaitedBy.set(attempt, awaited);
@@ -99,7 +100,8 @@ async function reportWaits(attempt: Attempt): Promise<void> {
   while (present === attempt) {
     const seen = await awaited.look();
     const run = seen && awaitedFields(seen);
-    answer({ kind: 'taskd awaits', leaseToken: attempt.token, run } satisfies HostAwaits);
+    const endless = [...(endlessWaitsOf(attempt) ?? [])];
+    answer({ kind: 'taskd awaits', leaseToken: attempt.token, run, endless } satisfies HostAwaits);
     await elapse(clock, 1_000);
   }
 }

@@ -10,6 +10,7 @@
  */
 
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
+import { type EndlessWait, setEndlessWaits } from '../../model/endless-waits.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -84,6 +85,7 @@ export interface HostAwaits {
   readonly kind: 'taskd awaits';
   readonly leaseToken: number;
   readonly run: AwaitedRun | undefined;
+  readonly endless: readonly EndlessWait[];
 }
 
 /** See `StepHost.wentOn`. */
@@ -117,7 +119,7 @@ interface Host {
   leaseToken: number;
   reported: (answer: HostReport) => void;
   logged: (lines: readonly LogLine[]) => void;
-  awaits: (run: AwaitedRun | undefined) => void;
+  awaits: (waits: HostAwaits) => void;
   warned: (text: string) => void;
   called: (call: JournalCall) => void;
   emitted: (call: OutputCall) => void;
@@ -222,7 +224,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
           const codec = source.stepHost?.codec;
           if (codec instanceof CheckedJson) codec.warn(text);
         };
-        host.awaits = (run) => {
+        host.awaits = ({ run, endless }) => {
+          setEndlessWaits(source, endless);
           const awaited = new AwaitedRuns();
           if (run !== undefined) awaited.pending.add(async () => run);
           awaitedBy.set(source, awaited);
@@ -318,7 +321,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         if (answer.kind === 'taskd log') host.logged(answer.lines);
         else if (answer.kind === 'taskd journal') host.called(answer);
         else if (answer.kind === 'taskd output') host.emitted(answer);
-        else if (answer.kind === 'taskd awaits') host.awaits(answer.run);
+        else if (answer.kind === 'taskd awaits') host.awaits(answer);
         else if (answer.kind === 'taskd loss') host.warned(answer.text);
         else if (answer.kind === 'taskd report') {
           afterOutput(() => {

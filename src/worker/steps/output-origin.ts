@@ -13,6 +13,8 @@ export interface StepTry extends PartScope {
   readonly step: string;
   /** Only if the step has `uses`. */
   paid?: PaidCall;
+  /** Set once the step's function has read it. */
+  signal?: AbortSignal;
 }
 
 interface EmittingAttempt {

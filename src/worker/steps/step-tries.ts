@@ -111,7 +111,7 @@ export class StepTries {
     const signal = (): AbortSignal => {
       ask.controller ??= new AbortController();
       if (this.abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.abortReason);
-      return ask.controller.signal;
+      return (begun.signal = ask.controller.signal);
     };
     const { attempt } = this.#shared;
     return new LazyStepInfo(

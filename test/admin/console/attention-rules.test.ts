@@ -18,10 +18,17 @@ t.test('a backlog needs attention if it is old, or large for its rate', async (t
   t.same(kinds([processor('p', { ready: 999, oldestReadyMs: 5_000 })]), []);
   t.same(kinds([processor('p', { ready: 5_000, attemptsPerSecond: 2_000 })]), []);
   t.match(found([processor('p', { ready: 5_000 }), processor('q')]), [{ backlog: { processor: 'p', ready: 5_000 } }]);
-  t.same(kinds([processor('p', { ready: 3, wait: took(60_000) })]), ['backlog'], 'held back by a key');
+  t.same(kinds([processor('p', { ready: 3, oldestHeldMs: 60_000 })]), ['backlog'], 'held back by a key');
   t.same(kinds([processor('p', { wait: took(60_000) })]), [], 'it is over');
   const [only, ...others] = found([processor('p', old), processor('q', old), processor('r', { ready: 1 })]);
   t.same([only!.backlog!.processor, only!.backlog!.ready, others], [undefined, 81, []], "all of the app's ready runs");
+});
+
+t.test('a backlog that has not moved for unusually long is blocked', async (t) => {
+  const held = (forMs: number) => ({ ready: 3, oldestHeldMs: 90_000, blocker: { runId: '0:1', forMs } });
+  t.same(kinds([processor('p', held(60_000))]), ['blocked']);
+  t.same(kinds([processor('p', held(1_000))]), ['backlog']);
+  t.same(kinds([processor('p', { ...held(60_000), duration: took(50_000) })]), ['backlog']);
 });
 
 t.test('a slow processor is found without earlier durations', async (t) => {

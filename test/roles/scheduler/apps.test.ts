@@ -59,7 +59,8 @@ t.test('two directories on the same log agree, and simultaneous calls share thei
   one.start();
   two.start();
   await clock.settle();
-  await t.rejects(one.resolve('shop', false), { code: ErrorCode.NOT_FOUND, message: /no app "shop"/ });
+  const missing = t.rejects(one.resolve('shop', false), { code: ErrorCode.NOT_FOUND, message: /no app "shop"/ });
+  await Promise.all([missing, clock.settle()]);
   await t.rejects(one.resolve('x'.repeat(129), true), { code: ErrorCode.INVALID });
   const asked = [one.resolve('shop', true), one.resolve('shop', true), two.resolve('shop', true)];
   await clock.settle();

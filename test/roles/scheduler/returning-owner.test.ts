@@ -1,7 +1,9 @@
 /** A process loses a shard, and later owns it again. Its services must not trust what they remember. */
+
 import { silentLogger } from '../../../src/base/logger.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { Alarms } from '../../../src/roles/scheduler/alarms/alarms.js';
+import { Waiters } from '../../../src/roles/scheduler/core/holds/waiters.js';
 import { ErasureRelay } from '../../../src/roles/scheduler/erasure/erasure-relay.js';
 import { RunLogs } from '../../../src/roles/scheduler/history/run-logs.js';
 import { OutputService } from '../../../src/roles/scheduler/output/output-service.js';
@@ -156,9 +158,16 @@ t.test("the time under another owner doesn't count as time without a worker", as
   const { clock, runtime, logs, shard, fake, driver } = stage();
   const sent: string[] = [];
   const rules = [{ apps: ['*'], jobs: ['*'], limits: { noWorker: 60_000 }, receivers: ['chat'] }];
-  const alarms = new Alarms(runtime, logs, [driver], apps, { steps: 0 } as never, {
-    outlet: { settings: { receivers: ['chat'], rules }, send: async (_, { kind }) => void sent.push(kind) },
-  });
+  const alarms = new Alarms(
+    runtime,
+    logs,
+    [driver],
+    apps,
+    { graph: { steps: 0 } as never, waiters: new Waiters() },
+    {
+      outlet: { settings: { receivers: ['chat'], rules }, send: async (_, { kind }) => void sent.push(kind) },
+    },
+  );
   shard.client(encode.submit({ processor: 'unserved' }));
   alarms.start();
   await clock.advance(20_000);

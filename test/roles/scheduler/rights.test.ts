@@ -19,10 +19,11 @@ t.test("a worker's records need the right to work for the app of the lease", (t)
   for (const [name, record] of Object.entries(records)) {
     for (const core of [h.core, h.replica()]) {
       const check = (right: string) => () =>
-        new CommandCheck(new Principal('w', [right], () => undefined), { nameOf: () => 'shop' }, core).record(
-          stored(record, 0),
-          BatchClass.WORKER,
-        );
+        new CommandCheck(
+          new Principal('w', [right], () => undefined),
+          { nameOf: () => 'shop', isUnread: () => false },
+          core,
+        ).record(stored(record, 0), BatchClass.WORKER);
       t.doesNotThrow(check('work:shop'), name);
       t.throws(check('work:mail'), { code: ErrorCode.FORBIDDEN, message: /work:shop/ }, name);
       t.throws(check('submit:shop'), { code: ErrorCode.FORBIDDEN }, name);
@@ -36,7 +37,11 @@ t.test('a token that may only read stores no records, not even those without an 
   h.acquire();
   h.client(encode.submit({}));
   const check = (right: string) =>
-    new CommandCheck(new Principal('v', [right], () => undefined), { nameOf: () => 'shop' }, h.core);
+    new CommandCheck(
+      new Principal('v', [right], () => undefined),
+      { nameOf: () => 'shop', isUnread: () => false },
+      h.core,
+    );
   // No run has this id.
   const cancel = { type: taskd.RecordType.RUN_CANCEL, value: taskd.RunCancel.encode({ run: 0 }).finish() };
   t.doesNotThrow(() => check('submit:mail').record(cancel, BatchClass.CLIENT));

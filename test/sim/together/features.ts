@@ -34,11 +34,12 @@ export type Feature =
   | 'steps' | 'signals' | 'children' | 'children in another app' | "children on their callers' keys"
   | 'batch' | 'map' | 'output' | 'failures' | 'throttles' | 'step retries' | 'children that undo' | 'large values'
   | 'per' | 'step uses' | 'parallel steps' | 'batch uses' | 'used' | 'named throttles'
-  | 'own limits' | 'trial tenant' | 'flooding tenant' | 'throttled tenant'
+  | 'own limits' | 'trial tenant' | 'flooding tenant' | 'throttled tenant' | 'tenants on one key'
   | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
-  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel' | 'tasks' | 'setSlots';
+  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel' | 'tasks' | 'setSlots'
+  | 'reads' | 'lagging owner' | 'late leases';
 
 interface Row {
   /**
@@ -145,6 +146,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'trial tenant': { of: 'operator', chance: 0.1, needs: ['per'] },
   'flooding tenant': { of: 'operator', chance: 0.06, needs: ['per'] },
   'throttled tenant': { of: 'operator', chance: 0.06, needs: ['per'] },
+  'tenants on one key': { of: 'operator', chance: 0.3 },
   replay: { of: 'operator', chance: 0.3, needs: ['failures'] },
   fromStep: { of: 'operator', needs: ['steps', 'failures'] },
   purge: { of: 'operator', chance: 0.2, needs: ['failures'] },
@@ -161,6 +163,9 @@ export const table: Readonly<Record<Feature, Row>> = {
   'wrong clocks': { of: 'cluster', chance: 0.1, needs: ['faults'] },
   'full disk': { of: 'cluster', chance: 0.1, needs: ['faults'] },
   'returning owner': { of: 'cluster', chance: 0.25 },
+  reads: { of: 'cluster' },
+  'lagging owner': { of: 'cluster', chance: 0.1, needs: ['two schedulers', 'reads'] },
+  'late leases': { of: 'cluster', chance: 0.12, needs: ['uses'] },
   checkpoints: { of: 'cluster', chance: 0.3 },
   'short memory': { of: 'cluster' },
   breaks: { of: 'cluster', chance: 0.3 },

@@ -1,5 +1,6 @@
 /** Checkers of the rules between the runs of a key or a job. Each yields the broken rules. */
 import { concurrent, groupBy } from '../budgets/notes.js';
+import type { Feature } from './features.js';
 import { described, type Known, type Ledger } from './ledger.js';
 
 const shareKey = (a: Known, b: Known): boolean =>
@@ -10,7 +11,8 @@ export function areRivals(a: Known, b: Known): boolean {
   return shareKey(a, b) && a.settings.processor === b.settings.processor && !a.has('jobs') && !b.has('jobs');
 }
 
-function waitsFor(later: Known, earlier: Known): boolean {
+/** True if order, debounce or `overlap` makes the later run wait for the end of the earlier one. */
+export function isBehind(later: Known, earlier: Known): boolean {
   // A parent has the place for its parts.
   if (!earlier.isBefore(later) || earlier.isPart) return false;
   if (later.has('ordered') && earlier.has('ordered') && shareKey(later, earlier)) return true;
@@ -30,10 +32,32 @@ export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
     );
     for (const holder of free < 0 ? path : path.slice(0, free)) {
       const next = runs.find(
-        (run) => (run.calls[0]?.atMs ?? toMs) < toMs && waitsFor(run, holder) && !path.includes(run),
+        (run) => (run.calls[0]?.atMs ?? toMs) < toMs && isBehind(run, holder) && !path.includes(run),
       );
       if (next !== undefined)
         yield `places: ${described(next.calls[0]!)} is behind ${holder}, but ${call.run} does "${what}" until ${toMs.toFixed(0)} ms`;
+    }
+  }
+}
+
+/** On a key with one place, no run passes an earlier one of its own tenant. A run that throws a throttle keeps its turn. */
+export function* checkPassing(ledger: Ledger): Generator<string> {
+  // A replay may resume an attempt, and a parent's only call is its summary.
+  const runs = ledger.runs.filter(
+    ({ settings, calls, replayOf }) => settings.concurrency === 1 && calls[0]?.isSummary === false && !replayOf,
+  );
+  // Runs get the place in the order in which they became due. With these features, that isn't the order of their ids.
+  const postponing: Feature[] = ['delayMs', 'debounce', 'ordered', 'cancel-previous', 'skip', 'jobs'];
+  for (const earlier of runs.filter((run) => !postponing.some((each) => run.has(each)))) {
+    const [first, second] = earlier.calls;
+    const isThrottled = second?.attempt === first!.attempt && ledger.throttles.some(({ call }) => call === first);
+    const turn = isThrottled ? second! : first!;
+    if (!ledger.isCalm(earlier.path.at(-1)!.created?.fromMs, turn.atMs)) continue;
+    for (const later of runs) {
+      if (!shareKey(earlier, later) || later.tenant !== earlier.tenant || !earlier.isBefore(later)) continue;
+      if (later.seenMs < turn.atMs) ledger.count('pairs in line for one place');
+      if (later.calls[0]!.atMs < turn.atMs)
+        yield `passing: ${described(later.calls[0]!)} has passed ${described(turn)}`;
     }
   }
 }

@@ -6,10 +6,13 @@ import { FiresOnce } from '../fires-once.js';
 import { NoDoubleStart } from '../no-double-start.js';
 import { Dice, type Feature } from './features.js';
 import {
+  type App,
   type BudgetName,
   type Limits,
+  lateRecipeOf,
   type Recipe,
   recipesOf,
+  sharedKeyRecipesOf,
   type Task,
   tenantRecipesOf,
   type Uses,
@@ -36,7 +39,7 @@ export interface Call {
   readonly tenant: string | undefined;
   readonly uses: Uses;
   /** From the call of `used` on. */
-  used?: { readonly totals: Uses; isStored: boolean };
+  used?: { readonly totals: Uses; readonly atMs: number; isStored: boolean };
 }
 
 /** One try of a step with `uses`, or one call of a batch with `uses`, under its first run. `uses` and `atMs` are its own. */
@@ -55,6 +58,22 @@ export interface Work extends Period {
   readonly call: Call;
   readonly what: string;
   readonly payment: Payment | undefined;
+}
+
+/** The time in which a run has a slot, from its worker's events. */
+export interface Stay extends Period {
+  readonly runId: string;
+  readonly processor: string;
+  outcome?: 'completed' | 'failed' | 'stopped' | 'suspended' | 'throttled';
+}
+
+/** One life of a worker, from its first connection until its process starts again. */
+export interface WorkerLife extends Period {
+  readonly id: string;
+  readonly app: App;
+  /** Each number of slots that it has had, oldest first. */
+  readonly slots: { readonly fromMs: number; readonly count: number }[];
+  readonly stays: Stay[];
 }
 
 /** From the answer that confirms a pause or a limit, until the call that lifts it. */
@@ -105,6 +124,11 @@ export class Known {
 
   get settings(): Partial<Recipe['settings']> {
     return this.recipe?.settings ?? {};
+  }
+
+  /** The label `customer`. */
+  get tenant(): string | undefined {
+    return this.calls[0]?.tenant ?? this.view?.labels?.customer;
   }
 
   get isDead(): boolean {
@@ -163,12 +187,15 @@ export class Ledger {
   readonly calls: Call[] = [];
   readonly payments: Payment[] = [];
   readonly works: Work[] = [];
+  readonly workers: WorkerLife[] = [];
   readonly submits: Submit[] = [];
   readonly controls: Control[] = [];
   /** From the throw of each `Throttled` until its end. */
   readonly throttles: Throttle[] = [];
   /** The times in which faults, or moves of the shards, may have an effect. */
   readonly troubles: Period[] = [];
+  /** When schedulers have acquired shards. They do that without a fault too, while they share the shards out. */
+  readonly takeoversMs: number[] = [];
   readonly starts: NoDoubleStart = new NoDoubleStart(({ message }) => this.broken(`one lease: ${message}`));
   readonly fires: FiresOnce = new FiresOnce(({ message }) => this.broken(`fires: ${message}`));
   /** The idempotency keys of the steps that are known to be stored. */
@@ -190,7 +217,12 @@ export class Ledger {
       recipe,
       ...recipe.children.concat(recipe.undoer ?? []).flatMap(withChildren),
     ];
-    const all = [...this.roots.flatMap(withChildren), ...(this.has('per') ? tenantRecipesOf(this.dice) : [])];
+    const all = [
+      ...this.roots.flatMap(withChildren),
+      ...(this.has('per') ? tenantRecipesOf(this.dice) : []),
+      ...(this.has('tenants on one key') ? sharedKeyRecipesOf(this.dice) : []),
+      ...(this.has('late leases') ? [lateRecipeOf(this.dice)] : []),
+    ];
     this.recipes = new Map(all.map((recipe) => [recipe.name, recipe]));
     for (const { name, app, features, settings, stepUses } of all)
       this.note(`recipe ${name} in ${app}: ${[...features].join(', ')}: ${JSON.stringify({ ...settings, stepUses })}`);

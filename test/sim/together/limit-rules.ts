@@ -73,27 +73,40 @@ function* checkConcurrency(ledger: Ledger, control: Control): Generator<string> 
   }
 }
 
-/** A start can come any time after its lease or payment. So this adds up those that were certainly granted within one period. */
+/**
+ * A budget counts the starts that workers have seen, whatever happens to the owner. Keys and apps count leases, and a start
+ * can come any time after its lease. So for them, this adds up the starts that were certainly leased within one period.
+ */
 function* checkRate(ledger: Ledger, { name, limits, costOf, isOfBudget, fromMs, toMs }: Control): Generator<string> {
   const { rate } = limits;
   if (rate === undefined) return;
   const starts = [...ledger.calls, ...(isOfBudget ? ledger.payments : [])]
     .filter((call) => call.isStart && costOf(call) > 0 && call.atMs < toMs)
     .map((call: Call | Payment) => {
-      if (!('askedMs' in call)) return { call, afterMs: leasedAfterMs(ledger, call) };
-      // While the shard has one owner, a payment counts until a period after its call has begun.
-      const isExact = call.askedMs > fromMs && ledger.isCalm(call.askedMs, call.atMs + rate.perMs);
-      return { call, afterMs: isExact ? call.atMs : call.askedMs };
+      const grantedAfterMs = 'askedMs' in call ? call.askedMs : leasedAfterMs(ledger, call);
+      // The own costs of a run count while its batch waits to pay, so their period can begin before the start.
+      const countsEarly = !('askedMs' in call) && call.run.has('batch uses');
+      // A new limit concerns only what is granted under it.
+      if (!isOfBudget || countsEarly || grantedAfterMs < fromMs)
+        return { call, afterMs: grantedAfterMs, beforeMs: call.atMs };
+      const ms = 'askedMs' in call && !call.run.has('batch') ? call.atMs : startedMs(ledger, call);
+      return { call, afterMs: ms, beforeMs: ms };
     });
   const leastCostOf = (call: Call): number =>
     Math.min(costOf(call), costOf({ ...call, uses: { ...call.uses, ...call.used?.totals } }));
   for (const { afterMs: beginMs } of starts.filter(({ afterMs }) => afterMs > fromMs)) {
-    const calls = starts.flatMap(({ call, afterMs }) =>
-      afterMs >= beginMs && call.atMs < beginMs + rate.perMs - roundingMs ? [call] : [],
+    const calls = starts.flatMap(({ call, afterMs, beforeMs }) =>
+      afterMs >= beginMs && beforeMs < beginMs + rate.perMs - roundingMs ? [call] : [],
     );
     if (calls.reduce((sum, call) => sum + leastCostOf(call), 0) > rate.count)
       yield `rate: ${name} allows ${rate.count} in ${rate.perMs} ms: ${calls.map(described).join(', ')}`;
   }
+}
+
+/** When the worker has started the call's attempt. It downloads large arguments after that, before the call. */
+function startedMs({ workers }: Ledger, { run, worker, atMs }: Call): number {
+  const stays = workers.flatMap(({ id, stays }) => (id === worker ? stays : []));
+  return stays.findLast(({ runId, fromMs }) => runId === run.id && fromMs <= atMs)!.fromMs;
 }
 
 /** A time before the call's lease was stored. Run ids and lease tokens are offsets in one log. */
@@ -107,7 +120,7 @@ export function* checkThrottles(ledger: Ledger): Generator<string> {
   for (const throttle of ledger.throttles) {
     const { call: thrower, budget, fromMs, toMs } = throttle;
     if (!ledger.isCalm(thrower.atMs, toMs)) continue;
-    const held = [...ledger.calls, ...(budget ? ledger.payments : [])].filter((call) => holds(throttle, call));
+    const held = [...ledger.calls, ...(budget ? ledger.payments : [])].filter((call) => isHeldBy(throttle, call));
     // `retryNow` ends the throttles that hold its run.
     const mayBeHeld = (run: Known): boolean =>
       budget === undefined ? held.some((call) => call.run === run) : run === thrower.run || needs(run, budget);
@@ -119,7 +132,7 @@ export function* checkThrottles(ledger: Ledger): Generator<string> {
 }
 
 /** A throttle holds the users of its budget or account, or else the runs with the thrower's key, or else with its processor. */
-function holds({ call: thrower, budget }: Throttle, call: Call): boolean {
+export function isHeldBy({ call: thrower, budget }: Throttle, call: Call): boolean {
   const { app, settings } = thrower.run.recipe!;
   if (budget !== undefined) return ofBudget(app, budget, thrower.tenant).costOf(call) > 0;
   const { run, isSummary } = call;

@@ -84,7 +84,9 @@ export class Observer extends User {
   async searchAll(): Promise<void> {
     const { client, ledger } = this;
     const known = ledger.runs;
-    const found = (await this.persist(() => all(client.runs.search()))).map((view) => ledger.saw(view));
+    const found = (await this.persist(() => all(client.runs.search())))
+      .filter(({ app }) => apps.some((each) => each === app))
+      .map((view) => ledger.saw(view));
     const repeated = found.find((run, i) => found.indexOf(run) < i);
     if (repeated !== undefined) ledger.broken(`search: ${repeated} comes twice`);
     for (const run of known.filter((each) => !found.includes(each))) {

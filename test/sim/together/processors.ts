@@ -15,16 +15,19 @@ import {
 } from '../../../src/worker/worker.js';
 import { leaseSureMs } from '../no-double-start.js';
 import type { Dice } from './features.js';
-import { type Call, described, type Ledger, type Payment } from './ledger.js';
+import { type Call, described, type Ledger, type Payment, type Stay, type WorkerLife } from './ledger.js';
 import {
+  type App,
   apps,
   type BudgetName,
   batchUsesOf,
   budgets,
   correctionMax,
+  exhaustedMs,
   namesIn,
   personal,
   type Recipe,
+  shortageOf,
   type Task,
   taskOf,
   type Uses,
@@ -39,7 +42,9 @@ const cleanUpMs = 120;
 const throttleMs = 1_200;
 /** Longer than any wait for a worker. */
 const longThrottleMs = 30_000;
-const batch = { size: 3, waitMs: 100 };
+export const batch = { size: 3, waitMs: 100 } as const;
+/** No sleep, wait for a signal or retry delay of a step is longer. */
+export const napMsMax = 1_300;
 
 type Context = RunContext & Pick<TaskContext, 'emit' | 'used' | 'attemptsMax'>;
 type StepName = 'write' | 'ask' | 'ask too' | 'confirm' | 'undo';
@@ -70,18 +75,46 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
     Object.entries(processors).map(([name, form]) =>
       declare({ app, name, retry: usualRetry, ...((typeof form === 'function' ? { run: form } : form) as object) }),
     );
-  const workers = apps
-    .filter((app) => app === 'shop' || ledger.has('children in another app'))
-    .map(
-      (app) =>
-        new Worker({ ...options, app, tasks: [], ...(ledger.has('tasks') ? { tasks: tasksOf(app) } : { processors }) }),
-    );
-  // The last change restores the number.
-  for (const [turn, count] of (ledger.has('setSlots') ? [slots + 3, 1, 8, slots] : []).entries()) {
-    const atMs = 2_000 * (turn + ledger.dice.for(workerId, turn).unit());
-    runtime.clock.timer(atMs, () => workers[0]!.setSlots(count));
-  }
-  return workers.map((worker) => worker.on('failed', () => {}));
+  const createWorker = (app: App): Worker => {
+    const worker = new Worker({
+      ...options,
+      app,
+      tasks: [],
+      ...(ledger.has('tasks') ? { tasks: tasksOf(app) } : { processors }),
+    });
+    const life = noteLife(ledger, worker, { id: workerId, app, slots: [{ fromMs: 0, count: slots }] });
+    // The last change restores the number.
+    for (const [turn, count] of (ledger.has('setSlots') && app === 'shop' ? [slots + 3, 1, 8, slots] : []).entries()) {
+      runtime.clock.timer(2_000 * (turn + ledger.dice.for(workerId, turn).unit()), () => {
+        life.slots.push({ fromMs: ledger.nowMs, count });
+        worker.setSlots(count);
+      });
+    }
+    return worker;
+  };
+  return apps.filter((app) => app === 'shop' || ledger.has('children in another app')).map(createWorker);
+}
+
+/** Notes in the ledger when the worker is connected, and which runs have its slots. */
+function noteLife(ledger: Ledger, worker: Worker, given: Pick<WorkerLife, 'id' | 'app' | 'slots'>): WorkerLife {
+  // A killed worker emits no more events.
+  const former = ledger.workers.findLast(({ id, app }) => id === given.id && app === given.app);
+  for (const period of former ? [former, ...former.stays] : []) period.toMs = Math.min(period.toMs, ledger.nowMs);
+  const never = Number.POSITIVE_INFINITY;
+  const life = { ...given, fromMs: never, toMs: never, stays: [] as Stay[] };
+  const leave = (id: string, outcome: Stay['outcome']): void => {
+    const stay = life.stays.find(({ runId, toMs }) => runId === id && toMs === never);
+    if (stay !== undefined) Object.assign(stay, { outcome, toMs: ledger.nowMs });
+  };
+  worker
+    .on('ready', () => Object.assign(life, { fromMs: ledger.nowMs }))
+    .on('started', ({ id, processor }) => life.stays.push({ runId: id, processor, fromMs: ledger.nowMs, toMs: never }))
+    .on('completed', ({ id }) => leave(id, 'completed'))
+    .on('failed', ({ id }) => leave(id, 'failed'))
+    .on('stopped', ({ id }) => leave(id, 'stopped'))
+    .on('suspended', ({ id }, throttle) => leave(id, throttle ? 'throttled' : 'suspended'));
+  ledger.workers.push(life);
+  return life;
 }
 
 /** One call of a processor. */
@@ -148,7 +181,7 @@ class Execution {
     const totalOf = (name: BudgetName) =>
       Math.floor(paid.uses[name]! * this.#dice.for('used', name).pick(0, 0.5, correctionMax));
     const totals = Object.fromEntries(rates.map((name) => [name, totalOf(name)]));
-    const correction = (paid.used ??= { totals, isStored: false });
+    const correction = (paid.used ??= { totals, atMs: this.#ledger.nowMs, isStored: false });
     this.#ledger.note(`run ${paid.run.id} has used ${JSON.stringify(totals)}`);
     await used(totals);
     correction.isStored = true;
@@ -182,7 +215,7 @@ class Execution {
       if (run.has('step uses')) waits.push(this.#step(context, 'ask'));
       if (run.has('parallel steps')) waits.push(this.#step(context, 'ask too'));
       const style = this.#dice.for('style').pick('strict', 'tolerant', 'tolerant', 'impatient');
-      const nap = context.sleep('nap', this.#dice.for('nap').pick(30, 400, 1_300));
+      const nap = context.sleep('nap', this.#dice.for('nap').pick(30, 400, napMsMax));
       const all = Promise.all([nap, ...waits]);
       await (style === 'impatient' ? Promise.race([nap, all]) : all).catch((error: unknown) => {
         if (style === 'strict' || !(error instanceof StepFailed)) throw error;
@@ -260,6 +293,11 @@ class Execution {
     if ((name === 'write' || name === 'undo') && !run.did.has(name)) run.did.set(name, this.#ledger.nowMs);
   }
 
+  /** True if this run is to cause that shortage for its tenant. */
+  #exhausts(shortage: 'concurrency' | 'throttle'): boolean {
+    return this.#call.task.recipe === 'exhausting' && shortageOf(this.#ledger.dice) === shortage;
+  }
+
   /** True if the call's lease is certainly valid. */
   #isSure(): boolean {
     const { atMs } = this.#call;
@@ -268,7 +306,7 @@ class Execution {
 
   async #work(what: string, signal: AbortSignal, emit?: Context['emit'], payment?: Payment): Promise<void> {
     const [ledger, call, { clock }] = [this.#ledger, this.#call, this.#runtime];
-    const ms = this.#dice.for(what).pick(5, 40, 120, 400);
+    const ms = this.#exhausts('concurrency') ? exhaustedMs : this.#dice.for(what).pick(5, 40, 120, 400);
     signal.throwIfAborted();
     const work = { call, what, payment, fromMs: ledger.nowMs, toMs: ledger.nowMs };
     if (this.#isSure()) ledger.works.push(work);
@@ -309,6 +347,7 @@ class Execution {
       throw new Throttled(ms, budget);
     };
     if (call.tenant === 'throttled' && ledger.isFirst('throttled tenant')) throttle(longThrottleMs, 'seats');
+    if (this.#exhausts('throttle') && ledger.isFirst('exhausted tenant')) throttle(exhaustedMs, 'seats');
     if (!call.run.has('throttles') || this.#dice.unit('throttle') >= 0.25) return;
     const names = call.run.has('named throttles') ? namesIn({ ...call.uses, ...payment?.uses }) : [];
     if (ledger.isFirst(`throttle ${this.#name}`)) throttle(throttleMs, this.#dice.for('budget').pick(...names));

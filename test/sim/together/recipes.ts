@@ -35,7 +35,17 @@ export function budgetsOf(features: readonly Feature[]): BudgetName[] {
 }
 
 /** The values of the label `customer`. Those of `tenants.ts` each have a story, and no other runs. */
-export const tenants = ['big', 'small', 'trial', 'flooding', 'modest', 'throttled', 'neighbour'] as const;
+export const tenants = [
+  'big',
+  'small',
+  'trial',
+  'flooding',
+  'modest',
+  'throttled',
+  'neighbour',
+  'exhausted',
+  'bystander',
+] as const;
 export type Tenant = (typeof tenants)[number];
 
 /** What each call of the processor `paying` pays. */
@@ -108,20 +118,67 @@ export function recipesOf(dice: Dice, features: readonly Feature[]): Recipe[] {
   ];
 }
 
-/** The recipes of `tenants.ts`. */
-export function tenantRecipesOf(dice: Dice): Recipe[] {
-  const recipe = (name: string, uses: Uses, ...features: Feature[]): Recipe => ({
-    ...{ name, app: 'shop', features: new Set<Feature>(['per', ...features]), children: [] },
-    settings: { processor: 'work', uses, retry: usualRetry },
+function tenantRecipe(name: string, story: Feature, settings: Partial<Recipe['settings']>): Recipe {
+  return {
+    ...{ name, app: 'shop', features: new Set<Feature>(['per', story]), children: [] },
+    settings: { processor: 'work', ...settings, retry: usualRetry },
     stepUses: undefined,
     undoer: undefined,
-  });
+  };
+}
+
+/** The recipes of the tenants whose runs each have their own key. */
+export function tenantRecipesOf(dice: Dice): Recipe[] {
   return [
-    recipe('trial', { calls: 1 }, 'trial tenant'),
+    tenantRecipe('trial', 'trial tenant', { uses: { calls: 1 } }),
     // The flood waits either for its own account, or for a budget that all tenants share.
-    recipe('flood', dice.for('flood').pick<Uses>({ seats: 1 }, { seats: 1, pool: 2 }), 'flooding tenant'),
-    recipe('throttled', { seats: 1 }, 'throttled tenant'),
+    tenantRecipe('flood', 'flooding tenant', {
+      uses: dice.for('flood').pick<Uses>({ seats: 1 }, { seats: 1, pool: 2 }),
+    }),
+    tenantRecipe('throttled', 'throttled tenant', { uses: { seats: 1 } }),
   ];
+}
+
+/** How long the tenant `exhausted` waits for its account. The checker of idleness tolerates only shorter delays. */
+export const exhaustedMs = 3_500;
+
+/** What the tenant `exhausted` waits for. */
+export function shortageOf(dice: Dice): 'rate' | 'concurrency' | 'throttle' {
+  return dice.for('shortage').pick('rate', 'concurrency', 'throttle');
+}
+
+/** The recipes of the tenants that share a key. */
+export function sharedKeyRecipesOf(dice: Dice): Recipe[] {
+  const shortage = shortageOf(dice);
+  const uses: Uses = shortage === 'rate' ? { calls: 1 } : { seats: 1 };
+  const limits = dice
+    .for('shared key')
+    .pick({ concurrency: 1 }, { concurrency: 1 }, { concurrency: 3 }, { rate: { count: 2, perMs: 300 } });
+  const shared = { key: 'shared', ...limits };
+  return [
+    // To fill its account's concurrency, this run works for long. On the shared key, that would rightly take a place.
+    tenantRecipe('exhausting', 'tenants on one key', { uses, ...(shortage !== 'concurrency' && shared) }),
+    tenantRecipe('charged', 'tenants on one key', { uses, ...shared }),
+    tenantRecipe('free', 'tenants on one key', shared),
+  ];
+}
+
+/** The recipe of `LateStarts`. Its runs, its steps or its batches pay the budget `quota`. */
+export function lateRecipeOf(dice: Dice): Recipe {
+  const recipe = (features: Feature[], settings: Partial<Recipe['settings']>, stepUses?: Uses): Recipe => ({
+    ...tenantRecipe('late', 'late leases', settings),
+    features: new Set(features),
+    stepUses,
+  });
+  return dice
+    .for('late payer')
+    .pick(
+      recipe(['uses'], { uses: { quota: 3 } }),
+      recipe(['steps', 'step uses'], {}, { quota: 3 }),
+      batchUsesOf(dice).quota
+        ? recipe(['batch', 'batch uses'], { processor: 'paying' })
+        : recipe(['batch', 'uses'], { processor: 'batch', uses: { quota: 3 } }),
+    );
 }
 
 function only(names: readonly BudgetName[], uses: Uses): Uses {

@@ -1,11 +1,11 @@
-/** Three stories of tenants, which take place beside the first round. Checkers in budget-rules.ts judge two of them. */
+/** Stories of tenants. Three take place beside the first round, and `shareKey` after the last. */
 import { ErrorCode } from '../../../src/base/errors.js';
 import type { Submission } from '../../../src/model/job-definition.js';
 import { ifNotFound } from '../erasure/reader.js';
 import { roundMs } from './cluster.js';
 import type { Known } from './ledger.js';
 import { ofBudget } from './limit-rules.js';
-import { budgets, type Tenant, taskOf } from './recipes.js';
+import { budgets, exhaustedMs, shortageOf, type Tenant, taskOf } from './recipes.js';
 import { User } from './user.js';
 
 const hourMs = 3_600_000;
@@ -30,6 +30,37 @@ export class Tenants extends User {
       ledger.has('flooding tenant') && this.#flood(),
       ledger.has('throttled tenant') && this.#throttle(),
     ]);
+  }
+
+  /**
+   * One tenant exhausts its account, and has a backlog on a key with limits. Other runs of the key must pass that backlog
+   * (`checkIdleness`), except the tenant's own (`checkPassing`).
+   */
+  async shareKey(): Promise<void> {
+    const { client, ledger } = this;
+    const shortage = shortageOf(ledger.dice);
+    const budget = shortage === 'rate' ? 'calls' : 'seats';
+    const limits = shortage === 'rate' ? trialLimits : { concurrency: 1 };
+    while (!ledger.isCalm(ledger.nowMs)) await this.wait(500);
+    await this.persist(() => client.budgets.put('shop', budget, budgets[budget]));
+    await this.persist(() => client.budgets.put('shop', budget, { for: 'exhausted', ...limits }));
+    const fromMs = ledger.nowMs;
+    const ends: Promise<Known>[] = [];
+    const submit = async (name: string, customer: Tenant | undefined, count: number): Promise<void> => {
+      for (const { id } of await this.#submit(name, customer, count))
+        ends.push(this.persist(async () => ledger.saw(await client.runs.result(id))));
+    };
+    await this.wait(1);
+    await submit('exhausting', 'exhausted', 1);
+    await submit('charged', 'exhausted', 3);
+    await submit('free', 'exhausted', 1);
+    await submit('charged', 'bystander', 2);
+    await submit('free', undefined, 1);
+    await this.wait(exhaustedMs);
+    const account = ofBudget('shop', budget, 'exhausted');
+    ledger.controls.push({ name: 'tenants on one key', limits, ...account, fromMs, toMs: ledger.nowMs });
+    await this.persist(() => client.budgets.remove('shop', budget, { for: 'exhausted' }));
+    await Promise.all(ends);
   }
 
   /** A tenant may start one run in an hour. Its backlog ends only if its upgrade reaches that. */
@@ -79,13 +110,17 @@ export class Tenants extends User {
     while (run?.actions.length === 0 && this.ledger.isCalm() && !isDone()) await this.wait(100);
   }
 
-  /** Each run has a key of its own. Omits the runs whose submissions have failed. */
-  async #submit(name: string, customer: Tenant, count: number): Promise<Known[]> {
+  /** If the recipe has no key, each run gets its own. Omits the runs whose submissions have failed. */
+  async #submit(name: string, customer: Tenant | undefined, count: number): Promise<Known[]> {
     const { client, ledger } = this;
     const recipe = ledger.recipes.get(name)!;
     const submit = async (): Promise<Known[]> => {
       const [fromMs, task] = [ledger.nowMs, taskOf(recipe, ++this.#number)];
-      const settings = { ...(recipe.settings as Submission), key: `own-${task.number}`, labels: { customer } };
+      const settings = {
+        key: `own-${task.number}`,
+        ...(recipe.settings as Submission),
+        ...(customer && { labels: { customer } }),
+      };
       const answer = await this.try(() => client.runs.submit('shop', { ...settings, arguments: task }));
       if (answer === undefined) return [];
       ledger.note(`the tenant ${customer} has run ${answer.value.id}`);

@@ -12,7 +12,7 @@ import inspect
 import itertools
 import sys
 from collections.abc import Callable, Collection, Iterator
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from types import MethodType
 from typing import Any
 
@@ -132,6 +132,11 @@ def _gates_held_by(task: Task) -> Iterator[object]:
                 yield following
             elif type(each) is MethodType and each.__func__ is leave:
                 yield each.__self__
+
+
+def timer_contexts(loop: asyncio.AbstractEventLoop) -> list[Context]:
+    """Returns the context in which each pending timer was set."""
+    return [each._context for each in getattr(loop, "_scheduled", ()) if not each.cancelled()]
 
 
 def unhandled_error(task: Task) -> BaseException | None:

@@ -6,13 +6,14 @@ import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Coroutine, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 from urllib.parse import quote
 from weakref import WeakValueDictionary
 
 from ._budgets import AsyncBudgets, Budgets
 from ._early_ids import resolve
+from ._endless_waits import endless_wait
 from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
 from ._job_sync import Synced, sync_request, synced_of
@@ -177,9 +178,9 @@ class Client:
 
         Raises `NotFound` if the run was erased.
         """
-        wait = _ResultWait(self._perform(resolve(run_id)), timeout)
-        while not wait.is_over(run := run_of(self._send(wait.request()))):
-            pass
+        with _ResultWait(self._perform(resolve(run_id)), timeout) as wait:
+            while not wait.is_over(run := run_of(self._send(wait.request()))):
+                wait.goes_on()
         return run.result
 
     def watch(self, run_id: str, *, after: str | None = None) -> Iterator[RunEvent]:
@@ -441,9 +442,9 @@ class AsyncClient:
         return run_of(await self._send(Request("GET", await self._perform(_run_path(run)), repeatable=True)))
 
     async def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
-        wait = _ResultWait(await self._perform(resolve(run_id)), timeout)
-        while not wait.is_over(run := run_of(await self._send(wait.request()))):
-            pass
+        with _ResultWait(await self._perform(resolve(run_id)), timeout) as wait:
+            while not wait.is_over(run := run_of(await self._send(wait.request()))):
+                wait.goes_on()
         return run.result
 
     async def watch(self, run_id: str, *, after: str | None = None) -> AsyncIterator[RunEvent]:
@@ -577,8 +578,10 @@ class AsyncClient:
             return cast("T", end.value)
 
 
-class _ResultWait:
+class _ResultWait(ExitStack):
     def __init__(self, run_id: str, timeout: Duration | None) -> None:
+        super().__init__()
+        self._run_id, self._is_told = run_id, False
         self._path = path_of("runs", run_id)
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         self._own_id = (calling_run() or {}).get("id") if timeout is None else None
@@ -590,9 +593,17 @@ class _ResultWait:
         self._poll_seconds = 30
         return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end, held=wait_ms / 1000)
 
+    def goes_on(self) -> None:
+        """Only a wait that outlasts its first poll is told to the worker."""
+        if self._own_id and not self._is_told:
+            self._is_told = True
+            self.enter_context(endless_wait(self._run_id))
+
     def is_over(self, run: Run) -> bool:
         if not run.has_ended:
             reason = run.raw.get("waitReason", {})
+            if reason.get("code") == "runDeadlock":
+                reason = reason.get("first") or {}
             is_in_line = reason.get("code") in ("orderTurn", "debounceTurn", "jobTurn", "descendantEnd")
             if is_in_line and f"{reason.get('shard')}:{reason.get('run')}" == self._own_id:
                 raise InvalidRequest(

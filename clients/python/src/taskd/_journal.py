@@ -53,9 +53,18 @@ _in_processor_of: ContextVar[Journal | None] = ContextVar("taskd processor", def
 """Tasks inherit these variables. Most threads don't, and neither do the coroutines and callbacks that they schedule."""
 
 
+def calling_journal() -> Journal | None:
+    return _in_step_of.get() or _in_processor_of.get()
+
+
+def calling_payments() -> list[str]:
+    """Returns the entries of the paid steps around the current code."""
+    return [each.entry for each in _current_try.get().payments] if _in_step_of.get() else []
+
+
 def calling_run() -> Json | None:
     """Returns the run whose processor or step executes the current code."""
-    journal = _in_step_of.get() or _in_processor_of.get()
+    journal = calling_journal()
     return journal._lease.run if journal else None
 
 

@@ -39,6 +39,10 @@ const processorList = namedObject('ProcessorList', {
       ready: z.int().describe('The backlog: runs that are due, and wait for a worker or a limit'),
       ...{ running: z.int(), retryWait: z.int(), dead: z.int() },
       oldestReadyMs: z.int().nullable().describe('How long the oldest run has waited for a worker or a budget'),
+      oldestHeldMs: z.int().optional().describe('How long the oldest due run has waited that a limit holds back'),
+      blocker: namedObject('Blocker', { runId: z.string(), forMs: z.int() })
+        .optional()
+        .describe("The run that is in the way of the oldest held runs, and how long they haven't moved"),
       demand: z.int().describe('How many slots the processor could use now; for autoscalers'),
       workers: z.int(),
       windowMs: z.int().describe('The time that the rate, the outcomes and the times cover: at most 6 minutes'),

@@ -424,4 +424,25 @@ export const workerStepRoutes: readonly Route[] = [
         worker.wake(body.leaseToken, body.busyMs, withoutUrlLogins(body.warning ?? '')),
       ),
   }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/awaited-runs',
+    id: 'setAwaitedRuns',
+    summary: 'Say which runs a processor awaits without a time limit, so that taskd can report a deadlock.',
+    body: namedObject('AwaitedRunsRequest', {
+      leaseToken,
+      runs: z
+        .array(z.string().max(32))
+        .max(10_000)
+        .describe('Their ids. Replaces the earlier list of the run or its batch'),
+      steps: z
+        .array(z.string().max(stepNameLengthMax))
+        .max(1_000)
+        .default([])
+        .describe('The steps whose functions wait, and so keep their budgets'),
+    }),
+    status: 204,
+    handle: ({ workers, token, path, body }) =>
+      workers.use(path['worker']!, token, async (worker) => worker.awaits(body.leaseToken, body.runs, body.steps)),
+  }),
 ];

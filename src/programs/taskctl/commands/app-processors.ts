@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { Percentiles, ProcessorStats } from '../../../client/jobs/app-processors.js';
+import { isBlocked } from '../../../model/processor-figures.js';
 import type { Column } from '../../../text/output.js';
 import { counted, duration } from '../../../text/quantities.js';
 import { ExitCode } from '../../exit-codes.js';
@@ -10,7 +11,7 @@ const appColumn: Column<ProcessorStats> = ['APP', ({ app }) => app];
 const columns: readonly Column<ProcessorStats>[] = [
   ['PROCESSOR', ({ name }) => name],
   ['READY', ({ ready }) => ready],
-  ['OLDEST', ({ oldestReadyMs }) => (oldestReadyMs === null ? '-' : duration(oldestReadyMs))],
+  ['OLDEST', shownAge],
   ['RUNNING', ({ running }) => running],
   ['RETRY', ({ retryWait }) => retryWait],
   ['DEAD', ({ dead }) => dead],
@@ -53,15 +54,22 @@ Examples:
     );
 }
 
+function shownAge({ oldestReadyMs, oldestHeldMs }: ProcessorStats): string {
+  const ms = Math.max(oldestReadyMs ?? -1, oldestHeldMs ?? -1);
+  return ms < 0 ? '-' : duration(ms);
+}
+
 function shownTimes(times: Percentiles | null): string {
   return times === null ? '-' : `${duration(times.p50Ms)}/${duration(times.p95Ms)}`;
 }
 
-function stateOf({ isFailing, isSlower, isUnserved, isPaused, earlierDuration }: ProcessorStats): string {
+function stateOf(stats: ProcessorStats): string {
+  const { isFailing, isSlower, isUnserved, isPaused, earlierDuration, blocker } = stats;
   const states = [
     isFailing && 'failing',
     isSlower && `slower than before (${duration(earlierDuration!.p50Ms)})`,
     isUnserved && 'no worker',
+    isBlocked(stats) && `blocked by run ${blocker!.runId} for ${duration(blocker!.forMs)}`,
     isPaused && 'paused',
   ];
   return states.filter(Boolean).join(', ') || 'ok';

@@ -221,6 +221,10 @@ class TaskLogReader implements LogSubscription {
     });
   }
 
+  isAtEnd(): boolean {
+    return !this.#isClosed && this.#partition.isServing && this.#offset >= this.#partition.highWatermark;
+  }
+
   hold(isHeld: boolean): void {
     this.#isHeld = isHeld;
     if (!isHeld) this.poke();

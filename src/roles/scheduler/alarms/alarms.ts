@@ -22,11 +22,10 @@ import { mayViewApp } from '../rights.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import { PerEpoch } from '../shard/per-epoch.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
-import type { WaitGraph } from '../steps/wait-graph.js';
 import { AlarmSender } from './alarm-sender.js';
 import { AlarmTable } from './alarm-table.js';
 import { AlarmWatch, isDeadlockAlarm, type ShardView } from './alarm-watch.js';
-import { DeadlockWatch } from './deadlock-watch.js';
+import { type DeadlockSearch, DeadlockWatch } from './deadlock-watch.js';
 import type { ListedAlarm } from './direct-alarm.js';
 import type { StallAlarm } from './stall-alarm.js';
 
@@ -74,7 +73,7 @@ export class Alarms {
     deps: SchedulerDeps,
     drivers: readonly ShardDriver[],
     apps: AppDirectory,
-    graph: WaitGraph,
+    search: DeadlockSearch,
     options: AlarmOptions,
   ) {
     this.#runtime = runtime;
@@ -83,7 +82,7 @@ export class Alarms {
     this.#apps = apps;
     this.#options = options;
     const startedMs = runtime.clock.wallMs();
-    this.#watches = new PerEpoch(({ shard }) => [new AlarmWatch(shard, startedMs), new DeadlockWatch(shard, graph)]);
+    this.#watches = new PerEpoch(({ shard }) => [new AlarmWatch(shard, startedMs), new DeadlockWatch(shard, search)]);
     this.#settings = options.outlet.settings;
     this.#rules = new AlarmRules(withDefaultRules(this.#settings));
     this.#table = this.#newTable();

@@ -1,6 +1,7 @@
 import { inEnglish } from '../../../base/reason-sentences.js';
 import type { AlarmRules } from '../../../model/alarm-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
+import type { Waiters } from '../core/holds/waiters.js';
 import type { Deadlock, WaitGraph } from '../steps/wait-graph.js';
 import type { AlarmTable } from './alarm-table.js';
 import { isDeadlockAlarm, type ShardView } from './alarm-watch.js';
@@ -12,9 +13,14 @@ const alarmsMax = 100;
 
 type Change = taskd.AlarmRecord.$Properties;
 
+export interface DeadlockSearch {
+  readonly graph: WaitGraph;
+  readonly waiters: Waiters;
+}
+
 /**
- * Begins and ends the `deadlock` alarms of one shard: one for each app that has a run in a cycle. Only a call can close
- * a cycle, or lead it out of an app, so the searches begin at the runs with open calls.
+ * Begins and ends the `deadlock` alarms of one shard: one for each app that has a run in a cycle. Only a call or a
+ * waiter (core/holds/waiters.ts) can close a cycle, or lead it out of an app, so the searches begin at these.
  *
  * An alarm begins or ends when two checks in a row agree. The shards are not read at the same instant, and a signal can
  * wake a stuck run for a moment.
@@ -22,13 +28,15 @@ type Change = taskd.AlarmRecord.$Properties;
 export class DeadlockWatch {
   readonly #shard: number;
   readonly #graph: WaitGraph;
+  readonly #search: DeadlockSearch;
   #callers: Iterator<number, undefined> | undefined;
   /** The alarms that the last check would have begun or ended: their runs, by their keys. */
   #unconfirmed = new Map<string, number>();
 
-  constructor(shard: number, graph: WaitGraph) {
+  constructor(shard: number, search: DeadlockSearch) {
     this.#shard = shard;
-    this.#graph = graph;
+    this.#graph = search.graph;
+    this.#search = search;
   }
 
   check(view: ShardView, table: AlarmTable, rules: AlarmRules, wallMs: number, monoMs: number): Change[] {
@@ -69,12 +77,17 @@ export class DeadlockWatch {
   *#starts({ facts }: ShardView, active: readonly taskd.Alarm[]): Generator<number> {
     for (const { run } of active) yield run!;
     yield* this.#unconfirmed.values();
-    this.#callers ??= facts.callers();
+    this.#callers ??= this.#round(facts);
     for (const limit = this.#graph.steps + stepsMax; this.#callers !== undefined && this.#graph.steps < limit; ) {
       const { done, value } = this.#callers.next();
       if (done) this.#callers = undefined;
       else yield value;
     }
+  }
+
+  *#round(facts: ShardView['facts']): Generator<number, undefined> {
+    yield* this.#search.waiters.runsIn(this.#shard);
+    yield* facts.callers();
   }
 
   /** An alarm is about its app's first run in the cycle. Its key has the named runs, so its text is never outdated. */

@@ -9,6 +9,7 @@ import type { RecordHeader } from '../../../storage/batch/record.js';
 import { type Shard, ShardRuntime } from '../../../storage/state-machine/shard-runtime.js';
 import { needsRepair, type TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { BatchCheck } from '../../../storage/state-machine/unknown-records.js';
+import { ReadBarrier, uncheckedLog } from '../queries/read-barrier.js';
 import { AppTable, appBind, appReservation, appsMax, type BoundApp, isAppName } from './app-table.js';
 import { SplitTable } from './split-table.js';
 
@@ -21,6 +22,7 @@ export class AppDirectory {
   /** Only its shard knows whether an app was removed. Such an app doesn't count when a new one is placed. */
   isRemoved: (app: BoundApp) => boolean = () => false;
   readonly splits: SplitTable;
+  readonly barrier: ReadBarrier;
   readonly #table: AppTable;
   readonly #runtime: ShardRuntime<BoundApp | undefined>;
   readonly #clock: Clock;
@@ -44,6 +46,7 @@ export class AppDirectory {
         if (app?.appId === record.offset) this.#createdMs.set(app.appId, batch.appendTimestampMs);
         return app;
       },
+      caughtUp: (_nextOffset, beganMs) => this.barrier.checked(beganMs),
       lost: (logStart, error) => {
         if (logStart === 0 && isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE)) this.onReplaced();
         if (needsRepair(error)) this.#damage = error;
@@ -53,6 +56,11 @@ export class AppDirectory {
       },
     };
     this.#runtime = new ShardRuntime(log, shard, undefined, check);
+    this.barrier = new ReadBarrier(clock, {
+      nextOffset: () => this.#runtime.nextOffset,
+      isAtEnd: () => this.#runtime.isAtEnd(),
+      check: () => this.#runtime.poke(true),
+    });
   }
 
   start(): void {
@@ -61,6 +69,7 @@ export class AppDirectory {
 
   stop(): void {
     this.#runtime.close();
+    this.barrier.close();
   }
 
   /** True once the topic has been read to its end. */
@@ -92,6 +101,11 @@ export class AppDirectory {
     return app !== undefined;
   }
 
+  /** True if another scheduler may have created this app in a record that is not read yet. An app's id is that offset. */
+  isUnread(appId: number): boolean {
+    return appId >= this.#runtime.nextOffset && !this.#runtime.isAtEnd();
+  }
+
   nameOf(appId: number): string {
     return this.#table.nameOf(appId) ?? '';
   }
@@ -118,6 +132,9 @@ export class AppDirectory {
       throw new TaskdError(ErrorCode.INVALID, limit);
     }
     if (!create) {
+      if (!(await new Promise<boolean>((resolve) => this.barrier.pass(resolve)))) throw uncheckedLog();
+      const created = this.#table.app(name);
+      if (created !== undefined) return created;
       const remedy = 'to create it, put a job, submit a run or start a worker';
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no app "${name}": ${remedy}`);
     }

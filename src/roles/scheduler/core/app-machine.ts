@@ -9,15 +9,19 @@ import { Pauses, pausedProcessorsMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';
 import type { RunMachine } from './runs/run-machine.js';
 import { newestFirst } from './runs/saved-runs.js';
-import type { ShardState } from './shard-state.js';
+import type { Tables } from './shard-state.js';
+
+type State = Tables<
+  'runs' | 'queues' | 'jobs' | 'payments' | 'throttles' | 'relations' | 'rules' | 'observer' | 'accept' | 'refuse'
+>;
 
 /** Applies the records that concern a whole app: AppLimits, AppPause, PauseCopy, CalendarPut and AppDelete. */
 export class AppMachine {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #runs: RunMachine;
   readonly #jobs: JobMachine;
 
-  constructor(state: ShardState, runs: RunMachine, jobs: JobMachine) {
+  constructor(state: State, runs: RunMachine, jobs: JobMachine) {
     this.#state = state;
     this.#runs = runs;
     this.#jobs = jobs;
@@ -32,7 +36,7 @@ export class AppMachine {
     if (app.limits === undefined) app.limitedAt = 0;
     else if (recalls) {
       app.limitedAt = offset;
-      this.#state.observer.controlled({ appId: app.id, limits: true });
+      this.#state.observer?.recalls.recall({ appId: app.id, limits: true });
     }
     app.isDeleted = false;
     return true;
@@ -66,7 +70,7 @@ export class AppMachine {
     }
     pauses.version = offset;
     app.pauses = pauses;
-    if (pause) this.#state.observer.controlled({ appId });
+    if (pause) this.#state.observer?.recalls.recall({ appId });
     return true;
   }
 
@@ -74,7 +78,7 @@ export class AppMachine {
     const app = this.#state.queues.app(appId);
     if (state == null || state.homeEnd! < (app.pauses?.homeEnd ?? 0)) return false;
     app.pauses = Pauses.restored(state as taskd.PauseState);
-    this.#state.observer.controlled({ appId });
+    this.#state.observer?.recalls.recall({ appId });
     return true;
   }
 

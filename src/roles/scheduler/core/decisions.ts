@@ -2,16 +2,20 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
 import type { Session } from './dispatch/session.js';
-import { Mark } from './runs/run-table.js';
-import type { ShardState } from './shard-state.js';
+import type { Job } from './jobs/job-table.js';
+import { RowSet } from './runs/columns.js';
+import { Place } from './runs/run-table.js';
+import type { Tables } from './shard-state.js';
 
-/** Maximum number of records per call of `Decider.decide`. The next call returns the rest. */
+/** Maximum number of records per call of `Ownership.decide`. The next call returns the rest. */
 const decisionsMax = 4_096;
 /**
  * The limit that applies instead of `decisionsMax` when jobs fire. Many jobs can be due at once. The higher limit gets
  * their records to disk before the process becomes busy with the runs of other shards.
  */
 const firesMax = 4 * decisionsMax;
+
+type State = Tables<'runs' | 'queues' | 'ownership'>;
 
 /**
  * Collects the owner's decisions into a batch of records, and tracks those about runs until they are read back from the
@@ -21,7 +25,10 @@ const firesMax = 4 * decisionsMax;
  * order, and no other process writes records with this owner's epoch.
  */
 export class Decisions {
-  readonly #state: ShardState;
+  readonly #state: State;
+  readonly #pending = new RowSet();
+  readonly #ending = new RowSet();
+  readonly #pendingJobs = new WeakSet<Job>();
   #records: NewRecord[] = [];
   #hasMore = false;
   #skips = 0;
@@ -30,7 +37,7 @@ export class Decisions {
   #queues: (ReadyQueue | undefined)[] = [];
   #first = 0;
 
-  constructor(state: ShardState) {
+  constructor(state: State) {
     this.#state = state;
   }
 
@@ -81,7 +88,7 @@ export class Decisions {
   /** Adds a decision about a run. For a RunLeased, also pass the session that gets the lease and the run's queue. */
   addOnRun(row: number, type: number, value: Uint8Array, session?: Session, queue?: ReadyQueue): void {
     const { runs } = this.#state;
-    runs.setMark(row, Mark.PENDING);
+    this.#pending.add(row);
     this.#runs.push(runs.id.get(row));
     this.#sessions.push(session);
     this.#queues.push(queue);
@@ -93,6 +100,49 @@ export class Decisions {
     const { runs, ownership } = this.#state;
     const message = { epoch: ownership.epoch, run: runs.id.get(row), token: runs.lease.get(row) };
     this.addOnRun(row, type, taskd.LeaseLost.encode(message).finish());
+    if (type === taskd.RecordType.LEASE_LOST || type === taskd.RecordType.LEASE_RETURNED) this.#ending.add(row);
+  }
+
+  addOnJob(job: Job, type: number, value: Uint8Array): void {
+    this.#pendingJobs.add(job);
+    this.add(type, value);
+  }
+
+  /** True if a decision on the run has not been read back yet. */
+  isPending(row: number): boolean {
+    return this.#pending.has(row);
+  }
+
+  /** True if that decision will end the run's lease. */
+  isEnding(row: number): boolean {
+    return this.#ending.has(row);
+  }
+
+  isJobPending(job: Job): boolean {
+    return this.#pendingJobs.has(job);
+  }
+
+  /** True if a decision or a proposal may be about to change the job. */
+  isUnsettled(job: Job): boolean {
+    return job.proposals.length > 0 || this.isJobPending(job);
+  }
+
+  jobSettled(job: Job): void {
+    this.#pendingJobs.delete(job);
+  }
+
+  /** The run's decision is no longer pending. If that has left it outside its ready queue, it returns there. */
+  settled(run: number): void {
+    const { runs, queues } = this.#state;
+    const row = runs.find(run);
+    if (row === 0) return;
+    this.evicted(row);
+    if (runs.hasPlace(row, Place.TAKEN)) queues.of(row).putBack(runs, row);
+  }
+
+  /** The next run in this row must not seem pending. */
+  evicted(row: number): void {
+    if (this.#pending.delete(row)) this.#ending.delete(row);
   }
 
   /** True if the oldest pending decision is about `run`. */
@@ -126,14 +176,5 @@ export class Decisions {
 
   each(visit: (run: number) => void): void {
     for (let i = this.#first; i < this.#runs.length; i++) visit(this.#runs[i]!);
-  }
-
-  clear(each: (run: number) => void): void {
-    this.each(each);
-    this.#hasMore = false;
-    this.#runs = [];
-    this.#sessions = [];
-    this.#queues = [];
-    this.#first = 0;
   }
 }

@@ -1,15 +1,11 @@
-import { taskd } from '../../../net/wire/generated/messages.js';
-import type { StoredRecord } from '../../../storage/batch/record.js';
+import type { taskd } from '../../../net/wire/generated/messages.js';
 import { externalIdOf } from './dispatch/external-ids.js';
 import type { LeaseNote } from './dispatch/lease-notes.js';
 import { isSuspect } from './dispatch/ready-queue.js';
 import type { Session } from './dispatch/session.js';
 import { noBytes } from './hot-records.js';
-import type { Replayer } from './replayer.js';
 import { Flag, Trait } from './runs/run-table.js';
-import type { ShardState } from './shard-state.js';
-
-const { RecordType, RunState, Outcome } = taskd;
+import type { Tables } from './shard-state.js';
 
 /**
  * Side effects that the core requests. The driver performs them in the order in which they were requested. If an effect
@@ -172,7 +168,24 @@ export class EffectQueue {
 const noSteps: taskd.JournalHead.$Properties = { originMs: 0 };
 
 /** Returns the effect that sends a leased run to the session. */
-export function dispatchOf(state: ShardState, row: number, session: Session): DispatchEffect {
+export function dispatchOf(
+  state: Tables<
+    | 'runs'
+    | 'queues'
+    | 'jobs'
+    | 'specs'
+    | 'journals'
+    | 'traces'
+    | 'budgets'
+    | 'relations'
+    | 'ownership'
+    | 'argumentsOf'
+    | 'hasSteps'
+  >,
+  row: number,
+  session: Session,
+  startByMs: number | null,
+): DispatchEffect {
   const { runs, queues, specs, jobs, ownership } = state;
   const { attemptsMax, timeoutMs } = specs.at(runs.spec.get(row));
   const links = state.relations.links(runs, row);
@@ -193,10 +206,10 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
     createdMs: runs.created.get(row),
     journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES)) ?? (state.hasSteps ? null : noSteps),
     timeoutMs,
-    number: session.dispatched(runs, row),
+    number: session.nextNumber,
     guarded: runs.hasFlag(row, Flag.UNBEGUN),
     alone: session.batchOf(queues.of(row)) === undefined ? null : needsOwnBatch(state, row),
-    startByMs: state.deadlines.startByMs(row),
+    startByMs,
     traceparent: state.traces.of(runs.id.get(row)),
     links,
     budgets: state.budgets.throttleNames(row) ?? null,
@@ -206,58 +219,19 @@ export function dispatchOf(state: ShardState, row: number, session: Session): Di
 }
 
 /** True if the run may be the one that fails its batches or kills their workers, and others must not end with it. */
-function needsOwnBatch({ runs, specs }: ShardState, row: number): boolean {
+function needsOwnBatch({ runs, specs }: Tables<'runs' | 'specs'>, row: number): boolean {
   const failed = runs.attempts.get(row);
   return isSuspect(runs, row) || (failed > 0 && failed + 1 >= specs.at(runs.spec.get(row)).attemptsMax);
 }
 
 /** Returns the effect that lets a session adopt an attempt. It needs no log read, so no later dispatch overtakes it. */
 export function adoptionOf(
-  state: ShardState,
+  state: Tables<'journals' | 'ageMs'>,
   { row, note, begunMs, logPosition }: Omit<LeaseNote, 'adopter'>,
-  session: Session,
+  dispatch: DispatchEffect,
 ): Effect {
-  const dispatch = dispatchOf(state, row, session);
   const links = dispatch.links && { ...dispatch.links, inputs: [] };
   const storedSteps = state.journals.of(row)?.stored?.length;
   const adopted = { note, ranMs: state.ageMs(begunMs), logPosition, ...(storedSteps && { storedSteps }) };
   return { ...dispatch, arguments: noBytes, links, startByMs: null, adopted };
-}
-
-/**
- * Call this after applying a record. Emits an effect if the record marked a lease as lost, turned a run into a dead
- * letter, or skipped a fire.
- */
-export function noteTrouble(
-  { type, value }: StoredRecord,
-  state: ShardState,
-  replayer: Replayer,
-  effects: EffectQueue,
-): void {
-  const isDecision =
-    type === RecordType.LEASE_LOST || type === RecordType.PART_ORPHANED || type === RecordType.RUN_EXPIRED;
-  if (type !== RecordType.RUN_REPORT && !isDecision && type !== RecordType.FIRE_SKIPPED) return;
-  const { report } = replayer.runs;
-  if (type === RecordType.RUN_REPORT && report.outcome === Outcome.OUTCOME_SUCCEEDED) return;
-  const { decidedRun, decidedJob } = replayer.target;
-  if (type === RecordType.FIRE_SKIPPED) {
-    const { fireMs, nextFireMs, reason } = taskd.FireSkipped.decode(value!);
-    // After a clock change, the owner also writes a FireSkipped to move a job's next fire to an earlier time. Such a
-    // record doesn't skip a fire, so don't report it.
-    if (decidedJob === undefined || (nextFireMs ?? fireMs) < fireMs) return;
-    effects.add({ kind: 'skipped', appId: decidedJob.appId, job: decidedJob.name, reason });
-    return;
-  }
-  const { runs, jobs, queues, workers } = state;
-  const isLost = type === RecordType.LEASE_LOST;
-  const run = isDecision ? decidedRun : report.run;
-  const row = runs.find(run);
-  if (row === 0) return;
-  const isDead = runs.state.get(row) === RunState.DEAD || runs.state.get(row) === RunState.TIMED_OUT;
-  if (!isLost && !isDead) return;
-  const job = jobs.nameAt(runs.job.get(row));
-  const worker = runs.worker.get(row) === 0 ? '' : workers.at(runs.worker.get(row)).workerId;
-  const about = { run, appId: queues.of(row).app.id, job, worker };
-  if (isLost) effects.add({ kind: 'notice', notice: 'lost', ...about });
-  if (isDead) effects.add({ kind: 'notice', notice: 'dead', ...about });
 }

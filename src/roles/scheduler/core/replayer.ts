@@ -35,7 +35,6 @@ import { hurry } from './runs/hurry.js';
 import { firstOverlapIn } from './runs/rivals.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
-import { rowsById } from './runs/saved-runs.js';
 import type { ShardState } from './shard-state.js';
 import { CallMachine } from './steps/call-machine.js';
 import { applySignal } from './steps/signals.js';
@@ -618,7 +617,7 @@ export class Replayer {
       const getsTogether = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
       this.#state.rules = message.rules;
       if (getsTogether) this.#state.ancestorsFrom = offset;
-      if (getsTogether) yield* this.#state.recencies.rulesChanged(yield* rowsById(this.#state.runs));
+      if (getsTogether) yield* this.#state.recencies.rulesChanged(yield* this.#state.runs.rowsById());
       if (wasFirst) this.runs.rulesChanged();
     }
     ownership.epoch = offset;

@@ -5,7 +5,7 @@ import type { Section } from './checkpoints/section.js';
 import { Pauses } from './dispatch/pauses.js';
 import type { App } from './dispatch/ready-queue.js';
 import { OutboxKeys } from './runs/outbox-keys.js';
-import type { ShardState } from './shard-state.js';
+import type { Tables } from './shard-state.js';
 
 /** The counters. In `App`, their names end with "Total". */
 const totals = [
@@ -19,7 +19,7 @@ const totals = [
   'ended',
 ] as const;
 
-export function appSection({ queues, logClock }: ShardState): Section<taskd.SavedApp.$Properties> {
+export function appSection({ queues, logClock }: Tables<'queues' | 'logClock'>): Section<taskd.SavedApp.$Properties> {
   return {
     *saved() {
       for (const app of queues.apps.values()) yield savedApp(app, logClock.nowMs);
@@ -29,7 +29,9 @@ export function appSection({ queues, logClock }: ShardState): Section<taskd.Save
   };
 }
 
-export function idempotencyKeySection(state: ShardState): Section<taskd.SavedIdempotencyKeys.$Properties> {
+export function idempotencyKeySection(
+  state: Tables<'queues' | 'idempotencyKeysOf'>,
+): Section<taskd.SavedIdempotencyKeys.$Properties> {
   const { queues } = state;
   return {
     *saved() {

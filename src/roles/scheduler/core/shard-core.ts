@@ -11,7 +11,6 @@ import { isAudited } from './audit/audit-recorder.js';
 import type { AuditTrail } from './audit/audit-trail.js';
 import { type ForeignLeases, type LeaseFacts, leaseFacts } from './budgets/payment-desk.js';
 import { Checkpoints } from './checkpoints/checkpoints.js';
-import { Decider } from './decider.js';
 import { isFailedTry } from './dispatch/avoidance.js';
 import type { BlockedWorker } from './dispatch/blocked-workers.js';
 import type { Allowance } from './dispatch/control.js';
@@ -23,9 +22,8 @@ import type { Erasures } from './erasure/erasures.js';
 import { HotWriter, newSubmitFields, noBytes, readSubmit, tryDecode } from './hot-records.js';
 import type { JobDirectory } from './jobs/dependencies.js';
 import { Dependencies } from './jobs/dependencies.js';
-import { JobDecider } from './jobs/job-decider.js';
 import { JobPlanner, type Planner } from './jobs/job-planner.js';
-import { Owner } from './owner.js';
+import { type OwnerServices, Ownership } from './ownership.js';
 import { AlarmFacts } from './queries/alarm-facts.js';
 import { AppEnds } from './queries/app-ends.js';
 import { FailureGroups } from './queries/failure-groups.js';
@@ -37,9 +35,8 @@ import { deadLettersMax } from './runs/dead-letters.js';
 import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
 import { overlapOf } from './runs/rivals.js';
 import type { RunOutputs } from './runs/run-outputs.js';
-import { Mark } from './runs/run-table.js';
 import { type CheckedThrottles, checkThrottles, throttledBudget } from './runs/throttle-requests.js';
-import type { Throttles } from './runs/throttles.js';
+import type { Hurried, Throttles } from './runs/throttles.js';
 import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
 import type { Shortage } from './shortage.js';
@@ -73,7 +70,7 @@ export interface ShardCoreOptions {
   readonly argumentsBytesMax?: number | undefined;
   /** Looks up the upstream jobs named in a job's `after`. If omitted, a job with `after` is never accepted. */
   readonly directory?: JobDirectory;
-  /** Creates load-balancing strategies. If omitted, runs that use `round-robin`, `random` or a plugin never start. */
+  /** Creates the strategies of plugins. If omitted, runs that use one never start. */
   readonly pickers?: PickerSource;
   /** If omitted, only the limits stored in this shard's own log apply. */
   readonly allowance?: Allowance;
@@ -101,10 +98,9 @@ export interface ShardCoreOptions {
 export class ShardCore {
   readonly #effects: EffectQueue = new EffectQueue();
   readonly #state: ShardState;
-  readonly #owner: Owner;
+  #owner: Ownership;
+  readonly #services: OwnerServices;
   readonly #replayer: Replayer;
-  readonly #decider: Decider;
-  readonly #jobs: JobDecider;
   /** Read-only queries. The answers are correct as of `nextOffset`. */
   readonly views: Views;
   readonly search: RunSearch;
@@ -143,33 +139,46 @@ export class ShardCore {
     const { endedRunsMax = endedRunsMaxDefault, argumentsBytesMax = argumentsBytesDefault } = options;
     const deadMax = options.deadLettersMax ?? deadLettersMax;
     this.#state = new ShardState(wallMs, endedRunsMax, deadMax, argumentsBytesMax);
-    const { allowance = () => Number.POSITIVE_INFINITY, foreignLeases = () => 'ended' } = options;
-    this.#owner = new Owner(this.#state, this.#effects, options.pickers ?? (() => undefined), allowance, foreignLeases);
-    this.#state.observer = this.#owner;
+    const {
+      allowance = () => Number.POSITIVE_INFINITY,
+      foreignLeases = () => 'ended',
+      pickers = () => undefined,
+    } = options;
+    const effects = this.#effects;
+    this.#state.runs.watches.onEvent = (event) => effects.add(event);
     this.#homeBudget = options.homeBudget;
     this.#replayer = new Replayer(this.#state);
     const planner = new JobPlanner(options.planner, this.#state);
     const dependencies = new Dependencies(options.directory ?? { nameOf: () => '', find: () => undefined });
-    const jobs = new JobDecider(this.#state, this.#owner, planner, dependencies);
     const { waiting } = this.#replayer.runs;
-    this.#jobs = jobs;
-    this.#decider = new Decider(this.#state, this.#owner, waiting, jobs, allowance);
+    this.#services = {
+      effects,
+      waiting,
+      pickers,
+      allowance,
+      foreignLeases,
+      planner,
+      dependencies,
+      lowDisk: { seenMs: 0 },
+    };
+    this.#owner = new Ownership(this.#state, this.#services, 0);
+    const owner = (): Ownership => this.#owner;
     this.calls = this.#state.calls;
     this.windDowns = this.#state.windDowns;
     this.outputs = this.#state.outputs;
     this.erasures = this.#state.erasures;
     this.throttles = this.#state.throttles;
     this.memory = new ShardMemory(this.#state);
-    this.skips = new TimeSkips(this.#state, this.#owner);
+    this.skips = new TimeSkips(this.#state, owner);
     this.failures = new FailureGroups(this.#state);
     this.appEnds = new AppEnds(this.#state);
     this.audit = this.#state.audit;
     this.unwritten = this.#state.ended;
     this.checkpoints = new Checkpoints(this.#state, waiting);
-    this.views = new Views(this.#state, this.#owner, planner, dependencies, options.deadlockOf);
-    this.slots = new SlotFacts(this.#state, this.#owner);
+    this.views = new Views(this.#state, owner, planner, dependencies, options.deadlockOf);
+    this.slots = new SlotFacts(this.#state, owner);
     this.search = new RunSearch(this.#state, this.views);
-    this.facts = new AlarmFacts(this.#state, this.#owner, dependencies);
+    this.facts = new AlarmFacts(this.#state, owner, dependencies);
   }
 
   // The log.
@@ -249,7 +258,7 @@ export class ShardCore {
       const tookEffect = this.#replayer.mayTakeLong(record)
         ? yield* this.#replayer.applying(record, batch)
         : this.#replayer.apply(record, batch);
-      if (record.type === RecordType.ACQUIRE) yield* this.#afterAcquire(record, tookEffect, batch.appendTimestampMs);
+      if (record.type === RecordType.ACQUIRE) yield* this.#afterAcquire(record, tookEffect);
       else this.#afterRecord(record, tookEffect, batch);
     }
     this.#state.nextOffset = batch.baseOffset + batch.records.length;
@@ -285,17 +294,15 @@ export class ShardCore {
     this.#beginBatch(batch, monoMs);
     for (const record of batch.records) {
       const tookEffect = this.#replayer.apply(record, batch);
-      if (record.type === RecordType.ACQUIRE) atOnce(this.#afterAcquire(record, tookEffect, batch.appendTimestampMs));
+      if (record.type === RecordType.ACQUIRE) atOnce(this.#afterAcquire(record, tookEffect));
       else this.#afterRecord(record, tookEffect, batch);
     }
     this.#state.nextOffset = batch.baseOffset + batch.records.length;
   }
 
   #beginBatch(batch: CommittedBatch, monoMs: number): void {
-    const { logClock, waits, waitTimers } = this.#state;
-    logClock.batchRead(batch.appendTimestampMs, monoMs);
-    waits.observeTime(logClock.elapsedMs);
-    waitTimers.observeTime(logClock.elapsedMs);
+    this.#state.logClock.batchRead(batch.appendTimestampMs, monoMs);
+    this.#state.budgets.batchRead(batch.appendTimestampMs, batch.batchClass === BatchClass.OWNER);
     this.#state.accounts.dropUnused(monoMs);
     this.#state.space.count(batch);
   }
@@ -350,12 +357,12 @@ export class ShardCore {
     state.uncommittedFrom =
       nextOffset >= state.nextOffset ? Number.POSITIVE_INFINITY : Math.max(nextOffset, state.uncommittedFrom);
     state.nextOffset = Math.max(state.nextOffset, nextOffset);
-    if (this.#owner.isActive) this.#owner.logChecked(this.#time(beganMs), this.#time(nowMonoMs));
+    if (this.#owner.isActive) this.#owner.leases.logChecked(this.#time(beganMs), this.#time(nowMonoMs));
   }
 
   /** Like `caughtUp`, if the check has found records that aren't replayed yet, but no Acquire. Answers only pings. */
   ownershipChecked(beganMs: number, nowMonoMs: number): void {
-    if (this.#owner.isActive) this.#owner.answerPings(this.#time(beganMs), this.#time(nowMonoMs));
+    if (this.#owner.isActive) this.#owner.leases.answerPings(this.#time(beganMs), this.#time(nowMonoMs));
   }
 
   // Workers. Calls with an unknown session id are ignored, because that session has ended.
@@ -398,15 +405,15 @@ export class ShardCore {
   /** Call this when a worker's event loop is blocked: see stall.ts. Returns the blocking run, if it is known. */
   stalled(sessionId: number, report: StallReport): number | undefined {
     const session = this.#owner.sessions.find(sessionId);
-    return session === undefined ? undefined : this.#owner.stalled(session, report);
+    return session === undefined ? undefined : this.#owner.leaseEnds.stalled(session, report);
   }
 
   /** Marks runs as started. Each run is given by its dispatch's number. Returns true if `decide` must be called. */
   started(sessionId: number, numbers: readonly number[]): boolean {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return false;
-    this.#owner.started(session, numbers);
-    return session.stall !== undefined || this.#state.runs.touched.length > 0 || this.#state.budgets.hasUnstarted;
+    this.#owner.leases.started(session, numbers);
+    return session.stall !== undefined || this.#state.runs.watches.hasChanges || this.#owner.grants.hasUnstarted;
   }
 
   /** The worker asks permission to start single-attempt runs (see starts.ts). The effect `begun` gives it. */
@@ -415,17 +422,17 @@ export class ShardCore {
     if (session === undefined || !this.#owner.isActive) return;
     runs.forEach((run, i) => {
       const token = tokens[i];
-      if (token !== undefined) this.#owner.begin(session, run, token, notes?.[i]);
+      if (token !== undefined) this.#owner.leases.begin(session, run, token, notes?.[i]);
     });
   }
 
-  /** Queues a claim. The effect `claimed` follows: owner.ts says when. */
+  /** Queues a claim. The effect `claimed` follows: dispatch/leases.ts says when. */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
-    if (session !== undefined) this.#owner.claim(session, claim, this.#time(arrivedMonoMs));
+    if (session !== undefined) this.#owner.leases.claim(session, claim, this.#time(arrivedMonoMs));
   }
 
-  /** Queues a ping. The effect `pong` follows: owner.ts says when. The flags are those of `SessionPingRequest`. */
+  /** Queues a ping. The effect `pong` follows: dispatch/leases.ts says when. The flags are those of `SessionPingRequest`. */
   ping(
     sessionId: number,
     sentMs: number,
@@ -436,7 +443,7 @@ export class ShardCore {
   ): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return;
-    this.#owner.ping(session, sentMs, this.#time(arrivedMonoMs));
+    this.#owner.leases.ping(session, sentMs, this.#time(arrivedMonoMs));
     session.isDeadlocked = isDeadlocked;
     session.isSerial = isSerial;
     this.#owner.sessions.setFull(session, isFull);
@@ -461,7 +468,7 @@ export class ShardCore {
     if (session === undefined) return records;
     for (const given of reports) {
       const report = given.throttle ? this.#checkedThrottle(session.info.appId, given) : given;
-      if (this.#owner.takeReport(session, report)) {
+      if (this.#owner.leases.takeReport(session, report)) {
         records.push({ type: RecordType.RUN_REPORT, value: this.#writer.workerReport(report) });
       }
     }
@@ -483,7 +490,18 @@ export class ShardCore {
   /** Like `checkSteps`, for the throttles of attempts that go on. */
   checkThrottles(appId: number, throttles: readonly taskd.RunThrottle[], monoMs: number): CheckedThrottles {
     const app = { id: appId, lookUp: (name: string) => this.#perOf(appId, name) };
-    return checkThrottles(this.#state, app, throttles, this.#state.logClock.elapsedAt(this.#time(monoMs)));
+    return checkThrottles(
+      this.#state,
+      this.#owner.throttleTimers,
+      app,
+      throttles,
+      this.#state.logClock.elapsedAt(this.#time(monoMs)),
+    );
+  }
+
+  /** See `ThrottleTimers.expire`. */
+  expireThrottle(hurried: Hurried): void {
+    if (this.isActive) this.#owner.throttleTimers.expire(hurried);
   }
 
   /** Takes back runs that the worker hasn't started. The next `decide` ends their leases, and counts no attempt. */
@@ -492,7 +510,7 @@ export class ShardCore {
     if (session === undefined || !this.#owner.isActive) return;
     runs.forEach((run, i) => {
       const token = tokens[i];
-      if (token !== undefined) this.#owner.returned(session, run, token);
+      if (token !== undefined) this.#owner.leases.returned(session, run, token);
     });
   }
 
@@ -510,7 +528,7 @@ export class ShardCore {
   /** Stops granting leases to the session. Its current runs continue. */
   draining(sessionId: number): void {
     const session = this.#owner.sessions.find(sessionId);
-    if (session !== undefined) this.#owner.draining(session);
+    if (session !== undefined) session.isDraining = true;
   }
 
   /** See `SessionPingRequest.has_held`. */
@@ -537,21 +555,21 @@ export class ShardCore {
     return checked;
   }
 
-  /** Returns how many of the lease's steps there is memory for. See dispatch/held-runs.ts. */
+  /** Returns how many of the lease's steps there is memory for. See dispatch/low-memory.ts. */
   admitSteps(appId: number, lease: taskd.LeaseSteps, level: MemoryLevel): number {
     const row = leasedRow(this.#state, appId, lease);
-    return row === 0 ? lease.steps.length : this.#owner.heldRuns.admitSteps(row, lease, level);
+    return row === 0 ? lease.steps.length : this.#owner.lowMemory.admitSteps(row, lease, level);
   }
 
-  /** See `HeldRuns.holdForApp`. */
+  /** See `LowMemory.holdForApp`. */
   holdForApp(appId: number, lease: taskd.LeaseSteps): void {
     const row = leasedRow(this.#state, appId, lease);
-    if (row !== 0) this.#owner.heldRuns.holdForApp(row);
+    if (row !== 0) this.#owner.lowMemory.holdForApp(row);
   }
 
   /** Call this before `decide`. */
   releaseForApps(canCreate: boolean): void {
-    this.#owner.heldRuns.releaseForApps(canCreate);
+    this.#owner.lowMemory.releaseForApps(canCreate);
   }
 
   /** The labels that the children of a run inherit. Empty if the run is unknown. */
@@ -566,9 +584,9 @@ export class ShardCore {
     const stored = storedSteps(this.#state, appId, lease, refusal);
     const row = leasedRow(this.#state, appId, lease);
     if (row === 0) return stored;
-    const { avoidance, heldRuns, monoMs } = this.#owner;
+    const { avoidance, lowMemory, monoMs } = this.#owner;
     if (lease.steps.some(isFailedTry) && avoidance.shouldMove(row, monoMs)) stored.shouldMove = true;
-    if (heldRuns.holds(row)) stored.isPaused = true;
+    if (lowMemory.holds(row)) stored.isPaused = true;
     return stored;
   }
 
@@ -585,10 +603,9 @@ export class ShardCore {
    * this process doesn't own the shard. During a `shortage`, call this again whenever it may have changed.
    */
   decide(wallMs: number, monoMs: number, shortage?: Shortage): NewRecord[] {
-    this.#owner.observeTime(this.#time(monoMs));
     this.evictDropped();
     this.#state.accounts.dropUnused(this.#time(monoMs));
-    return this.#decider.decide(wallMs, this.#time(monoMs), shortage);
+    return this.#owner.decide(wallMs, this.#time(monoMs), shortage);
   }
 
   /**
@@ -597,8 +614,8 @@ export class ShardCore {
    */
   nextWakeMs(wallMs: number, monoMs: number): number | undefined {
     const { ended, accounts } = this.#state;
-    if (ended.hasDropped || accounts.hasMoreToCheck || this.#owner.heldRuns.isCounting) return 0;
-    return this.#decider.nextWakeMs(wallMs, this.#time(monoMs));
+    if (ended.hasDropped || accounts.hasMoreToCheck) return 0;
+    return this.#owner.nextWakeMs(wallMs, this.#time(monoMs));
   }
 
   /** See `RunMachine.evictDropped`. `decide` does this too. */
@@ -613,7 +630,7 @@ export class ShardCore {
 
   /** Call this regularly while the disk is low, also if it is too full for decisions. See held-fires.ts. */
   sawLowDisk(wallMs: number): void {
-    this.#jobs.held.sawLowDisk(wallMs);
+    this.#services.lowDisk.seenMs = Math.ceil(wallMs);
   }
 
   /** Returns a lease's state, for a check before a delayed dispatch. 'cancelling': its attempt must be stopped. */
@@ -644,8 +661,7 @@ export class ShardCore {
   // Effects.
 
   drain(perform: (effect: Effect) => void): void {
-    const { touched } = this.#state.runs;
-    while (touched.length > 0) this.#effects.add({ kind: 'changed', run: touched.pop()! });
+    this.#state.runs.watches.emitChanges();
     this.#effects.drain(perform);
   }
 
@@ -653,7 +669,7 @@ export class ShardCore {
   watchRun(run: number): void {
     const { runs } = this.#state;
     const row = runs.find(run);
-    if (row !== 0 && runs.isLive(row)) runs.setMark(row, Mark.WATCHED);
+    if (row !== 0 && runs.isLive(row)) runs.watches.watchEnd(row);
     else this.#effects.add({ kind: 'ended', run });
   }
 
@@ -664,7 +680,7 @@ export class ShardCore {
   watchJournal(run: number): void {
     const { runs } = this.#state;
     const row = runs.find(run);
-    if (row !== 0 && runs.isLive(row)) runs.setMark(row, Mark.JOURNAL_WATCHED);
+    if (row !== 0 && runs.isLive(row)) runs.watches.watchJournal(row);
     else this.#effects.add({ kind: 'stepped', run });
   }
 
@@ -673,8 +689,9 @@ export class ShardCore {
    * proposal has already been decided or doesn't exist. Call this only after `offset` has been replayed.
    */
   watchProposal(offset: number): void {
-    if (this.#state.jobs.isProposed(offset)) this.#owner.watchProposal(offset);
-    else this.#effects.add({ kind: 'decided', offset });
+    const decided = (): void => this.#effects.add({ kind: 'decided', offset });
+    if (this.#state.jobs.isProposed(offset)) this.#state.verdicts.watch(offset, decided);
+    else decided();
   }
 
   #afterRecord(record: StoredRecord, tookEffect: boolean, batch: CommittedBatch): void {
@@ -689,11 +706,11 @@ export class ShardCore {
     }
   }
 
-  *#afterAcquire(record: StoredRecord, tookEffect: boolean, appendMs: number): Sliced {
+  *#afterAcquire(record: StoredRecord, tookEffect: boolean): Sliced {
     const nonce = tryDecode(taskd.Acquire, record.value ?? noBytes)?.nonce ?? noBytes;
     if (this.#nonce !== undefined && sameBytes(nonce, this.#nonce)) {
       const own = this.#nonce;
-      for (const _ of tookEffect ? this.#activate(appendMs) : []) {
+      for (const _ of tookEffect ? this.#activate() : []) {
         yield;
         // `abandon` or `acquire` has dropped what was prepared.
         if (this.#nonce !== own) return;
@@ -710,9 +727,9 @@ export class ShardCore {
     }
   }
 
-  *#activate(appendMs: number): Sliced {
+  *#activate(): Sliced {
     yield* this.audit.repeatUnlogged(this.#otherOwnerMs - ownerLagMsMax);
-    yield* this.#owner.activate(appendMs);
+    yield* this.#owner.activate();
   }
 
   #depose(): void {
@@ -722,8 +739,8 @@ export class ShardCore {
   }
 
   #drop(): void {
-    this.#decider.drop();
-    this.#owner.drop();
+    this.#owner.end();
+    this.#owner = new Ownership(this.#state, this.#services, this.#owner.monoMs);
   }
 }
 

@@ -1,7 +1,7 @@
 import type { TypedRecord } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes, tryDecode } from './hot-records.js';
-import type { ShardState } from './shard-state.js';
+import type { Tables } from './shard-state.js';
 import { oldestWaitFor } from './steps/signals.js';
 
 const { RecordType, RunState } = taskd;
@@ -26,11 +26,13 @@ const weighedRunsMax = 250_000;
 /** Its multiples spread evenly, and follow no period that keys might have. */
 const goldenRatio = (Math.sqrt(5) - 1) / 2;
 
+type State = Tables<'runs' | 'queues' | 'jobs' | 'ended' | 'journals' | 'accounts' | 'relations'>;
+
 /** What a shard keeps in memory, and what it can give up. */
 export class ShardMemory {
-  readonly #state: ShardState;
+  readonly #state: State;
 
-  constructor(state: ShardState) {
+  constructor(state: State) {
     this.#state = state;
   }
 

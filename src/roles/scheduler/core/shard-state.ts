@@ -12,21 +12,19 @@ import {
   replayRulesTiming,
 } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { AuditTrail } from './audit/audit-trail.js';
 import { Accounts } from './budgets/accounts.js';
 import { BudgetLedger } from './budgets/budget-ledger.js';
 import { Payments } from './budgets/payments.js';
 import { LogSpace } from './checkpoints/log-space.js';
 import type { Loading } from './checkpoints/section.js';
-import type { Control } from './dispatch/control.js';
 import { DetachedLeases } from './dispatch/detached-leases.js';
 import { LeaseNotes } from './dispatch/lease-notes.js';
 import { type App, ReadyQueues } from './dispatch/ready-queue.js';
-import type { Throttle } from './dispatch/throttle.js';
 import { Erasures } from './erasure/erasures.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './jobs/job-table.js';
+import type { Observer } from './observer.js';
 import type { Verdict } from './queries/snapshots.js';
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
@@ -37,7 +35,6 @@ import { Gates } from './runs/gates.js';
 import { Duplicates, IdempotencyKeys, IdempotencyStore, idempotencyKeysMax } from './runs/idempotency-keys.js';
 import { RunRelations } from './runs/part-group.js';
 import { PastAttempts } from './runs/past-attempts.js';
-import { LogClock } from './runs/rate-window.js';
 import { Recencies } from './runs/recencies.js';
 import { type RunSpec, runSpec } from './runs/retry-policy.js';
 import { RunLines } from './runs/run-lines.js';
@@ -46,7 +43,6 @@ import { RunOutputs } from './runs/run-outputs.js';
 import { RunProgress } from './runs/run-progress.js';
 import { RunStats } from './runs/run-stats.js';
 import { RunTable } from './runs/run-table.js';
-import { RunWaits } from './runs/run-waits.js';
 import { StartDeadlines } from './runs/start-deadlines.js';
 import type { Refusal } from './runs/submit-rules.js';
 import { Throttles } from './runs/throttles.js';
@@ -55,50 +51,11 @@ import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
 import { Journals } from './steps/journals.js';
 import { timelineOf } from './steps/timeline.js';
-import { WaitTimers } from './steps/wait-timers.js';
 import { WindDowns } from './steps/wind-downs.js';
-
-/**
- * Replay calls these methods when a run or a proposal changes. It does so even if this process doesn't own the shard.
- * `row` is the run's row in the run table.
- */
-export interface Observer {
-  /**
-   * The run's lease is about to end or be detached. The run table still contains the lease's token. If a session holds
-   * the lease (the run's `holder` column isn't 0), the observer must remove the run from this session's leases.
-   */
-  leaseEnds(row: number): void;
-  /** The run's attempt must be stopped. `isAgain`: it is being stopped already, and its cancel has become final. */
-  cancelling(row: number, how?: { isAgain: boolean }): void;
-  /** The run's LeaseBegun is on disk, so its worker may call the processor. */
-  begun(row: number): void;
-  ended(row: number): void;
-  /** The run's journal has got an entry. */
-  stepped(row: number): void;
-  /** The proposal at `offset` was accepted or refused. */
-  decided(offset: number): void;
-  /** A pause has begun, or limits have become stricter. */
-  controlled(control: Control): void;
-  /** A throttle has begun. */
-  throttled(throttle: Throttle): void;
-  /** The run's code has broken a rule, which its log should say. */
-  warned(row: number, text: string): void;
-}
-
-const noObserver: Observer = {
-  leaseEnds() {},
-  cancelling() {},
-  begun() {},
-  ended() {},
-  stepped() {},
-  decided() {},
-  controlled() {},
-  warned() {},
-  throttled() {},
-};
+import { LogClock } from './timers/log-clock.js';
 
 /** The owner of the shard, according to the log. */
-interface Ownership {
+interface LoggedOwner {
   /** Offset of the last valid Acquire or Release, or -1. */
   epoch: number;
   generation: number;
@@ -134,6 +91,7 @@ const erasedRefusal = 'the call was refused, and an erasure or expiry has remove
  */
 class Verdicts {
   readonly #verdicts: Map<number, Verdict> = new Map<number, Verdict>();
+  readonly #watchers = new Map<number, () => void>();
 
   get(offset: number): Verdict | undefined {
     return this.#verdicts.get(offset);
@@ -147,6 +105,13 @@ class Verdicts {
   set(offset: number, verdict: Verdict): void {
     this.#verdicts.set(offset, verdict);
     if (this.#verdicts.size > verdictsMax) this.#verdicts.delete(this.#verdicts.keys().next().value!);
+    this.#watchers.get(offset)?.();
+    this.#watchers.delete(offset);
+  }
+
+  /** Calls `decided` when the change at `offset` gets its verdict. Replaces an earlier callback for it. */
+  watch(offset: number, decided: () => void): void {
+    this.#watchers.set(offset, decided);
   }
 
   /** Removes what conflicts quote: the keys of refused replays. A verdict doesn't say which run its key belongs to. */
@@ -175,8 +140,8 @@ class Verdicts {
 }
 
 /**
- * The state of a shard, which replay builds from the log. Also contains the ready queues and the timers for due runs
- * and jobs, because replay rebuilds them too.
+ * The state of a shard, which replay builds from the log. Also contains the ready queues, because replay rebuilds them
+ * too. What only the owner knows is in ownership.ts.
  */
 export class ShardState {
   readonly runs: RunTable = new RunTable();
@@ -200,15 +165,11 @@ export class ShardState {
   readonly space: LogSpace = new LogSpace();
   readonly deadLetters: DeadLetters;
   readonly arguments: ArgumentsCache;
-  /** Wall-clock timers for jobs and for runs with a fixed start time. Only the owner advances this wheel. */
-  readonly wheel: TimingWheel;
-  readonly waits: RunWaits = new RunWaits(this.runs);
   readonly journals: Journals = new Journals(this.runs, (row) => this.#keepTimeline(row));
   readonly recencies: Recencies = new Recencies(this);
   readonly debounces: Debounces = new Debounces(this.runs, this.journals, this.recencies);
   readonly lines: RunLines = new RunLines(this);
   readonly compensations: Compensations = new Compensations(this);
-  readonly waitTimers: WaitTimers = new WaitTimers(this.runs, this.journals);
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly traces: Traces = new Traces(this.runs);
   readonly pastAttempts: PastAttempts = new PastAttempts(this.runs, (row) => this.#keepTimeline(row));
@@ -235,12 +196,13 @@ export class ShardState {
   rules: number = replayRulesFirst;
   /** The offset of the Acquire from which on children carry their ancestors (see erasure/ancestors.ts), or null. */
   ancestorsFrom: number | null = null;
-  readonly ownership: Ownership = { epoch: -1, generation: 0, owner: '', host: '', port: 0 };
+  readonly ownership: LoggedOwner = { epoch: -1, generation: 0, owner: '', host: '', port: 0 };
   /** Invalid runs that the owner must refuse: run id → reason. */
   readonly bad: Map<number, Refusal> = new Map<number, Refusal>();
   /** See held-fires.ts. 0 if fires were never held, and infinite while they are. */
   firesHeldUntilMs = 0;
-  observer: Observer = noObserver;
+  /** Undefined unless this process owns the shard. */
+  observer: Observer | undefined;
   nextOffset = 0;
   /** Records from this offset on have been replayed, but may not be on disk yet. See `ShardCore.preview`. */
   uncommittedFrom: number = Number.POSITIVE_INFINITY;
@@ -257,7 +219,6 @@ export class ShardState {
     this.deadLetters = new DeadLetters(this.runs, deadLettersMax);
     this.ended = new EndedRuns(this, endedRunsMax);
     this.arguments = new ArgumentsCache(argumentsBytesMax);
-    this.wheel = new TimingWheel(wallMs);
   }
 
   #keepTimeline(row: number): void {
@@ -303,13 +264,11 @@ export class ShardState {
   /** Stores the verdict of a client's change, and tells a client that waits for it. */
   accept(offset: number): void {
     this.verdicts.set(offset, acceptance);
-    this.observer.decided(offset);
   }
 
   /** Like `accept`. Returns false, because a refused record has no effect. */
   refuse(offset: number, code: number, message: string): false {
     this.verdicts.set(offset, { accepted: false, code, message });
-    this.observer.decided(offset);
     return false;
   }
 
@@ -398,6 +357,5 @@ export class ShardState {
   }
 }
 
-/** Each timer in `ShardState.wheel` carries a number, its payload. The payload is even for a run, and odd for a job. */
-export const runPayload = (row: number): number => row * 2;
-export const jobPayload = (index: number): number => index * 2 + 1;
+/** What a part of the core gets of the state: only the tables that it names. */
+export type Tables<Name extends keyof ShardState> = Pick<ShardState, Name>;

@@ -8,7 +8,7 @@ export interface Shortage {
   readonly isDiskLow: boolean;
   /**
    * Set while memory is low. The owner then refuses new jobs with `refusal`, and holds runs back (see
-   * dispatch/held-runs.ts). At the level FULL, it creates no parts either.
+   * dispatch/low-memory.ts). At the level FULL, it creates no parts either.
    */
   readonly memory: { readonly level: MemoryLevel; refusal(): Error } | undefined;
 }

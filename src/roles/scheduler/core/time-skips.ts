@@ -2,8 +2,8 @@ import { inEnglish } from '../../../base/reason-sentences.js';
 import { atOnce } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
-import type { Owner } from './owner.js';
-import { waitReason } from './queries/waits-for.js';
+import { waitReason } from './holds/holds.js';
+import type { Ownership } from './ownership.js';
 import type { ShardState } from './shard-state.js';
 
 const { RunState } = taskd;
@@ -23,11 +23,15 @@ export interface NamedRun {
  */
 export class TimeSkips {
   readonly #state: ShardState;
-  readonly #owner: Owner;
+  readonly #currentOwner: () => Ownership;
 
-  constructor(state: ShardState, owner: Owner) {
+  constructor(state: ShardState, owner: () => Ownership) {
     this.#state = state;
-    this.#owner = owner;
+    this.#currentOwner = owner;
+  }
+
+  get #owner(): Ownership {
+    return this.#currentOwner();
   }
 
   get areEnabled(): boolean {
@@ -85,7 +89,7 @@ export class TimeSkips {
   /** Returns a ready run that no connected worker can execute. */
   unserved(): NamedRun | undefined {
     const { runs, queues } = this.#state;
-    const isUnserved = (queue: ReadyQueue): boolean => this.#owner.router.serving(queue).length === 0;
+    const isUnserved = (queue: ReadyQueue): boolean => !this.#owner.router.isServed(queue);
     if (![...queues.apps.values()].some(({ busy }) => busy.some(isUnserved))) return undefined;
     return this.#find((row) => runs.state.get(row) === RunState.READY && isUnserved(queues.of(row)));
   }

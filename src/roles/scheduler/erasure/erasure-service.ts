@@ -61,8 +61,7 @@ export class ErasureService {
   wipeShard(driver: ShardDriver, { appId }: taskd.WipeShardRequest, call: Call): void {
     const { apps, queries } = this.#parts;
     call.peer.principal?.demand('manage', apps.nameOf(appId));
-    // With an offset, a scheduler answers only if no other one can have newer state.
-    queries.whenApplied(driver, 0, call, () =>
+    queries.whenApplied(driver, undefined, call, () =>
       replyWith(
         call,
         this.#wipe(driver, call).then(() => ({})),
@@ -73,7 +72,7 @@ export class ErasureService {
   keptRuns(driver: ShardDriver, { runs }: taskd.KeptRunsRequest, call: ServerCall<taskd.IKeptRunsResponse>): void {
     if (runs.length > keptRunsMax)
       throw new TaskdError(ErrorCode.TOO_LARGE, `ask about at most ${keptRunsMax} runs at a time`);
-    this.#parts.queries.whenApplied(driver, 0, call, () => {
+    this.#parts.queries.whenApplied(driver, undefined, call, () => {
       if (driver.state !== 'active') throw driver.notOwner();
       const { views, nextOffset } = driver.core;
       const kept = Uint8Array.from(runs, (run) => {

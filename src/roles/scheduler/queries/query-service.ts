@@ -486,7 +486,7 @@ function unconfirmed(job: string): TaskdError {
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: check the result before you repeat the call`);
 }
 
-function answersQueries(driver: ShardDriver): boolean {
+export function answersQueries(driver: ShardDriver): boolean {
   return driver.state === 'active' || driver.isReadOnly;
 }
 

@@ -87,12 +87,6 @@ function answerFilter<A extends object>(
   const filter = checkedFilter(request);
   if (filter.app !== '') checkMayViewApp(filter.app, peer);
   const reply = async (): Promise<void> => {
-    // A search must find a run whose submission has resolved, or an erasure by label could miss it.
-    // A search of unfinished runs alone may use the last known state, so that it works while the broker is down.
-    const isChecked = await new Promise<boolean>((resolve) => driver.staleGuard.whenChecked(resolve));
-    if (!isChecked && needsHistory(filter)) {
-      throw notReady(`the scheduler can't read the log of shard ${driver.shard}, so it may lack runs: try again`, 250);
-    }
     if (filter.app === '') apps.assertReady();
     if (filter.failure !== 0) await failures.grouped(driver);
     const appId = filter.app === '' ? undefined : (await apps.resolve(filter.app, false)).appId;

@@ -19,7 +19,8 @@ const silentMs = 2_000;
 /**
  * Delays queries while a shard's state may be stale, for example after this process was paused. Another scheduler may
  * have taken over in the meantime. A stale answer could then show a run as waiting after the client has seen it end.
- * The state is fresh again after a *check*: a read that reaches the end of the log.
+ * The state is fresh again after a *check*: a read that reaches the end of the log. That is enough for statistics, and for
+ * calls that name their record. Other reads pass read-barrier.ts first.
  *
  * If no check completes in time, the broker is probably down. Queries are then answered from the last known state,
  * without waiting. This continues until the log is reachable again, or until `Scheduler.setCutOff` makes all queries
@@ -43,8 +44,6 @@ export class StaleGuard {
   /** True from the start of a standstill until the state is fresh again. */
   #hasFallenBehind = false;
   readonly #waiting = new Map<Timer, () => void>();
-  /** The callers of `whenChecked`. */
-  readonly #checking = new Map<Timer, { readonly sinceMs: number; answer(isChecked: boolean): void }>();
 
   constructor(clock: Clock, checkLog: () => void) {
     this.#clock = clock;
@@ -87,28 +86,10 @@ export class StaleGuard {
     if (this.#waiting.size === 1) this.#checkLog();
   }
 
-  /**
-   * Calls `answer` after a check that begins from now on, so that the state has each record that is stored now. While
-   * the broker seems down, or after `waitMs`, it passes false: there is only the last known state.
-   */
-  whenChecked(answer: (isChecked: boolean) => void): void {
-    if (this.#isLogAway && !this.isInRecord) {
-      answer(false);
-      return;
-    }
-    const timer = this.#giveUpAfter(waitMs, () => {
-      this.#checking.delete(timer);
-      answer(false);
-    });
-    this.#checking.set(timer, { sinceMs: this.#clock.monotonicMs(), answer });
-    this.#checkLog();
-  }
-
   /** Call this when a read that began at `beganMs` has reached the end of the log. */
   logChecked(beganMs: number): void {
     this.#checkedMs = Math.max(this.#checkedMs, beganMs);
     this.#answeredMs = this.#clock.monotonicMs();
-    if (this.#checking.size > 0) this.#answerChecked(beganMs);
     if (!this.#isFresh()) return;
     this.#isLogAway = this.#hasFallenBehind = false;
     this.release();
@@ -149,16 +130,6 @@ export class StaleGuard {
     };
     let timer = this.#clock.timer(delayMs, check);
     return { cancel: () => timer.cancel() };
-  }
-
-  #answerChecked(beganMs: number): void {
-    for (const [timer, { sinceMs, answer }] of [...this.#checking]) {
-      if (sinceMs > beganMs) continue;
-      timer.cancel();
-      this.#checking.delete(timer);
-      answer(true);
-    }
-    if (this.#checking.size > 0) this.#checkLog();
   }
 
   #isFresh(): boolean {

@@ -17,7 +17,7 @@ import { noBytes, tryDecode } from '../core/hot-records.js';
 import { JobPlanner, planJob } from '../core/jobs/job-planner.js';
 import type { Job } from '../core/jobs/job-table.js';
 import type { Replayer } from '../core/replayer.js';
-import type { ShardState } from '../core/shard-state.js';
+import type { Tables } from '../core/shard-state.js';
 
 const { RecordType } = taskd;
 
@@ -30,6 +30,20 @@ export function recordAt(offset: number, type: number, value: Uint8Array): Store
   const unused = { key: undefined, headers: [], timestampDelta: 0, deliverAtMs: 0, origin: 0 };
   return { ...unused, targetTopicId: 0, targetPartition: 0, offset, type, value };
 }
+
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'jobs'
+  | 'journals'
+  | 'lines'
+  | 'logClock'
+  | 'budgets'
+  | 'rules'
+  | 'ownership'
+  | 'nextOffset'
+  | 'appendMs'
+>;
 
 export class Bridges {
   /** The gaps that replay has passed. */
@@ -46,14 +60,14 @@ export class Bridges {
   readonly namelessJobs: Map<number, number[]> = new Map<number, number[]>();
   /** Jobs whose latest change is lost, with the offset of that change. */
   readonly outdatedJobs: Map<Job, number> = new Map<Job, number>();
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #replayer: Replayer;
   readonly #folderRules: number;
   readonly #planner: JobPlanner;
   /** A job that was put again after its first JobPut was lost has another generation than its fires name. */
   readonly #byVersion = new Map<number, Job>();
 
-  constructor(state: ShardState, replayer: Replayer, folderRules: number) {
+  constructor(state: State, replayer: Replayer, folderRules: number) {
     this.#folderRules = folderRules;
     this.#state = state;
     this.#replayer = replayer;

@@ -7,7 +7,7 @@ import { referenceName } from '../../../model/policy-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { JobPlanner, planJob } from '../core/jobs/job-planner.js';
 import type { Job } from '../core/jobs/job-table.js';
-import type { ShardState } from '../core/shard-state.js';
+import type { Tables } from '../core/shard-state.js';
 
 /** What the history says about a run of a job. */
 export interface PastRun {
@@ -17,11 +17,13 @@ export interface PastRun {
   readonly inputs: readonly taskd.Input[];
 }
 
+type State = Tables<'queues' | 'jobs' | 'logClock' | 'budgets' | 'hasPolicies'>;
+
 export class LostFires {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #planner: JobPlanner;
 
-  constructor(state: ShardState) {
+  constructor(state: State) {
     this.#state = state;
     this.#planner = new JobPlanner(planJob, state);
   }

@@ -36,10 +36,14 @@ export class LazySubscription {
     this.#pause = this.#clock.timer(pauseMs, () => this.#resume());
   }
 
-  poke(): void {
+  isAtEnd(): boolean {
+    return this.#subscription.isAtEnd?.() === true;
+  }
+
+  poke(isWaiting?: boolean): void {
     this.#pokedMs = this.#clock.monotonicMs();
     if (this.isPaused) this.#resume();
-    this.#subscription.poke();
+    this.#subscription.poke(isWaiting);
   }
 
   close(): void {

@@ -45,6 +45,7 @@ import type { JobDirectory } from '../core/jobs/dependencies.js';
 import { planJob } from '../core/jobs/job-planner.js';
 import { ShardCore, type ShardCoreOptions } from '../core/shard-core.js';
 import type { Shortage } from '../core/shortage.js';
+import { ReadBarrier } from '../queries/read-barrier.js';
 import { StaleGuard } from '../queries/stale-guard.js';
 import { Waiters } from '../queries/waiters.js';
 import { DispatchSender, type InputReader } from '../sessions/dispatch-sender.js';
@@ -125,6 +126,7 @@ export class ShardDriver {
   readonly steps: StepStore;
   readonly waiters: Waiters = new Waiters();
   readonly staleGuard: StaleGuard;
+  readonly barrier: ReadBarrier;
   readonly standstill: Standstill;
   /** Reads records that the core no longer keeps. */
   readonly records: RecordReader;
@@ -176,6 +178,12 @@ export class ShardDriver {
     this.shard = shard;
     this.log = log;
     this.staleGuard = new StaleGuard(runtime.clock, () => this.#subscription?.poke());
+    this.barrier = new ReadBarrier(runtime.clock, {
+      nextOffset: () => this.core.nextOffset,
+      isAtEnd: () => this.#subscription?.isAtEnd() === true,
+      isBusy: () => this.staleGuard.isBehind || this.staleGuard.isInRecord,
+      check: () => this.#subscription?.poke(true),
+    });
     this.standstill = new Standstill(runtime.clock, log, {
       nextOffset: () => this.core.nextOffset,
       isLoaded: () => !this.isLoading,
@@ -253,11 +261,6 @@ export class ShardDriver {
     return !Number.isFinite(this.checkedMs) && !this.isDamaged;
   }
 
-  /** True while the driver pauses between two reads, so that its state may lack the latest records. */
-  get isLagging(): boolean {
-    return this.#subscription?.isPaused === true;
-  }
-
   /** True if the core is up to date, but our Acquire record can't be written. Queries are still answered then. */
   get isReadOnly(): boolean {
     if (!this.#block.isBlocked || this.isDamaged || this.staleGuard.isLogAway) return false;
@@ -318,6 +321,7 @@ export class ShardDriver {
     this.waiters.failAll(this.notOwner());
     this.staleGuard.isInRecord = false;
     this.staleGuard.release();
+    this.barrier.close();
     const last = release === undefined ? reports : [...reports, release];
     try {
       if (last.length > 0) await this.log.append(last, BatchClass.OWNER);
@@ -405,6 +409,7 @@ export class ShardDriver {
         this.checkedMs = beganMs;
         this.waiters.logChecked(beganMs);
         this.staleGuard.logChecked(beganMs);
+        this.barrier.checked(beganMs);
         // The log can be read to its end, and any new epoch shows that it accepts records.
         if (this.core.epoch !== this.#refusedEpoch) this.#inService();
         if (this.#state === 'reading' && this.#retry === undefined) this.#setState('following');

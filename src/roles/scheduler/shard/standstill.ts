@@ -91,9 +91,10 @@ export class Standstill {
     this.#isHeldByReader = false;
     return {
       isRemote: subscription.isRemote,
-      poke: () => {
+      isAtEnd: () => !this.#isHolding && this.#waiting.length === 0 && subscription.isAtEnd?.() === true,
+      poke: (isWaiting) => {
         this.#lookout?.poke();
-        if (!this.#isOn) subscription.poke();
+        if (!this.#isOn) subscription.poke(isWaiting);
       },
       hold: (isHeld) => {
         this.#isHeldByReader = isHeld;

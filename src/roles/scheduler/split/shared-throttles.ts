@@ -39,7 +39,7 @@ export class SharedThrottles {
       for (const shard of [app.shard, ...used]) {
         const other = this.#drivers()[shard]!;
         if (other === driver) continue;
-        for (const each of hurried) if (each.appId === app.appId) other.core.throttles.expire(each);
+        for (const each of hurried) if (each.appId === app.appId) other.core.expireThrottle(each);
         if (hurried.length > 0) other.planEffects();
         this.#copy(driver, other, app.appId);
         this.#copy(other, driver, app.appId);

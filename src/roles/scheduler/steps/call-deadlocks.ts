@@ -1,52 +1,79 @@
+import { parseRunId } from '../../../model/run-id.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { SessionInfo } from '../core/dispatch/session.js';
-import type { AwaitsInStep } from '../core/queries/blockers.js';
+import type { ToldWait } from '../core/holds/blockers.js';
+import { Waiters } from '../core/holds/waiters.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { type Caller, type Shards, stuckCallers } from './stuck-callers.js';
 import { WaitGraph } from './wait-graph.js';
+import { WorkerLists } from './worker-lists.js';
 
-/** A worker's list is dropped if it isn't renewed for this long. */
-const listMs = 2_000;
+/** Finding the waiters visits them all, so searches share the result for this long. */
+const waitersMs = 500;
 
 /**
- * Connects the searches for deadlocks to the shards, and serves FindDeadlock. Keeps the latest list of each worker,
- * because a deadlock can span workers and apps.
+ * Connects the searches for deadlocks to the shards, and serves FindDeadlock and ReportWaits. Keeps the latest lists of each
+ * worker, because a deadlock can span workers and apps.
  */
 export class CallDeadlocks {
   readonly graph: WaitGraph;
   readonly #clock: Clock;
   readonly #shards: Shards;
-  /** By app and worker. */
-  readonly #lists = new Map<string, { readonly callers: readonly Caller[]; readonly heardMs: number }>();
+  readonly #shardCount: number;
+  readonly #callers: WorkerLists<Caller>;
+  readonly #told: WorkerLists<ToldWait>;
+  #waiters = new Waiters();
+  #waitersUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock, apps: AppDirectory, drivers: readonly ShardDriver[]) {
     this.#clock = clock;
+    this.#callers = new WorkerLists(clock, 2_000);
+    this.#told = new WorkerLists(clock, 5_000);
     const at: Shards['at'] = (shard) => (drivers[shard]?.isCurrent ? drivers[shard].core.slots : undefined);
     this.#shards = { at, homeOf: (appId) => at(apps.withId(appId)?.shard ?? -1) };
-    this.graph = new WaitGraph((address) => {
-      const facts = at(address.shard);
-      return facts === undefined ? 'unknown' : facts.blockersOf(address, this.#awaitsInStep);
+    this.#shardCount = drivers.length;
+    const concurrencyOf = (appId: number): number => this.#shards.homeOf(appId)?.concurrency(appId) ?? 0;
+    this.graph = new WaitGraph(({ shard, run }) => {
+      const facts = at(shard);
+      return facts === undefined ? 'unknown' : facts.blockersOf(run, { shard, waiters: this.waiters, concurrencyOf });
     });
   }
 
-  readonly #awaitsInStep: AwaitsInStep = ({ shard, token, appId, workerId }) => {
-    const list = this.#lists.get(`${appId} ${workerId}`);
-    if (list === undefined || this.#clock.monotonicMs() - list.heardMs > listMs) return false;
-    return list.callers.some((caller) => caller.shard === shard && caller.token === token);
-  };
+  get waiters(): Waiters {
+    if (this.#clock.monotonicMs() < this.#waitersUntilMs) return this.#waiters;
+    const waiters = new Waiters();
+    const inSteps = this.#callers.all().map(({ worker: { appId, workerId }, ...lease }): ToldWait => {
+      return { appId, workerId, leases: [lease], runs: [], payments: undefined };
+    });
+    for (const told of [...this.#told.all(), ...inSteps]) {
+      for (const lease of told.leases) this.#shards.at(lease.shard)?.addTold(waiters, lease, told);
+    }
+    for (let shard = 0; shard < this.#shardCount; shard++) this.#shards.at(shard)?.addUnpaid(waiters, shard);
+    this.#waitersUntilMs = this.#clock.monotonicMs() + waitersMs;
+    return (this.#waiters = waiters);
+  }
 
   find(worker: SessionInfo | undefined, request: taskd.FindDeadlockRequest): taskd.IFindDeadlockResponse {
     if (worker === undefined) return { isStuck: [] };
-    const nowMs = this.#clock.monotonicMs();
-    for (const [key, { heardMs }] of this.#lists) if (nowMs - heardMs > listMs) this.#lists.delete(key);
     const callers = (request.callers as taskd.AwaitedCalls[]).map(({ shard, run, token, calls }) => {
       return { shard, run, token, calls, worker };
     });
-    this.#lists.set(`${worker.appId} ${worker.workerId}`, { callers, heardMs: nowMs });
-    const all = [...this.#lists.values()].flatMap((list) => list.callers);
-    const stuck = new Set(stuckCallers(this.#shards, all));
+    this.#callers.set(worker, callers);
+    const stuck = new Set(stuckCallers(this.#shards, this.#callers.all()));
     return { isStuck: callers.map((caller) => stuck.has(caller)) };
+  }
+
+  waitsReported(worker: SessionInfo | undefined, request: taskd.ReportWaitsRequest): void {
+    if (worker === undefined) return;
+    const told = (request.calls as taskd.AwaitingCall[]).map(({ leases, runs, payments }) => ({
+      appId: worker.appId,
+      workerId: worker.workerId,
+      leases: leases as taskd.PayingLease[],
+      runs: runs.map(parseRunId),
+      payments: new Set(payments),
+    }));
+    this.#told.set(worker, told);
   }
 }

@@ -6,7 +6,7 @@
 import type { Budget, Charge } from '../core/budgets/budget.js';
 import type { ReadyQueue } from '../core/dispatch/ready-queue.js';
 import type { SessionInfo } from '../core/dispatch/session.js';
-import type { RunAddress } from '../core/queries/blockers.js';
+import type { RunAddress } from '../core/holds/blockers.js';
 import type { Needs, SlotFacts, Taker } from '../core/queries/slot-facts.js';
 
 export interface Caller extends RunAddress {

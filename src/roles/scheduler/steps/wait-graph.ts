@@ -1,12 +1,12 @@
 /**
- * Finds runs that wait for each other, in all shards. core/queries/blockers.ts has the edges. A run is *stuck* if every
+ * Finds runs that wait for each other, in all shards. The holds in core/holds/ have the edges. A run is *stuck* if every
  * run that it reaches has blockers. So a search ends at the first run that has none, which is usually a few edges away.
  *
  * From a stuck run, the way along each run's lowest blocker leads into a cycle. That cycle is the run's *deadlock*, and
  * is the same in each scheduler.
  */
 import { formatRunId } from '../../../model/run-id.js';
-import type { Blockers, RunAddress } from '../core/queries/blockers.js';
+import type { Blockers, RunAddress } from '../core/holds/blockers.js';
 
 /** How many runs of a cycle are named. */
 const namedMax = 8;

@@ -2,6 +2,7 @@ import { AlarmRules, withDefaultRules } from '../../../../src/model/alarm-rules.
 import { AlarmTable } from '../../../../src/roles/scheduler/alarms/alarm-table.js';
 import type { ShardView } from '../../../../src/roles/scheduler/alarms/alarm-watch.js';
 import { DeadlockWatch } from '../../../../src/roles/scheduler/alarms/deadlock-watch.js';
+import { Waiters } from '../../../../src/roles/scheduler/core/holds/waiters.js';
 import { WaitGraph } from '../../../../src/roles/scheduler/steps/wait-graph.js';
 import t from '../../../support/tap.js';
 
@@ -13,7 +14,7 @@ function watched(count: number, isStuck: (run: number) => boolean, hasNewKinds =
   const graph = new WaitGraph(({ shard, run }) => (isStuck(run) ? { runs: [{ shard, run: run ^ 1 }] } : undefined));
   const facts = { hasNewKinds, callers: () => new Array(count).keys(), unfinished: () => ({ appId: 1, job: '' }) };
   const view = { facts, nameOf: () => 'shop' } as unknown as ShardView;
-  const watch = new DeadlockWatch(0, graph);
+  const watch = new DeadlockWatch(0, { graph, waiters: new Waiters() });
   return { graph, check: () => watch.check(view, new AlarmTable(noop, noop), rules, 0, 0) };
 }
 

@@ -4,6 +4,8 @@ import { formatRunId, parseRunId } from '../../../../src/model/run-id.js';
 import { Principal } from '../../../../src/net/rpc/access.js';
 import type { ServerCall } from '../../../../src/net/rpc/service.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { searchRuns } from '../../../../src/net/wire/methods.js';
+import { withFreshReads } from '../../../../src/roles/scheduler/queries/fresh-reads.js';
 import { answerSearchRuns } from '../../../../src/roles/scheduler/queries/search-runs.js';
 import t from '../../../support/tap.js';
 import { range } from '../policy-world.js';
@@ -22,12 +24,19 @@ async function start(t: { teardown(close: () => unknown): void }) {
   const set = rig.scheduler!.shardSet!;
   const ask: Ask = (fields, rights) =>
     new Promise((resolve, fail) => {
-      const request = taskd.SearchRunsRequest.decode(taskd.SearchRunsRequest.encode(fields).finish());
+      const request = taskd.SearchRunsRequest.decode(taskd.SearchRunsRequest.encode({ ...fields, shard }).finish());
       const reply = (answer: taskd.ISearchRunsResponse): void =>
         resolve(taskd.SearchRunsResponse.decode(taskd.SearchRunsResponse.encode(answer).finish()) as never);
       const peer = { principal: rights && new Principal('token', rights, () => undefined) };
-      const call = { peer, reply, fail } as unknown as ServerCall<taskd.ISearchRunsResponse>;
-      answerSearchRuns(set, set.drivers[shard]!, request as taskd.SearchRunsRequest, call);
+      const call = {
+        peer,
+        reply,
+        fail,
+        payload: new Uint8Array(0),
+      } as unknown as ServerCall<taskd.ISearchRunsResponse>;
+      const scheduler = { shardSet: () => set, isCutOff: () => false, isBrokerDown: () => false };
+      const calls = withFreshReads({ onCall: (_, route) => route(request as never, call as never) }, scheduler);
+      calls.onCall(searchRuns, (asked, inner) => answerSearchRuns(set, set.drivers[shard]!, asked, inner));
     });
   return { rig, runs, shard, first, ask };
 }
@@ -101,10 +110,10 @@ t.test('a token finds only the runs of its apps, and learns only that a parent h
   await t.rejects(ask({ filter: { labels: [{ name: 'a=b', value: 'c' }] } }), { code: ErrorCode.INVALID });
 });
 
-t.test("a scheduler that can't check its log searches only among unfinished runs", async (t) => {
+t.test("a scheduler that can't check its log does not search", async (t) => {
   const { rig, shard, first, ask } = await start(t);
   t.same(idsOf(await ask({})), [first.id]);
-  rig.scheduler!.shardSet!.drivers[shard]!.staleGuard.whenChecked = (answer) => answer(false);
+  rig.scheduler!.shardSet!.drivers[shard]!.barrier.pass = (answer) => answer(false);
   await t.rejects(ask({}), { code: ErrorCode.NOT_READY });
-  t.same(idsOf(await ask({ filter: { states: [taskd.RunState.READY] } })), [first.id]);
+  await t.rejects(ask({ filter: { states: [taskd.RunState.READY] } }), { code: ErrorCode.NOT_READY });
 });

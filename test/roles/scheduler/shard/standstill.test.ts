@@ -35,10 +35,9 @@ t.test('without the log, queries get the last known state only between two recor
   t.ok(guard.isLogAway);
   guard.isInRecord = true;
   guard.whenFresh(() => answered.push('query'), false);
-  guard.whenChecked(() => answered.push('search'));
   await clock.advance(5_000);
   t.same(answered, ['before']);
   guard.isInRecord = false;
   await clock.advance(1_000);
-  t.same(answered, ['before', 'query', 'search']);
+  t.same(answered, ['before', 'query']);
 });

@@ -261,6 +261,12 @@ export const workerOperations: readonly Operation[] = [
     rows: { leaseToken, knownEntries: { testedIn: 'admin/http/http-steps' } },
   },
   {
+    id: 'setAwaitedRuns',
+    ...step,
+    given: { ...lease, runs: ['0:1'] },
+    rows: { leaseToken, runs: { testedIn: 'e2e/python' }, steps: { testedIn: 'e2e/python' } },
+  },
+  {
     id: 'wakeRun',
     ...step,
     given: { ...lease, busyMs: 1 },

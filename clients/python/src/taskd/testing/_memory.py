@@ -84,7 +84,7 @@ class MemoryRun:
             for each in body["values"]:
                 self.output.add(each)
             return {"roomBytes": sys.maxsize}
-        if operation == "throttles":
+        if operation in ("throttles", "awaited-runs"):
             return {}
         if operation == "patches":
             name = f"taskd.patched {body['name']}"

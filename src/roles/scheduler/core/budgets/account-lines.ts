@@ -6,8 +6,9 @@
  * if that could let another turn pass. Checks wake nobody, because each ping of a worker leads to a call of `review`.
  */
 
-import { type Due, DueHeap } from '../../../../runtime/due-heap.js';
-import type { LogClock } from '../runs/rate-window.js';
+import type { LogClock } from '../timers/log-clock.js';
+import { NamedTimers } from '../timers/timer-sets.js';
+import type { Timers } from '../timers/timers.js';
 import { type Budget, type Charge, nothingKept } from './budget.js';
 import { type Candidate, type Lane, type LaneKey, TurnLine } from './turn-line.js';
 
@@ -16,30 +17,23 @@ const loneCheckMs = 60_000;
 /** How many lines one call reviews because of their times, and how many it checks. */
 const reviewsMax = 512;
 
-interface Timer extends Due {
-  dueMs: number;
-  readonly account: Budget;
-}
-
 interface Entry {
+  readonly id: number;
+  readonly account: Budget;
   readonly line: TurnLine;
-  readonly wake: Timer;
-  readonly check: Timer;
 }
 
 export class AccountLines {
   readonly #clock: LogClock;
   readonly #entries = new Map<Budget, Entry>();
-  readonly #wakes = new DueHeap<Timer>();
-  readonly #checks = new DueHeap<Timer>();
+  readonly #wakes: NamedTimers<number, Entry>;
+  readonly #checks: NamedTimers<number, Entry>;
+  #lastId = 0;
 
-  constructor(clock: LogClock) {
+  constructor(clock: LogClock, timers: Timers) {
     this.#clock = clock;
-  }
-
-  /** When `review` must be called next, as `LogClock.elapsedMs`. */
-  get dueMs(): number {
-    return this.#wakes.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
+    this.#wakes = timers.named();
+    this.#checks = new NamedTimers(clock);
   }
 
   lineAt(account: Budget): TurnLine | undefined {
@@ -48,11 +42,10 @@ export class AccountLines {
 
   review(): void {
     for (const timers of [this.#wakes, this.#checks]) {
-      for (let i = 0; i < reviewsMax && timers.size > 0 && timers.peek()!.dueMs <= this.#clock.elapsedMs; i++) {
-        const entry = this.#entries.get(timers.peek()!.account)!;
+      for (let i = 0, entry: Entry | undefined; i < reviewsMax && (entry = timers.takeDue()); i++) {
         entry.line.review();
-        this.#wakes.remove(entry.wake);
-        this.#checks.remove(entry.check);
+        this.#wakes.cancel(entry.id);
+        this.#checks.cancel(entry.id);
         this.#plan(entry);
       }
     }
@@ -83,38 +76,31 @@ export class AccountLines {
     }
   }
 
-  clear(): void {
+  endTurns(): void {
     for (const entry of this.#entries.values()) {
-      entry.line.clear();
+      entry.line.endAll();
       this.#plan(entry);
     }
   }
 
   #add(account: Budget): Entry {
-    const timer = (): Timer => ({ account, dueMs: 0, order: 0, index: -1 });
-    const entry = { line: new TurnLine(this.#clock, account), wake: timer(), check: timer() };
+    const entry = { id: ++this.#lastId, account, line: new TurnLine(this.#clock, account) };
     this.#entries.set(account, entry);
-    account.onRoom = () => bringForward(this.#wakes, entry.wake, 0);
+    account.onRoom = () => this.#wakes.bringForward(entry.id, entry, 0);
     return entry;
   }
 
   /** Sets the line's timers, or removes it if it has no turns. */
-  #plan({ line, wake, check }: Entry): void {
+  #plan(entry: Entry): void {
+    const { id, account, line } = entry;
     if (line.size === 0) {
-      this.#wakes.remove(wake);
-      this.#checks.remove(check);
-      this.#entries.delete(wake.account);
-      wake.account.onRoom = undefined;
+      this.#wakes.cancel(id);
+      this.#checks.cancel(id);
+      this.#entries.delete(account);
+      account.onRoom = undefined;
       return;
     }
-    if (line.dueMs < Number.POSITIVE_INFINITY) bringForward(this.#wakes, wake, line.dueMs);
-    bringForward(this.#checks, check, this.#clock.elapsedMs + (line.size > 1 ? sharedCheckMs : loneCheckMs));
+    this.#wakes.bringForward(id, entry, line.dueMs);
+    this.#checks.bringForward(id, entry, this.#clock.elapsedMs + (line.size > 1 ? sharedCheckMs : loneCheckMs));
   }
-}
-
-function bringForward(timers: DueHeap<Timer>, timer: Timer, dueMs: number): void {
-  if (timer.index >= 0 && timer.dueMs <= dueMs) return;
-  timers.remove(timer);
-  timer.dueMs = dueMs;
-  timers.push(timer);
 }

@@ -14,7 +14,7 @@ import type { Section } from '../checkpoints/section.js';
 import { isStricter } from '../dispatch/control.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { keyHash } from '../erasure/key-hash.js';
-import type { LogClock } from '../runs/rate-window.js';
+import type { LogClock } from '../timers/log-clock.js';
 import { Budget } from './budget.js';
 
 type Limits = taskd.BudgetLimits.$Properties;

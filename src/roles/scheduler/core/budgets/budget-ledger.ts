@@ -5,15 +5,18 @@ import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { type LabelList, labelValue } from '../../../../model/labels.js';
 import { hasParts } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { leaseMs } from '../dispatch/lease-times.js';
 import type { App, ReadyQueues } from '../dispatch/ready-queue.js';
 import { heldBy } from '../dispatch/route.js';
 import type { JobTable } from '../jobs/job-table.js';
-import { type LogClock, rateReason } from '../runs/rate-window.js';
+import type { Observer } from '../observer.js';
+import { rateReason } from '../runs/rate-window.js';
 import { type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from '../steps/journals.js';
+import type { LogClock } from '../timers/log-clock.js';
 import type { Accounts } from './accounts.js';
 import type { Charge } from './budget.js';
-import { countPending, Holding } from './holding.js';
+import { Holding } from './holding.js';
 import type { Payments } from './payments.js';
 
 /** What the ledger uses of `ShardState`. */
@@ -23,8 +26,10 @@ interface LedgerState {
   readonly jobs: JobTable;
   readonly journals: Journals;
   readonly logClock: LogClock;
+  readonly appendMs: number;
   readonly accounts: Accounts;
   readonly payments: Payments;
+  readonly observer: Pick<Observer, 'grants'> | undefined;
 }
 
 type Uses = readonly taskd.Use.$Properties[];
@@ -36,22 +41,16 @@ const noUses: readonly taskd.Use[] = [];
 export class BudgetLedger {
   /** Set by the repair of a log with gaps. A lost BudgetPut may have allowed a run, so `problem` then finds none. */
   mayLackRecords = false;
+  /** The append time of the owners' last batch. Infinite if it is more than `leaseMs` before the latest batch. */
+  ownerWroteMs: number = Number.POSITIVE_INFINITY;
   readonly #state: LedgerState;
-  /** The charges of the leases that the owner has decided but not read back, by run id. */
-  readonly #granted = new Map<number, readonly Charge[]>();
   /** What each lease holds for the run's own `uses`, by row. */
   readonly #held = new Map<number, Holding>();
-  /** The rows of the leases that count in `Budget.starting`. */
-  readonly #unstarted = new Set<number>();
   /** The leased rows of a checkpoint that is being loaded. */
   readonly #restored: number[] = [];
 
   constructor(state: LedgerState) {
     this.#state = state;
-  }
-
-  get hasUnstarted(): boolean {
-    return this.#unstarted.size > 0;
   }
 
   // What is needed.
@@ -88,7 +87,12 @@ export class BudgetLedger {
   stakeOf(row: number): readonly Charge[] {
     const { runs, payments } = this.#state;
     if (!runs.isLeased(row)) return this.chargesOf(row);
-    return [...(this.#held.get(row)?.charges ?? []), ...payments.chargesOf(runs.lease.get(row))];
+    return [...this.heldByLease(row), ...payments.chargesOf(runs.lease.get(row))];
+  }
+
+  /** What a leased run holds for its own `uses`. */
+  heldByLease(row: number): readonly Charge[] {
+    return this.#held.get(row)?.charges ?? [];
   }
 
   charges({ budgets }: App, uses: Uses, labels: LabelSource, paysRate = true): Charge[] {
@@ -184,20 +188,23 @@ export class BudgetLedger {
 
   // What leases hold.
 
-  /** Call this when the owner has decided to lease the run. Returns what it takes. */
-  granted(row: number): readonly Charge[] {
-    const charges = this.chargesOf(row);
-    this.#granted.set(this.#state.runs.id.get(row), charges);
-    countPending(charges, 1);
-    return charges;
+  /** By row. */
+  get holdings(): ReadonlyMap<number, Holding> {
+    return this.#held;
   }
 
-  /** Call this when the owner's decision on a run was read back or dropped. If it was a lease, undoes `granted`. */
-  settled(run: number): void {
-    const charges = this.#granted.size === 0 ? undefined : this.#granted.get(run);
-    if (charges === undefined) return;
-    this.#granted.delete(run);
-    countPending(charges, -1);
+  /**
+   * Call this before a batch is replayed. An owner keeps writing while paid work may start (see start-notes.ts), and no
+   * worker starts any once its owner has been gone for long. So after a downtime, such work counts from the downtime's start.
+   */
+  batchRead(appendMs: number, isOfOwner: boolean): void {
+    const latestMs = this.ownerWroteMs + leaseMs;
+    if (appendMs > latestMs) {
+      this.ownerWroteMs = Number.POSITIVE_INFINITY;
+      for (const holding of this.#held.values()) if (holding.phase === 'unknown') holding.start(latestMs);
+      for (const { holding } of this.#state.payments.all()) if (holding.phase === 'unknown') holding.start(latestMs);
+    }
+    if (isOfOwner) this.ownerWroteMs = appendMs;
   }
 
   /** Counts a replayed lease. */
@@ -209,9 +216,10 @@ export class BudgetLedger {
     if (runs.policy.get(row) === 0 || this.usesOf(row).length === 0) return;
     const charges = this.charges(app, this.usesOf(row), row, this.#paysRate(row));
     if (this.#paysRate(row)) payments.forgetCorrections(row);
-    const isOwn = this.#granted.has(runs.id.get(row));
-    this.#held.set(row, new Holding(charges, appendMs, isOwn ? 'own record' : 'record'));
-    if (isOwn && charges.some(({ rateCost }) => rateCost > 0)) this.#unstarted.add(row);
+    const grants = this.#state.observer?.grants;
+    const holding = new Holding(charges, appendMs, grants?.has(runs.id.get(row)) ? 'unstarted' : 'unknown');
+    this.#held.set(row, holding);
+    grants?.leased(row, holding);
   }
 
   /** Notes a lease of a checkpoint. `loaded` counts it, when the run has its labels and its journal. */
@@ -219,15 +227,29 @@ export class BudgetLedger {
     if (this.usesOf(row).length > 0) this.#restored.push(row);
   }
 
+  /** The holdings that `loaded` can't compute: the start is open, the labels are erased, or the job may have changed. */
+  *savedHoldings(): Generator<readonly [row: number, holding: Holding]> {
+    const { runs } = this.#state;
+    for (const [row, holding] of this.#held) {
+      if (holding.mayStart || runs.isErased(row) || runs.job.get(row) !== 0) yield [row, holding];
+    }
+  }
+
+  restoreHolding(row: number, holding: Holding): void {
+    this.#held.set(row, holding);
+  }
+
   loaded(): Sliced {
     const { runs, jobs, queues } = this.#state;
+    this.ownerWroteMs = this.#state.appendMs;
     return eachOf(this.#restored.splice(0), (row) => {
+      if (this.#held.has(row)) return;
       const jobLimitedAt = runs.job.get(row) === 0 ? 0 : jobs.at(runs.job.get(row)).limitedAt;
       // A lease from before stricter limits may never have paid the rate, so it must get no refund.
       const charges = this.charges(queues.of(row).app, this.usesOf(row), row, this.#paysRate(row)).map((charge) =>
         runs.lease.get(row) < Math.max(jobLimitedAt, charge.budget.limitedAt) ? { ...charge, rateCost: 0 } : charge,
       );
-      this.#held.set(row, new Holding(charges, runs.started.get(row), 'checkpoint'));
+      this.#held.set(row, new Holding(charges, runs.started.get(row), 'started'));
     });
   }
 
@@ -237,14 +259,9 @@ export class BudgetLedger {
    */
   paidByAttempt(row: number): Pick<Holding, 'charges' | 'paidMs'> {
     const { queues, journals } = this.#state;
-    if (this.#unstarted.has(row)) this.#started(row);
+    this.#held.get(row)?.noted(this.#state.logClock.nowMs);
     if (this.#paysRate(row)) return this.#held.get(row) ?? { charges: [], paidMs: 0 };
     return { charges: this.charges(queues.of(row).app, this.usesOf(row), row), paidMs: journals.startedMs(row) };
-  }
-
-  /** Moves the costs of the leases that no longer wait at their workers into the windows. */
-  noteStarts(isWaiting: (row: number) => boolean): void {
-    for (const row of this.#unstarted) if (!isWaiting(row)) this.#started(row);
   }
 
   /** `isUnstarted`: its attempt never started, so it gets its rates back. */
@@ -253,23 +270,12 @@ export class BudgetLedger {
     payments.leaseEnded(row, isUnstarted);
     const holding = this.#held.size === 0 ? undefined : this.#held.get(row);
     if (holding === undefined) return;
-    this.#unstarted.delete(row);
     this.#held.delete(row);
     holding.release(logClock.nowMs, isUnstarted);
   }
 
-  /** Call this when this process loses the shard. It won't learn when its leases start. */
-  drop(): void {
-    for (const row of this.#unstarted) this.#started(row);
-  }
-
   #paysRate(row: number): boolean {
     return !this.#state.journals.isResumed(row);
-  }
-
-  #started(row: number): void {
-    this.#unstarted.delete(row);
-    this.#held.get(row)!.start(this.#state.logClock.nowMs);
   }
 }
 

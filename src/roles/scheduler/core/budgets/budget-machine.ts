@@ -9,11 +9,15 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { isStricter } from '../dispatch/control.js';
 import type { App } from '../dispatch/ready-queue.js';
 import { heldBy } from '../dispatch/route.js';
-import { Mark, Place } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import { Place } from '../runs/run-table.js';
+import type { Tables } from '../shard-state.js';
 import { Budget } from './budget.js';
 
-export function* applyBudgetPut(state: ShardState, put: taskd.BudgetPut, offset: number): Sliced<boolean> {
+export function* applyBudgetPut(
+  state: Tables<'runs' | 'queues' | 'jobs' | 'accounts' | 'payments' | 'rules' | 'observer' | 'refuse'>,
+  put: taskd.BudgetPut,
+  offset: number,
+): Sliced<boolean> {
   const { appId, name, remove } = put;
   const hasValues = state.rules >= replayRulesPayments;
   const limits = hasValues ? put.limits : { ...put.limits, per: null };
@@ -40,7 +44,12 @@ export function* applyBudgetPut(state: ShardState, put: taskd.BudgetPut, offset:
   return yield* limitsChanged(state, app, name, outdates);
 }
 
-function* putValue(state: ShardState, app: App, put: taskd.BudgetPut, offset: number): Sliced<boolean> {
+function* putValue(
+  state: Tables<'runs' | 'accounts' | 'observer' | 'refuse'>,
+  app: App,
+  put: taskd.BudgetPut,
+  offset: number,
+): Sliced<boolean> {
   const { accounts } = state;
   const { name, value, limits, remove } = put;
   const budget = app.budgets.get(name);
@@ -67,18 +76,18 @@ export function valueProblem({ name, per }: Budget, value: string): string {
 }
 
 /** `outdates`: leases may have been granted under laxer limits. */
-function* limitsChanged(state: ShardState, app: App, name: string, outdates: boolean): Sliced<true> {
+function* limitsChanged(state: Tables<'runs' | 'observer'>, app: App, name: string, outdates: boolean): Sliced<true> {
   for (const queue of app.asideQueues) if (queue.route!.budgets!.includes(name)) yield* queue.bringBack(state.runs);
-  if (outdates) state.observer.controlled({ appId: app.id, limits: true, budget: name });
+  if (outdates) state.observer?.recalls.recall({ appId: app.id, limits: true, budget: name });
   return true;
 }
 
 /** Puts the ready runs that the budget holds into the right value lines, because its `per` has changed. */
-function* requeue({ runs, queues }: ShardState, app: App, name: string): Sliced {
+function* requeue({ runs, queues }: Tables<'runs' | 'queues'>, app: App, name: string): Sliced {
   if (app.counts[taskd.RunState.READY] === 0) return;
   yield* runs.eachRow((row) => {
     if (runs.state.get(row) !== taskd.RunState.READY) return;
-    if (runs.hasMark(row, Mark.OFF_QUEUE) || runs.hasPlace(row, Place.AT_GATE)) return;
+    if (runs.hasPlace(row, Place.TAKEN) || runs.hasPlace(row, Place.AT_GATE)) return;
     const queue = queues.of(row);
     if (queue.app !== app || !heldBy(queue.route)?.includes(name)) return;
     queue.remove(runs, row);
@@ -86,14 +95,23 @@ function* requeue({ runs, queues }: ShardState, app: App, name: string): Sliced 
   });
 }
 
-function* removeBudget(state: ShardState, app: App, name: string, offset: number): Sliced<boolean> {
+function* removeBudget(
+  state: Tables<'runs' | 'queues' | 'jobs' | 'payments' | 'refuse'>,
+  app: App,
+  name: string,
+  offset: number,
+): Sliced<boolean> {
   if (!app.budgets.has(name)) return state.refuse(offset, ErrorCode.NOT_FOUND, `there is no budget ${name}`);
   const use = yield* useOf(state, app, name);
   return use === '' ? app.budgets.delete(name) : state.refuse(offset, ErrorCode.CONFLICT, use);
 }
 
 /** Returns why the budget must keep its `per`, or ''. */
-function* perConflict(state: ShardState, app: App, budget: Budget): Sliced<string> {
+function* perConflict(
+  state: Tables<'runs' | 'queues' | 'jobs' | 'accounts' | 'payments'>,
+  app: App,
+  budget: Budget,
+): Sliced<string> {
   const { name, per } = budget;
   const use =
     state.accounts.ownCount(budget) > 0
@@ -105,7 +123,7 @@ function* perConflict(state: ShardState, app: App, budget: Budget): Sliced<strin
 }
 
 /** Names what uses the budget, and how to end that. Returns '' if nothing does. */
-function* useOf(state: ShardState, app: App, name: string): Sliced<string> {
+function* useOf(state: Tables<'runs' | 'queues' | 'jobs' | 'payments'>, app: App, name: string): Sliced<string> {
   const isUser = (policy: taskd.RunPolicy.$Properties | null | undefined): boolean =>
     policy?.uses?.some((use) => use.name === name) === true;
   const { runs, queues, jobs, payments } = state;

@@ -15,10 +15,13 @@ import type { Router } from '../dispatch/router.js';
 import type { ValueLine } from '../dispatch/value-lines.js';
 import { rateReason } from '../runs/rate-window.js';
 import type { RunList } from '../runs/run-list.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
+import type { Timers } from '../timers/timers.js';
 import { AccountLines } from './account-lines.js';
 import { type Budget, type Charge, type Kept, nothingKept } from './budget.js';
-import { type Candidate, fits, type Lane, type LaneKey, passesMax, TurnLine } from './turn-line.js';
+import type { Grants } from './grants.js';
+import type { KeyPlaces } from './key-places.js';
+import { type Candidate, fits, type Lane, type LaneKey, TurnLine } from './turn-line.js';
 
 /** A review visits each turn, so an app's line with more turns than this pauses between two reviews: 1 ms for so many. */
 const turnsPerPauseMs = 10;
@@ -26,25 +29,35 @@ const turnsPerPauseMs = 10;
 /** A queue's suspects need an idle worker, so they have a turn of their own. */
 type Part = ReadyQueue | RunList;
 
+interface OwnerParts {
+  readonly router: Router;
+  readonly decisions: Decisions;
+  readonly timers: Timers;
+  readonly grants: Grants;
+  readonly keyPlaces: KeyPlaces;
+  isClosed(queue: ReadyQueue): boolean;
+}
+
+type State = Tables<'runs' | 'queues' | 'logClock' | 'budgets' | 'throttles'>;
+
 export class BudgetTurns {
-  readonly #state: ShardState;
+  readonly #state: State;
+  readonly #owner: OwnerParts;
   readonly #router: Router;
-  readonly #decisions: Decisions;
   readonly #lines = new Map<App, { readonly line: TurnLine; pausedUntilMs: number }>();
   readonly #accounts: AccountLines;
 
-  constructor(state: ShardState, router: Router, decisions: Decisions) {
-    this.#decisions = decisions;
+  constructor(state: State, owner: OwnerParts) {
     this.#state = state;
-    this.#router = router;
-    this.#accounts = new AccountLines(state.logClock);
+    this.#owner = owner;
+    this.#router = owner.router;
+    this.#accounts = new AccountLines(state.logClock, owner.timers);
   }
 
-  /** When `review` must be called next, as `LogClock.elapsedMs`. */
-  get dueMs(): number {
-    let { dueMs } = this.#accounts;
-    for (const { line } of this.#lines.values()) dueMs = Math.min(dueMs, line.dueMs);
-    return dueMs;
+  /** Call this after granting leases and payments. */
+  planReview(): void {
+    for (const { line } of this.#lines.values())
+      this.#owner.timers.lookAgainIn(line.dueMs - this.#state.logClock.elapsedMs);
   }
 
   /** Call this before granting leases and payments. */
@@ -62,10 +75,10 @@ export class BudgetTurns {
     }
   }
 
-  clear(): void {
-    for (const { line } of this.#lines.values()) line.clear();
-    this.#lines.clear();
-    this.#accounts.clear();
+  /** Unblocks the queues and value lines that wait for their turns. */
+  giveBack(): void {
+    for (const { line } of this.#lines.values()) line.endAll();
+    this.#accounts.endTurns();
   }
 
   // Runs.
@@ -95,9 +108,11 @@ export class BudgetTurns {
       runs.find(candidate.id) === suspect &&
       runs.state.get(suspect) === taskd.RunState.READY &&
       this.#mayStart(queue, suspect);
-    return this.#accounts.allow(candidate.id, candidate, () =>
+    const isAllowed = this.#accounts.allow(candidate.id, candidate, () =>
       isWaiting() ? { candidate: () => (isWaiting() ? this.#candidateIn(suspect) : undefined) } : undefined,
     );
+    if (!isAllowed) this.#owner.keyPlaces.blocked(suspect);
+    return isAllowed;
   }
 
   /** True if the budgets have room for a run that is to be leased in place of its queue's candidate. */
@@ -108,9 +123,8 @@ export class BudgetTurns {
 
   /** Call this when the owner has decided to lease a run of a queue with budgets. Ends its turns. */
   leased(queue: ReadyQueue, row: number): void {
-    const { runs, budgets } = this.#state;
-    this.#accounts.granted(runs.id.get(row), budgets.granted(row));
-    queue.leases++;
+    const { runs } = this.#state;
+    this.#accounts.granted(runs.id.get(row), this.#owner.grants.add(row));
     this.#lines.get(queue.app)?.line.end(this.#partOf(queue, row));
   }
 
@@ -206,13 +220,13 @@ export class BudgetTurns {
    */
   #candidate(queue: ReadyQueue, part: Part): (Candidate & { readonly row: number }) | undefined {
     const { runs, budgets, throttles, queues } = this.#state;
-    const wantsOldest = queue.leases % passesMax === passesMax - 1;
     do {
-      const row = part !== queue ? queue.suspects.head : wantsOldest ? queue.oldest(runs) : queue.first();
+      const row = part !== queue ? queue.suspects.head : queue.next(runs, false);
       if (row !== 0 && part === queue && !throttles.mayLease(row)) continue;
       if (row === 0 || throttles.holds(row)) return undefined;
       if (budgets.misfit(row) !== undefined) {
         queue.setAside(runs, row);
+        this.#owner.keyPlaces.blocked(row);
         continue;
       }
       const candidate = this.#candidateIn(row);
@@ -224,7 +238,7 @@ export class BudgetTurns {
       const { id, priority, charges } = candidate;
       if (isAllowed) return { id, priority: Math.max(priority, queue.topPriority), charges, row };
       if (!line?.holds) return undefined;
-    } while (this.#decisions.countSkip());
+    } while (this.#owner.decisions.countSkip());
     return undefined;
   }
 
@@ -256,7 +270,7 @@ export class BudgetTurns {
 
   #isServed(queue: ReadyQueue): boolean {
     const router = this.#router;
-    if (queue.isClosed || router.problem(queue) !== '') return false;
-    return router.responsive(queue, this.#state.logClock.monoMs).length > 0;
+    if (this.#owner.isClosed(queue) || router.problem(queue) !== '') return false;
+    return router.hasResponsive(queue, this.#state.logClock.monoMs);
   }
 }

@@ -4,7 +4,7 @@ import { invalid } from '../../../../base/errors.js';
 import { ownValuesPageMax } from '../../../../model/budget-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Budget } from './budget.js';
 import { valueProblem } from './budget-machine.js';
 import type { PaymentDesk } from './payment-desk.js';
@@ -18,7 +18,7 @@ export interface BudgetQuery {
 
 /** Throws INVALID if the query names a value that the budget can't have. */
 export function budgetViews(
-  { accounts, queues, budgets }: ShardState,
+  { accounts, queues, budgets }: Tables<'queues' | 'accounts' | 'budgets'>,
   desk: PaymentDesk,
   app: App,
   { budget: only, budgetValue, budgetValuesAfter }: BudgetQuery,
@@ -52,7 +52,7 @@ export function budgetViews(
   if (!only || (!budgetValue && budgetValuesAfter == null)) {
     return (only ? [only] : [...app.budgets.keys()].sort()).map((name) => {
       const budget = app.budgets.get(name)!;
-      const whole = view(budget, ({ size, suspects, aside }) => size + suspects.size + aside.size);
+      const whole = view(budget, (queue) => queue.size + queue.suspects.size + queue.aside.size + queue.behindTenants);
       return budget.per === '' ? whole : { ...whole, ownValues: accounts.ownCount(budget) };
     });
   }

@@ -45,6 +45,8 @@ export class Budget {
   pending = 0;
   /** The number of turns whose blocker this is. Only the owner has turns: see turn-line.ts. */
   blocked = 0;
+  /** The first of these turns, as of the last review. `keeps` begins with what it keeps of this budget. */
+  firstTurn: { readonly id: number; readonly keeps: readonly Charge[] } | undefined;
   /** Called when the room may have grown, other than by the passing of time. Set while runs wait at an account. */
   onRoom: (() => void) | undefined;
 

@@ -16,7 +16,8 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';
 import type { SessionTable } from '../dispatch/session-table.js';
 import type { EffectQueue } from '../effects.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
+import type { Timers } from '../timers/timers.js';
 import type { Charge } from './budget.js';
 import type { BudgetTurns } from './budget-turns.js';
 import { countPending } from './holding.js';
@@ -77,11 +78,16 @@ type Written =
   | { readonly ask: Ask; readonly charges: readonly Charge[]; readonly decidedAt: number }
   | { readonly caller: Caller | undefined; readonly ends: string | undefined };
 
+type State = Tables<
+  'runs' | 'queues' | 'logClock' | 'payments' | 'budgets' | 'throttles' | 'rules' | 'ownership' | 'nextOffset'
+>;
+
 export class PaymentDesk {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #turns: BudgetTurns;
   readonly #decisions: Decisions;
+  readonly #timers: Timers;
   readonly #effects: EffectQueue;
   readonly #foreign: ForeignLeases;
   readonly #inbox = new Set<Request>();
@@ -101,8 +107,13 @@ export class PaymentDesk {
   #sweptMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    state: ShardState,
-    owner: { readonly sessions: SessionTable; readonly budgetTurns: BudgetTurns; readonly decisions: Decisions },
+    state: State,
+    owner: {
+      readonly sessions: SessionTable;
+      readonly budgetTurns: BudgetTurns;
+      readonly decisions: Decisions;
+      readonly timers: Timers;
+    },
     effects: EffectQueue,
     foreign: ForeignLeases,
   ) {
@@ -110,13 +121,9 @@ export class PaymentDesk {
     this.#sessions = owner.sessions;
     this.#turns = owner.budgetTurns;
     this.#decisions = owner.decisions;
+    this.#timers = owner.timers;
     this.#effects = effects;
     this.#foreign = foreign;
-  }
-
-  /** The time until `decide` must be called again, even without input. */
-  get waitMs(): number {
-    return this.#unplaced.size > 0 ? unreadMs : Number.POSITIVE_INFINITY;
   }
 
   /** Queues requests for the next `decide`. */
@@ -144,6 +151,7 @@ export class PaymentDesk {
       this.#handle(request);
     }
     for (const ask of this.#unplaced) this.#admit(ask);
+    if (this.#unplaced.size > 0) this.#timers.lookAgainIn(unreadMs);
     if (this.#state.logClock.monoMs - this.#sweptMs >= sweepMs) this.#sweep();
     for (const lane of this.#lanes.values()) this.#serve(lane);
     for (const ask of this.#untold) {
@@ -177,11 +185,10 @@ export class PaymentDesk {
     }
   }
 
-  /** Call this when this process loses the shard. Workers send their requests to the next owner. */
-  clear(): void {
+  /** This process won't learn when the paid calls start. Workers send their requests to the next owner. */
+  giveBack(): void {
     for (const written of this.#written) if ('ask' in written) countPending(written.charges, -1);
-    const all = [this.#inbox, this.#asks, this.#unplaced, this.#untold, this.#lanes, this.#byToken];
-    for (const each of [...all, this.#written, this.#ending]) each.clear();
+    for (const { holding } of this.#state.payments.all()) holding.disown();
   }
 
   // Queries.
@@ -212,6 +219,29 @@ export class PaymentDesk {
     if (first === undefined) return undefined;
     const { isBatch, name } = request.message;
     return isBatch ? { code: 'batchPayment', first } : { code: 'stepPayment', name, first };
+  }
+
+  /** The runs of this shard that have a waiting ask. */
+  askingRows(): Set<number> {
+    const rows = new Set<number>();
+    for (const { lane, request } of this.#asks.values()) {
+      if (lane !== undefined) for (const payer of request.payers) rows.add(this.#state.payments.rowOf(payer));
+    }
+    rows.delete(0);
+    return rows;
+  }
+
+  /**
+   * What a leased run must pay before it gives up anything: for its batch, or for a step inside its only paid step. With
+   * any other ask, the run is about to be suspended, or may have a step that is working.
+   */
+  chargesBlocking(row: number): Charge[] | undefined {
+    const token = this.#state.runs.lease.get(row);
+    const [ask] = this.#byToken.get(token) ?? [];
+    if (ask === undefined) return undefined;
+    const { isBatch, enclosing } = ask.request.message;
+    const isBlocking = isBatch || (enclosing.length > 0 && this.#state.payments.of(token).length === 1);
+    return isBlocking ? this.#chargesOf(ask) : undefined;
   }
 
   // Requests.
@@ -279,7 +309,7 @@ export class PaymentDesk {
     const { charges } = holding;
     const isSame = ({ budget, cost }: Charge, i: number): boolean =>
       budget.name === uses[i]!.name && cost === uses[i]!.cost;
-    if (!holding.isUnstarted || charges.length !== uses.length || !charges.every(isSame)) return false;
+    if (holding.phase !== 'unstarted' || charges.length !== uses.length || !charges.every(isSame)) return false;
     return !this.#isOvertaken(app, charges, offset);
   }
 
@@ -317,7 +347,7 @@ export class PaymentDesk {
   }
 
   #correct(request: Request, payment: Payment | undefined): void {
-    const { budgets, payments, ownership } = this.#state;
+    const { budgets, payments } = this.#state;
     const { name, uses: used } = request.message;
     const payer = request.payers[0]!;
     const hasEnded =
@@ -333,9 +363,14 @@ export class PaymentDesk {
       this.#answer(request, { code: ErrorCode.INVALID, message: problem });
       return;
     }
-    const message = { epoch: ownership.epoch, payer: payerMessage(payer), name, used };
+    this.writeCorrection(payer, name, used, request);
+  }
+
+  /** With an empty `name`, it concerns the payer's attempt. Without a payer, the record is void. */
+  writeCorrection(payer: Payer | undefined, name: string, used: taskd.Use.$Properties[], caller?: Caller): void {
+    const message = { epoch: this.#state.ownership.epoch, payer: payer ? payerMessage(payer) : null, name, used };
     this.#decisions.add(RecordType.PAYMENT_CHANGED, taskd.PaymentChanged.encode(message).finish());
-    this.#written.add({ caller: request, ends: undefined });
+    this.#written.add({ caller, ends: undefined });
   }
 
   #end(payer: Payer, name: string, isWithdrawn: boolean, caller: Caller | undefined): void {
@@ -490,7 +525,7 @@ const payerMessage = ({ shard = null, run, token }: Payer): taskd.Payer.$Propert
 
 /** Looks up a lease of the app in this shard. */
 export function leaseFacts(
-  state: ShardState,
+  state: Tables<'runs' | 'queues' | 'payments'>,
   appId: number,
   run: number,
   token: number,

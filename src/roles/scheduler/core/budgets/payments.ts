@@ -7,9 +7,9 @@ import type { Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Section } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
-import type { LogClock } from '../runs/rate-window.js';
 import type { RunTable } from '../runs/run-table.js';
 import type { Journals } from '../steps/journals.js';
+import type { LogClock } from '../timers/log-clock.js';
 import type { Accounts } from './accounts.js';
 import type { Charge } from './budget.js';
 import { Holding } from './holding.js';
@@ -23,7 +23,13 @@ interface PaymentState {
   readonly accounts: Accounts;
   readonly nextOffset: number;
   readonly appendMs: number;
-  readonly budgets: { paidByAttempt(row: number): Pick<Holding, 'charges' | 'paidMs'>; loaded(): Sliced };
+  readonly observer: object | undefined;
+  readonly budgets: {
+    savedHoldings(): Iterable<readonly [row: number, holding: Holding]>;
+    restoreHolding(row: number, holding: Holding): void;
+    paidByAttempt(row: number): Pick<Holding, 'charges' | 'paidMs'>;
+    loaded(): Sliced;
+  };
 }
 
 export type Payer = Pick<taskd.Payer, 'run' | 'token'> & { readonly shard?: number | null | undefined };
@@ -68,10 +74,13 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
    */
   readonly #justEnded = new Map<string, Holding>();
   #justEndedMs = 0;
-  #isOwner = false;
 
   constructor(state: PaymentState) {
     this.#state = state;
+  }
+
+  get #isOwner(): boolean {
+    return this.#state.observer !== undefined;
   }
 
   get size(): number {
@@ -80,6 +89,11 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
 
   find(key: string): Payment | undefined {
     return this.#byKey.get(key);
+  }
+
+  /** The payments of a lease in this shard. */
+  of(token: number): Payment[] {
+    return [...(this.#byToken.get(token) ?? [])];
   }
 
   /** What the payments of a lease in this shard hold. */
@@ -102,15 +116,8 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
     return row !== 0 && runs.isLeased(row) && runs.lease.get(row) === token ? row : 0;
   }
 
-  /** Call this when this process has acquired the shard. */
-  activate(): void {
-    this.#isOwner = true;
-  }
-
-  /** Call this when this process loses the shard. It won't learn when the calls start. */
-  drop(): void {
-    this.#isOwner = false;
-    for (const { holding } of this.#byKey.values()) holding.start(this.#state.logClock.nowMs);
+  all(): Iterable<Payment> {
+    return this.#byKey.values();
   }
 
   // Replay.
@@ -142,8 +149,8 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
     if (payment === undefined) return false;
     if (ends) this.#end(payment, isWithdrawn);
     else {
-      payment.holding.start(this.#state.logClock.nowMs);
-      this.#correct(payment.holding, (payment.used ??= new Map()), used, appendMs);
+      payment.holding.noted(this.#state.logClock.nowMs);
+      if (used.length > 0) this.#correct(payment.holding, (payment.used ??= new Map()), used, appendMs);
     }
     return true;
   }
@@ -161,7 +168,7 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
     for (const payment of payments) {
       if (--payment.leases > 0) continue;
       // The other runs of a batch may have started.
-      this.#end(payment, isUnstarted && payment.holding.isUnstarted);
+      this.#end(payment, isUnstarted && payment.holding.phase === 'unstarted');
       if (!this.#isOwner && !payment.isWithdrawn && payment.used === undefined)
         this.#justEnded.set(payment.key, payment.holding);
     }
@@ -178,9 +185,11 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
 
   #attemptCorrected(row: number, used: readonly taskd.Use.$Properties[], appendMs: number): boolean {
     if (row === 0) return false;
+    const paid = this.#state.budgets.paidByAttempt(row);
+    if (used.length === 0) return true;
     const before = this.#usedByAttempts.get(row) ?? new Map<string, number>();
     this.#usedByAttempts.set(row, before);
-    this.#correct(this.#state.budgets.paidByAttempt(row), before, used, appendMs);
+    this.#correct(paid, before, used, appendMs);
     return true;
   }
 
@@ -202,7 +211,7 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
   }
 
   #hold(charges: readonly Charge[], appendMs: number): Holding {
-    return new Holding(charges, appendMs, this.#isOwner ? 'own record' : 'record');
+    return new Holding(charges, appendMs, this.#isOwner ? 'unstarted' : 'unknown');
   }
 
   #chargesIn(appId: number, costs: readonly taskd.PaidCost.$Properties[]): Charge[] {
@@ -260,7 +269,11 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
       for (const [i, { budget, rateCost }] of holding.charges.entries())
         costs[i]!.rateCost = used?.get(budget.name) ?? rateCost;
       const saved = payers.map(({ shard = null, run, token }) => ({ shard, run, token }));
-      yield { appId, name, payers: saved, costs, paidMs: holding.paidMs };
+      yield { appId, name, payers: saved, costs, paidMs: holding.paidMs, mayStart: holding.mayStart || null };
+    }
+    for (const [row, { charges, mayStart }] of this.#state.budgets.savedHoldings()) {
+      const held = paidCosts(charges).map((cost, i) => ({ ...cost, rateCost: charges[i]!.rateCost }));
+      yield { payers: [{ run: this.#state.runs.id.get(row) }], held, mayStart };
     }
     for (const [row, used] of this.#usedByAttempts) {
       const costs = Array.from(used, ([budget, rateCost]) => ({ budget, rateCost }));
@@ -268,11 +281,22 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
     }
   }
 
-  restore({ appId, name, payers, costs, paidMs }: taskd.SavedPayment): void {
-    if (name === '') {
-      const used = new Map(costs.map(({ budget, rateCost }) => [budget!, rateCost!]));
-      this.#usedByAttempts.set(this.#state.runs.find(payers[0]!.run!), used);
-    } else this.#add(appId, name, payers as Payer[], new Holding(this.#chargesIn(appId, costs), paidMs, 'checkpoint'));
+  restore({ appId, name, payers, costs, paidMs, mayStart, held }: taskd.SavedPayment): void {
+    const { runs, queues, budgets, appendMs } = this.#state;
+    if (name !== '') {
+      this.#add(
+        appId,
+        name,
+        payers as Payer[],
+        Holding.restored(this.#chargesIn(appId, costs), paidMs, mayStart, appendMs),
+      );
+      return;
+    }
+    const row = runs.find(payers[0]!.run!);
+    const charges = this.#chargesIn(queues.of(row).app.id, held);
+    if (held.length > 0)
+      budgets.restoreHolding(row, Holding.restored(charges, runs.started.get(row), mayStart, appendMs));
+    else this.#usedByAttempts.set(row, new Map(costs.map(({ budget, rateCost }) => [budget!, rateCost!])));
   }
 
   loaded(): Sliced {

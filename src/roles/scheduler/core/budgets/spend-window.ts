@@ -1,6 +1,6 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
-import { setBackMs } from '../runs/rate-window.js';
+import { clampTimes } from '../timers/log-clock.js';
 
 /** A period is divided into this many *ticks*. A window has one entry for each tick at most, however high its rate. */
 const ticksPerPeriod = 10_000;
@@ -80,10 +80,7 @@ export class SpendWindow {
 
   #expire(nowMs: number): void {
     const times = this.#times;
-    // After the clock was set back, costs with a future time would count until the clock had caught up with them.
-    if ((times.at(-1) ?? 0) > nowMs + setBackMs) {
-      for (let i = times.length - 1; i >= this.#first && times[i]! > nowMs; i--) times[i] = Math.ceil(nowMs);
-    }
+    clampTimes(times, this.#first, Math.ceil(nowMs));
     while (this.#first < times.length && times[this.#first]! <= nowMs - this.perMs) {
       this.#sum -= this.#costs[this.#first++]!;
     }

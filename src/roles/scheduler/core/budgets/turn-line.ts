@@ -14,12 +14,12 @@
  * no budget is idle for longer than the run has waited for it.
  */
 
-import type { LogClock } from '../runs/rate-window.js';
+import type { LogClock } from '../timers/log-clock.js';
 import { type Budget, type Charge, type Kept, nothingKept } from './budget.js';
 
 const keepMsMin = 100;
-/** Each level of priority lets a turn pass this many earlier ones. In a queue, one lease in so many goes to the oldest run. */
-export const passesMax = 16;
+/** Each level of priority lets a turn pass this many earlier ones. */
+const passesMax = 16;
 
 export interface Candidate {
   /** The id of a run, or a negative number for a payment. */
@@ -61,6 +61,10 @@ class Turn {
     this.key = key;
     this.lane = lane;
     this.ticket = ticket;
+  }
+
+  leaveFront(): void {
+    if (this.blocker?.firstTurn === this) this.blocker.firstTurn = undefined;
   }
 }
 
@@ -120,6 +124,7 @@ export class TurnLine {
     this.#turns.delete(key);
     this.#keep(turn.keeps, -1);
     turn.blocker?.countBlocked(-1);
+    turn.leaveFront();
     if (turn.blocker !== undefined) turn.lane.block?.(false);
   }
 
@@ -128,13 +133,14 @@ export class TurnLine {
     for (const turn of this.#turns.values()) if (turn.id === id) this.end(turn.key);
   }
 
-  clear(): void {
+  endAll(): void {
     for (const key of this.#turns.keys()) this.end(key);
   }
 
   /** Weighs all turns again. */
   review(): void {
     for (const turn of this.#turns.values()) {
+      turn.leaveFront();
       const candidate = turn.lane.candidate();
       if (candidate === undefined) this.end(turn.key);
       else this.#rank(turn, candidate);
@@ -173,6 +179,7 @@ export class TurnLine {
     if (blocking === undefined) turn.keeps = keepsUntilMs?.size ? charges : [];
     else turn.keeps = [blocking, ...charges.filter(({ budget }) => keepsUntilMs?.has(budget))];
     this.#keep(turn.keeps, 1);
+    if (blocking !== undefined) blocking.budget.firstTurn ??= turn;
     this.#lastRank = turn.rank;
   }
 
@@ -187,6 +194,7 @@ export class TurnLine {
       if (keepMs >= waitMs) (turn.keepsUntilMs ??= new Map()).set(former, elapsedMs + keepMs);
       waited.set(former, waitedMs);
     } else turn.waitedMs?.set(former, 0);
+    turn.leaveFront();
     former?.countBlocked(-1);
     blocker?.countBlocked(1);
     turn.blocker = blocker;

@@ -19,7 +19,6 @@ import {
   forgettable,
   orderSection,
   problemSection,
-  rowsById,
   runSection,
   tableSection,
 } from '../runs/saved-runs.js';
@@ -121,7 +120,7 @@ export class Checkpoints {
    * must neither replay nor decide meanwhile.
    */
   *saving(add: (part: Uint8Array) => void): Sliced {
-    const rows = yield* rowsById(this.#state.runs);
+    const rows = yield* this.#state.runs.rowsById();
     // A new writer for each part would leave up to four times the checkpoint's size as garbage.
     const writer = taskd.SavedStates.encode({});
     for (const [field, section] of this.#sections) {

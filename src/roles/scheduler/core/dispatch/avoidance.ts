@@ -16,11 +16,11 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { EffectQueue } from '../effects.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
 import { isSticky, type Router } from './router.js';
 import { type Failures, RunFailures } from './run-failures.js';
-import type { Report, Session } from './session.js';
+import type { Report, Session, SessionFilter } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { Standing } from './standing.js';
 import { WorkerHealth } from './worker-health.js';
@@ -39,14 +39,16 @@ export interface Placed {
   readonly session: Session;
 }
 
+type State = Tables<'runs' | 'queues' | 'specs' | 'workers' | 'journals' | 'logClock'>;
+
 export class Avoidance {
   readonly health: WorkerHealth;
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #router: Router;
   readonly #failures: RunFailures;
 
-  constructor(state: ShardState, sessions: SessionTable, router: Router, effects: EffectQueue) {
+  constructor(state: State, sessions: SessionTable, router: Router, effects: EffectQueue) {
     this.#state = state;
     this.#sessions = sessions;
     this.#router = router;
@@ -78,7 +80,7 @@ export class Avoidance {
     // Other results prove nothing: a broken worker may succeed in all steps before the one that it always fails.
     const hasRecovered = step.kind === StepKind.STEP_KIND_RESULT && journals.of(row)?.tries?.has(step.name) === true;
     if (!hasRecovered && !isFailedTry(step)) return;
-    const session = this.#holderOf(row);
+    const session = this.#sessions.holderOf(row);
     const queue = queues.of(row);
     if (session === undefined || runs.isCancelledByCaller(row) || queue.route?.worker) return;
     if (hasRecovered) this.health.succeeded(session, queue, hasRecovered);
@@ -90,11 +92,6 @@ export class Avoidance {
     this.health.failed(session, queue, report, this.#failures.failed(row, session.info.workerId), key);
   }
 
-  #holderOf(row: number): Session | undefined {
-    const holder = this.#state.runs.holder.get(row);
-    return holder === 0 ? undefined : this.#sessions.at(holder);
-  }
-
   /** Learns from a report with `unfit`. Returns true if another worker should try the run, and no attempt counts. */
   passOn(row: number, session: Session, report: Report, monoMs: number): boolean {
     const queue = this.#state.queues.of(row);
@@ -104,7 +101,7 @@ export class Avoidance {
     }
     const unfit = queue.route?.worker ? undefined : this.#failures.unfit(row, session.info.workerId);
     if (unfit === undefined) return false;
-    const hasOther = this.#router.responsive(queue, monoMs).some(({ info }) => !unfit.includes(info.workerId));
+    const hasOther = this.#router.hasResponsive(queue, monoMs, ({ info }) => !unfit.includes(info.workerId));
     if (!hasOther && !this.#router.mayReconnect(monoMs)) return false;
     this.health.failed(session, queue, report, []);
     return true;
@@ -112,11 +109,6 @@ export class Avoidance {
 
   ended(row: number): void {
     this.#failures.ended(row);
-  }
-
-  clear(): void {
-    this.#failures.clear();
-    this.health.clear();
   }
 
   // Choices.
@@ -128,21 +120,20 @@ export class Avoidance {
 
   /** True if a leased run, one of whose steps has just failed a try, prefers another worker for the next try. */
   shouldMove(row: number, monoMs: number): boolean {
-    const session = this.#holderOf(row);
+    const session = this.#sessions.holderOf(row);
     const queue = this.#state.queues.of(row);
     if (session === undefined || queue.route?.worker || !hasLeft(this.#failures.of(row), session, queue)) return false;
-    return this.#router.responsive(queue, monoMs).some((other) => other !== session);
+    return this.#router.hasResponsive(queue, monoMs, (other) => other !== session);
   }
 
   /** Chooses a worker for the run in `first`. If that run waits for busy workers, chooses one for a run behind it. */
   place(queue: ReadyQueue, first: number, monoMs: number): Placed | undefined {
     const { runs } = this.#state;
     const router = this.#router;
-    const workers = router.responsive(queue, monoMs);
-    if (!workers.some((session) => router.hasRoomAt(session, queue, monoMs))) return undefined;
+    if (!router.hasFree(queue, monoMs)) return undefined;
     const tryRun = (row: number, patience: 'patient' | 'impatient'): Placed | undefined => {
-      const among = this.#narrow(queue, row, workers, patience, monoMs);
-      const session = router.pick(queue, runs.policyOf(row)?.key ?? '', monoMs, among);
+      const among = this.#narrow(queue, row, patience, monoMs);
+      const session = router.pick(queue, row, monoMs, among);
       return session && { row, session };
     };
     let passed = 0;
@@ -156,8 +147,8 @@ export class Avoidance {
   }
 
   /** The workers that may get this run now, busy or not. */
-  workersFor(queue: ReadyQueue, row: number, monoMs: number): readonly Session[] {
-    return this.#narrow(queue, row, this.#router.responsive(queue, monoMs), 'patient', monoMs);
+  workersFor(queue: ReadyQueue, row: number, monoMs: number): SessionFilter {
+    return this.#router.restrict(queue, this.#narrow(queue, row, 'patient', monoMs));
   }
 
   /** Call this when `session` gets a run for which `applies` is true. */
@@ -182,48 +173,42 @@ export class Avoidance {
   }
 
   /** The three steps at the top of this file. */
-  #narrow(
-    queue: ReadyQueue,
-    row: number,
-    workers: readonly Session[],
-    patience: 'patient' | 'impatient',
-    monoMs: number,
-  ): readonly Session[] {
+  #narrow(queue: ReadyQueue, row: number, patience: 'patient' | 'impatient', monoMs: number): SessionFilter {
     const { runs, specs } = this.#state;
     const router = this.#router;
     const failures = this.#failures.of(row);
     const isLast = runs.attempts.get(row) + 1 >= specs.at(runs.spec.get(row)).attemptsMax;
     const waitedMs = failures === undefined ? 0 : monoMs - (failures.soughtMs ??= monoMs);
-    const hasRoom = (session: Session): boolean => router.hasRoomAt(session, queue, monoMs);
+    const exists = (filter: SessionFilter): boolean => router.hasResponsive(queue, monoMs, filter);
     const mayCome = this.#router.mayReconnect(monoMs);
 
-    let among = workers;
+    let among: SessionFilter = () => true;
     if (failures !== undefined && failures.unfit.length > 0) {
-      const fit = among.filter(({ info }) => !failures.unfit.includes(info.workerId));
-      if (fit.length > 0 || mayCome) among = fit;
+      const fit = both(among, ({ info }) => !failures.unfit.includes(info.workerId));
+      if (exists(fit) || mayCome) among = fit;
     }
 
     const standingOf = (session: Session): Standing | undefined => this.#standingFor(session, queue, failures);
-    if (among.some((session) => standingOf(session) === undefined)) {
-      among = among.filter((session) => {
+    if (exists(both(among, (session) => standingOf(session) === undefined))) {
+      among = both(among, (session) => {
         const standing = standingOf(session);
         if (standing === undefined) return true;
         const hasFailedHere = failures?.failedOn.includes(session.info.workerId);
         if (hasFailedHere && waitedMs < (isLast ? probePatienceMs : patienceMs)) return false;
-        return standing.isProbeDue(isLast, monoMs) && hasRoom(session);
+        return standing.isProbeDue(isLast, monoMs) && this.#sessions.hasRoomAt(session, queue, monoMs);
       });
     }
 
     if (failures === undefined) return among;
-    let others = among.filter((session) => !hasLeft(failures, session, queue));
-    if (others.length === 0 && !isSticky(queue.route))
-      others = among.filter(({ info }) => info.workerId !== failures.failedOn.at(-1));
-    if (others.length === 0) return mayCome && isLast ? others : among;
-    if (others.some(hasRoom)) return others;
+    let others = both(among, (session) => !hasLeft(failures, session, queue));
+    if (!exists(others) && !isSticky(queue.route))
+      others = both(among, ({ info }) => info.workerId !== failures.failedOn.at(-1));
+    if (!exists(others)) return mayCome && isLast ? others : among;
+    if (router.hasFree(queue, monoMs, others)) return others;
     if (waitedMs >= patienceMs) return among;
     // A long queue is no reason to risk a last attempt on a worker of which nothing is known, as after a takeover.
     const isSafe = (session: Session): boolean => !isLast || session.standings.has(queue.processor);
-    return patience === 'patient' ? others : among.filter(isSafe);
+    return patience === 'patient' ? others : both(among, isSafe);
   }
 
   /** The standing that keeps a run from this worker. A doubt alone doesn't move a run with a sticky strategy. */
@@ -232,6 +217,10 @@ export class Avoidance {
     const stays = standing?.state === 'doubted' && isSticky(queue.route) && !hasLeft(failures, session, queue);
     return stays ? undefined : standing;
   }
+}
+
+function both(a: SessionFilter, b: SessionFilter): SessionFilter {
+  return (session) => a(session) && b(session);
 }
 
 /** True if the run has failed on this worker often enough to prefer another. */

@@ -1,11 +1,15 @@
 import type { Budget } from '../budgets/budget.js';
 import type { BudgetTurns } from '../budgets/budget-turns.js';
 import type { EffectQueue } from '../effects.js';
-import { Mark } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Owner } from '../owner.js';
+import { Place } from '../runs/run-table.js';
+import type { Tables } from '../shard-state.js';
+import type { AppLimits } from './app-limits.js';
 import type { App } from './ready-queue.js';
 import type { SessionTable } from './session-table.js';
 import type { Starts } from './starts.js';
+
+type State = Tables<'runs' | 'budgets'>;
 
 /**
  * The runs of a batch hold their budgets and their app's concurrency while the batch collects. Once other runs wait for
@@ -13,19 +17,21 @@ import type { Starts } from './starts.js';
  * each batch that runs of other keys could still fill.
  */
 export class AwaitedBatches {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #starts: Starts;
   readonly #turns: BudgetTurns;
+  readonly #limits: AppLimits;
   readonly #effects: EffectQueue;
   /** For each limit, the rows that were leased for batches, oldest first. Some may have started since. */
   readonly #holders = new Map<Budget | App, { readonly app: App; readonly rows: Set<number> }>();
 
-  constructor(state: ShardState, sessions: SessionTable, starts: Starts, turns: BudgetTurns, effects: EffectQueue) {
+  constructor(state: State, { sessions, starts, budgetTurns, appLimits, effects }: Owner) {
+    this.#limits = appLimits;
     this.#state = state;
     this.#sessions = sessions;
     this.#starts = starts;
-    this.#turns = turns;
+    this.#turns = budgetTurns;
     this.#effects = effects;
   }
 
@@ -39,7 +45,7 @@ export class AwaitedBatches {
   review(): void {
     if (this.#holders.size === 0) return;
     const { runs } = this.#state;
-    const isPending = (row: number): boolean => runs.hasMark(row, Mark.OFF_QUEUE);
+    const isPending = (row: number): boolean => runs.hasPlace(row, Place.TAKEN);
     for (const [limit, { app, rows }] of this.#holders) {
       for (const row of rows) {
         if (isPending(row) || this.#collects(row)) break;
@@ -49,15 +55,11 @@ export class AwaitedBatches {
       if (rows.size > 0 && (!this.#isAwaited(limit, app) || [...rows].some(isPending))) continue;
       this.#holders.delete(limit);
       for (const row of rows) {
-        const session = this.#collects(row) ? this.#sessions.at(runs.holder.get(row)) : undefined;
+        const session = this.#collects(row) ? this.#sessions.holderOf(row) : undefined;
         if (session === undefined) continue;
         this.#effects.add({ kind: 'awaited', sessionId: session.info.sessionId, token: runs.lease.get(row) });
       }
     }
-  }
-
-  clear(): void {
-    this.#holders.clear();
   }
 
   #add(limit: Budget | App, app: App, row: number): void {
@@ -72,6 +74,6 @@ export class AwaitedBatches {
 
   #isAwaited(limit: Budget | App, app: App): boolean {
     if (limit !== app) return this.#turns.waitsFor(app, limit as Budget);
-    return app.busy.length > 0 && app.limitReached(this.#state.logClock.nowMs) === 'concurrency';
+    return app.busy.length > 0 && this.#limits.reached(app) === 'concurrency';
   }
 }

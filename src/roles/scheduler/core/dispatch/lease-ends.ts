@@ -1,79 +1,68 @@
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { adoptedGraceMs } from '../../../../model/adoption.js';
 import { compensationMsMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { TimingWheel } from '../../../../timer/timing-wheel.js';
-import type { Decisions } from '../decisions.js';
 import { HotWriter } from '../hot-records.js';
+import type { Owner } from '../owner.js';
+import { RowSet } from '../runs/columns.js';
 import type { RunList } from '../runs/run-list.js';
-import { Mark } from '../runs/run-table.js';
-import { runPayload, type ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
+import { remainingMs } from '../timers/log-clock.js';
+import type { IndexedTimers } from '../timers/timer-sets.js';
+import { Follows } from '../timers/timers.js';
 import { blockedGraceMs, killGraceMs, leaseMs, orphanedMs, timeoutGraceMs } from './lease-times.js';
 import type { Session } from './session.js';
-import type { SessionTable } from './session-table.js';
 import { Stall, type StallReport } from './stall.js';
-import type { Starts } from './starts.js';
-import type { WorkerHeartbeats } from './worker-heartbeats.js';
 
 const { Outcome, RecordType, RunState } = taskd;
 
 /** Delay before rechecking a lease that waits for a pending decision or report, or for an unreachable log. */
 const checkAgainMs = 250;
 
-/** The payload of a session's timer is odd, and that of a run's is even. Index 0 stands for the unclaimed leases. */
-const sessionPayload = (index: number): number => index * 2 + 1;
-
-/** What `LeaseEnds` reads from the `Owner`. */
-interface OwnerView {
-  readonly monoMs: number;
-  readonly activeSinceMs: number;
-  readonly isCutOff: boolean;
-  readonly sessions: SessionTable;
-  readonly starts: Starts;
-  readonly heartbeats: WorkerHeartbeats;
-  readonly decisions: Decisions;
-}
+type State = Tables<
+  'runs' | 'queues' | 'specs' | 'workers' | 'detached' | 'notes' | 'journals' | 'logClock' | 'ageMs' | 'hasSteps'
+>;
 
 /** Ends the leases that no worker's report ends: those that expire, time out, or are handed back unstarted. */
 export class LeaseEnds {
-  readonly #state: ShardState;
-  readonly #owner: OwnerView;
+  readonly #state: State;
+  readonly #owner: Owner;
   readonly #writer = new HotWriter();
-  /** One timer for each session with leases, and one for each attempt with a deadline. Monotonic clock. */
-  #wheel = new TimingWheel(0);
+  /** When to look for expired leases, by the session's index. Index 0 stands for the unclaimed leases. */
+  readonly #expiries: IndexedTimers;
+  /** By row. `#attemptTimer` says what happens when one fires. */
+  readonly #attempts: IndexedTimers;
+  /** The rows of the detached leases that need a timer. */
+  readonly #unplanned = new Set<number>();
+  readonly #hung = new RowSet();
   /** Leases whose attempts never started, and which need a LeaseReturned: run id → token. */
   readonly #toReturn = new Map<number, number>();
   /** The rows of the cancelled runs whose timers were prolonged for the function of a step. */
   readonly #awaitingStep = new Set<number>();
 
-  constructor(state: ShardState, owner: OwnerView) {
+  constructor(state: State, owner: Owner) {
     this.#state = state;
     this.#owner = owner;
+    this.#expiries = owner.timers.indexed(Follows.MONO);
+    this.#attempts = owner.timers.indexed(Follows.MONO);
   }
 
-  /** Call this when this process has acquired the shard. */
-  activate(monoMs: number): void {
-    this.#wheel = new TimingWheel(monoMs);
-    this.#wheel.add(monoMs + leaseMs, sessionPayload(0));
-  }
-
-  /** Call this when this process no longer owns the shard. */
-  drop(): void {
-    this.#toReturn.clear();
-    this.#awaitingStep.clear();
-    this.#state.detached.drop();
+  activate(): Sliced {
+    const { runs, detached } = this.#state;
+    this.#expiries.set(0, this.#owner.monoMs + leaseMs);
+    return eachOf(detached.all.rows(runs), (row) => this.watchDetached(row));
   }
 
   decide(): void {
-    if (this.#state.detached.unplanned.size > 0) this.#planDetached();
-    this.#wheel.advance(this.#owner.monoMs, (payload) => {
-      if ((payload & 1) === 0) this.#attemptTimer(payload / 2);
-      else this.#expire((payload - 1) / 2);
-    });
+    if (this.#unplanned.size > 0) this.#planDetached();
+    this.#expiries.fire((index) => this.#expire(index), Number.POSITIVE_INFINITY);
+    this.#attempts.fire((row) => this.#attemptTimer(row), Number.POSITIVE_INFINITY);
     this.#returnLeases();
   }
 
-  nextDueMs(): number | undefined {
-    return this.#wheel.nextDueMs();
+  /** True if the worker didn't stop the attempt in time. If it reconnects, it may not reclaim this lease. */
+  isHung(row: number): boolean {
+    return this.#hung.has(row);
   }
 
   // Timers.
@@ -81,12 +70,12 @@ export class LeaseEnds {
   /** Call this when a lease has moved to `session`. Sets the timers of both, unless they are set already. */
   watch(row: number, session: Session): void {
     const { runs } = this.#state;
-    if (session.timer === 0) {
+    if (!this.#expiries.has(session.index)) {
       const dueMs = Math.max(this.#owner.activeSinceMs, session.renewedMs, this.#owner.monoMs) + leaseMs;
-      session.timer = this.#wheel.add(dueMs, sessionPayload(session.index));
+      this.#expiries.set(session.index, dueMs);
     }
     const note = this.#state.notes.of(row);
-    if (runs.timer.get(row) !== 0 && note === undefined) return;
+    if (this.#attempts.has(row) && note === undefined) return;
     if (runs.state.get(row) === RunState.CANCELLING) this.setTimer(row, killGraceMs);
     else if (note === undefined) this.#setTimeoutTimer(row, timeoutGraceMs + this.#collectMs(row, session));
     else {
@@ -102,15 +91,19 @@ export class LeaseEnds {
     return session.info.batches?.length ? (session.batchOf(this.#state.queues.of(row))?.settings.waitMs ?? 0) : 0;
   }
 
-  forgetSession(session: Session): void {
-    if (session.timer !== 0) this.#wheel.cancel(session.timer);
-    session.timer = 0;
+  /** Call this when a lease is detached, and when its run is cancelled. */
+  watchDetached(row: number): void {
+    this.#unplanned.add(row);
   }
 
-  cancelTimer(row: number): void {
-    const { runs } = this.#state;
-    if (runs.timer.get(row) !== 0) this.#wheel.cancel(runs.timer.get(row));
-    runs.timer.set(row, 0);
+  forgetSession(session: Session): void {
+    this.#expiries.cancel(session.index);
+  }
+
+  released(row: number): void {
+    this.#attempts.cancel(row);
+    this.#hung.delete(row);
+    if (this.#unplanned.size > 0) this.#unplanned.delete(row);
     if (this.#awaitingStep.size > 0) this.#awaitingStep.delete(row);
   }
 
@@ -125,8 +118,8 @@ export class LeaseEnds {
   }
 
   #setTimerAt(row: number, dueMs: number): void {
-    this.cancelTimer(row);
-    this.#state.runs.timer.set(row, this.#wheel.add(dueMs, runPayload(row)));
+    if (this.#awaitingStep.size > 0) this.#awaitingStep.delete(row);
+    this.#attempts.set(row, dueMs);
   }
 
   #setTimeoutTimer(row: number, graceMs: number): void {
@@ -143,15 +136,14 @@ export class LeaseEnds {
    */
   #attemptTimer(row: number): void {
     const { runs } = this.#state;
-    runs.timer.set(row, 0);
-    if (!runs.isLeased(row) || runs.hasMark(row, Mark.REPORTED)) return;
+    if (!runs.isLeased(row) || this.#owner.reports.has(row)) return;
     if (this.#owner.isCutOff) {
       // Postpone the timeout while the log is unreachable, because the worker's report may be held up as well.
       this.setTimer(row, leaseMs);
     } else if (this.#isOrphaned(row)) {
       // Only an adopter can stop the attempt.
       this.setTimer(row, leaseMs);
-    } else if (runs.hasMark(row, Mark.PENDING)) {
+    } else if (this.#owner.decisions.isPending(row)) {
       this.setTimer(row, checkAgainMs);
     } else if (this.#state.detached.has(row)) {
       this.#endDetached(row);
@@ -163,15 +155,15 @@ export class LeaseEnds {
     } else if (this.#owner.starts.isAnnounced(row)) {
       // The worker didn't stop the attempt in time. It has announced the start, so there is no risk that it starts the
       // attempt after the lease has ended. End this lease now, and keep the session.
-      this.#owner.sessions.at(runs.holder.get(row))?.stall?.gaveUp(runs.lease.get(row), this.#owner.monoMs);
-      this.#end(row, RecordType.LEASE_LOST);
+      this.#owner.sessions.holderOf(row)?.stall?.gaveUp(runs.lease.get(row), this.#owner.monoMs);
+      this.#owner.decisions.addOnLease(row, RecordType.LEASE_LOST);
     } else {
-      runs.setMark(row, Mark.HUNG);
-      const holder = runs.holder.get(row);
+      this.#hung.add(row);
+      const holder = this.#owner.sessions.holderOf(row);
       // The worker didn't stop the attempt in time, and hasn't announced its start. It might still start the attempt,
       // so we must wait for the lease to expire. Pings renew all leases of a session, so fence the session: stop
       // answering its pings. The worker can reconnect and reclaim every lease except this one.
-      if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
+      if (holder !== undefined) holder.isFenced = true;
     }
   }
 
@@ -181,15 +173,15 @@ export class LeaseEnds {
    */
   #mayBeInStep(row: number): boolean {
     const { runs, journals, hasSteps } = this.#state;
-    const session = this.#owner.sessions.at(runs.holder.get(row));
+    const session = this.#owner.sessions.holderOf(row);
     if (!hasSteps || !session?.info.takesSteps || !runs.isFirstCancel(row)) return false;
-    return runs.hasMark(row, Mark.STARTED) && (session.stall === undefined || journals.hasEntries(row));
+    return this.#owner.starts.hasStarted(row) && (session.stall === undefined || journals.hasEntries(row));
   }
 
   #isOrphaned(row: number): boolean {
-    const { runs, notes } = this.#state;
+    const { notes } = this.#state;
     const { sessions, monoMs } = this.#owner;
-    return notes.of(row) !== undefined && !sessions.isHeard(sessions.at(runs.holder.get(row)), monoMs);
+    return notes.of(row) !== undefined && !sessions.isHeard(sessions.holderOf(row), monoMs);
   }
 
   /**
@@ -197,29 +189,29 @@ export class LeaseEnds {
    * times out until a grace period has passed, because callbacks may have been held up.
    */
   #planDetached(): void {
-    const { runs, specs, detached, logClock } = this.#state;
+    const { runs, specs, logClock } = this.#state;
     const { monoMs, activeSinceMs } = this.#owner;
-    for (const row of detached.unplanned) {
+    for (const row of this.#unplanned) {
       const { timeoutMs } = specs.at(runs.spec.get(row));
-      const passedMs = Math.max(0, logClock.nowMs - runs.started.get(row));
-      const timeoutAtMs = Math.max(monoMs + timeoutMs - passedMs, activeSinceMs + Math.min(timeoutMs, timeoutGraceMs));
+      const leftMs = remainingMs(runs.started.get(row), runs.started.get(row) + timeoutMs, logClock.nowMs);
+      const timeoutAtMs = Math.max(monoMs + leftMs, activeSinceMs + Math.min(timeoutMs, timeoutGraceMs));
       this.#setTimerAt(row, runs.state.get(row) === RunState.CANCELLING ? monoMs : Math.ceil(timeoutAtMs));
     }
-    detached.unplanned.clear();
+    this.#unplanned.clear();
   }
 
   /** Adds the RunReport that ends a detached attempt which was cancelled or has timed out. */
   #endDetached(row: number): void {
     const { runs, specs } = this.#state;
     if (this.#owner.decisions.room === 0) {
-      this.#state.detached.unplanned.add(row);
+      this.#unplanned.add(row);
       return;
     }
     const { timeoutMs } = specs.at(runs.spec.get(row));
     const [outcome, error] = runs.isCancelledByCaller(row)
       ? [Outcome.OUTCOME_CANCELLED, 'cancelled while it waited for its callback; the HTTP service was not notified']
       : [Outcome.OUTCOME_TIMED_OUT, `no callback arrived within the run's timeout of ${timeoutMs} ms`];
-    runs.setMark(row, Mark.REPORTED);
+    this.#owner.reports.attemptEnded(row);
     const report = { run: runs.id.get(row), token: runs.lease.get(row), outcome, error };
     this.#owner.decisions.add(RecordType.RUN_REPORT, this.#writer.workerReport(report));
   }
@@ -233,15 +225,14 @@ export class LeaseEnds {
         if (unclaimed.size === 0) continue;
         againMs = earlier(againMs, this.#expireList(unclaimed, owner.activeSinceMs));
       }
-      if (againMs !== undefined) this.#wheel.add(againMs, sessionPayload(0));
+      if (againMs !== undefined) this.#expiries.set(0, againMs);
       return;
     }
     const session = owner.sessions.at(index);
     if (session === undefined) return;
-    session.timer = 0;
     if (session.leases.size === 0) return;
     againMs = this.#expireList(session.leases, Math.max(owner.activeSinceMs, session.renewedMs), session);
-    if (againMs !== undefined) session.timer = this.#wheel.add(againMs, sessionPayload(index));
+    if (againMs !== undefined) this.#expiries.set(index, againMs);
   }
 
   /** Ends the leases that have expired. Returns when to check the list again, or undefined if it is empty. */
@@ -259,21 +250,21 @@ export class LeaseEnds {
         againMs = earlier(againMs, monoMs + leaseMs);
       } else if (monoMs < heardMs + leaseMs) {
         againMs = earlier(againMs, heardMs + leaseMs);
-      } else if (runs.hasMark(row, Mark.PENDING | Mark.REPORTED)) {
+      } else if (this.#isUnsettled(row)) {
         againMs = earlier(againMs, monoMs + checkAgainMs);
       } else {
         if (session !== undefined) session.isFenced = true;
         const type = owner.starts.isNeverStarted(row, session) ? RecordType.LEASE_RETURNED : RecordType.LEASE_LOST;
-        this.#end(row, type);
+        this.#owner.decisions.addOnLease(row, type);
         againMs = earlier(againMs, monoMs + checkAgainMs);
       }
     }
     return againMs;
   }
 
-  #end(row: number, type: number): void {
-    this.#state.runs.setMark(row, Mark.ENDING);
-    this.#owner.decisions.addOnLease(row, type);
+  /** True if a decision or a report on the run is on its way to the log. */
+  #isUnsettled(row: number): boolean {
+    return this.#owner.decisions.isPending(row) || this.#owner.reports.has(row);
   }
 
   // Leases whose attempts never started.
@@ -296,11 +287,11 @@ export class LeaseEnds {
       const row = runs.find(run);
       // Leave the run in `#toReturn` until its pending decision has been read back. If that decision is a LeaseBegun,
       // it doesn't end the lease, and we must still return the lease afterwards.
-      if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
+      if (row !== 0 && this.#owner.decisions.isPending(row)) continue;
       this.#toReturn.delete(run);
       if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) continue;
-      if (runs.hasMark(row, Mark.REPORTED)) continue;
-      this.#end(row, RecordType.LEASE_RETURNED);
+      if (this.#owner.reports.has(row)) continue;
+      this.#owner.decisions.addOnLease(row, RecordType.LEASE_RETURNED);
     }
   }
 
@@ -328,8 +319,8 @@ export class LeaseEnds {
     if (session.startsTotal < starts) return;
     for (let row = session.leases.head; row !== 0; row = runs.next.get(row)) {
       const token = runs.lease.get(row);
-      const hasStarted = runs.hasMark(row, Mark.STARTED) && !unstarted.has(token);
-      if (hasStarted || runs.hasMark(row, Mark.PENDING | Mark.REPORTED)) continue;
+      const hasStarted = this.#owner.starts.hasStarted(row) && !unstarted.has(token);
+      if (hasStarted || this.#isUnsettled(row)) continue;
       if (this.#toReturn.get(runs.id.get(row)) === token) continue;
       this.handBack(row);
       blockers.delete(token);

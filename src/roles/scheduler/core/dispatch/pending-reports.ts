@@ -1,6 +1,7 @@
 import type { EffectQueue } from '../effects.js';
 import type { ReportFields } from '../hot-records.js';
-import type { ShardState } from '../shard-state.js';
+import { RowSet } from '../runs/columns.js';
+import type { Tables } from '../shard-state.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import { TokenMap } from './token-map.js';
@@ -13,21 +14,37 @@ interface PendingReport {
   sessionId: number;
 }
 
+type State = Tables<'runs' | 'queues' | 'workers'>;
+
 /**
  * The workers' reports that the owner is writing to the log, by lease token. Each is acknowledged when it is read back,
  * even if it is void. Whether a report is void depends only on the records before it, not on the owner that wrote it.
  * So no owner could apply a void report later, and the worker may forget it.
  */
 export class PendingReports {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #effects: EffectQueue;
   readonly #byToken = new TokenMap<PendingReport>();
+  readonly #rows = new RowSet();
 
-  constructor(state: ShardState, sessions: SessionTable, effects: EffectQueue) {
+  constructor(state: State, sessions: SessionTable, effects: EffectQueue) {
     this.#state = state;
     this.#sessions = sessions;
     this.#effects = effects;
+  }
+
+  /** True if the attempt of a leased run has ended, and its report is being written. Its credit is free again. */
+  has(row: number): boolean {
+    return this.#rows.has(row);
+  }
+
+  attemptEnded(row: number): void {
+    this.#rows.add(row);
+  }
+
+  released(row: number): void {
+    this.#rows.delete(row);
   }
 
   /** Returns true if the report must be written, and false if the same report is being written already. */
@@ -61,11 +78,6 @@ export class PendingReports {
       this.#byToken.delete(token);
       this.#effects.add({ kind: 'acknowledged', sessionId: pending.sessionId, token, offset });
     }
-  }
-
-  /** Call this when all sessions have ended. The workers then send their reports again. */
-  clear(): void {
-    this.#byToken.clear();
   }
 
   /** Returns the current session of the worker that had the run's last attempt. */

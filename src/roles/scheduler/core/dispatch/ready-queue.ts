@@ -30,6 +30,9 @@ export function isSuspect(runs: RunTable, row: number): boolean {
   return runs.lost.get(row) - runs.abandoned.get(row) / 2 >= 2;
 }
 
+/** Every 16th lease goes to the oldest run, so that no priority starves. */
+export const isTurnOfOldest = (leases: number): boolean => (leases & 15) === 15;
+
 /** The counters, dead letters and ready queues of one app. */
 export class App {
   readonly id: number;
@@ -41,11 +44,6 @@ export class App {
   readonly deadIds: SortedSet<number> = new SortedSet<number>();
   /** Queues with at least one ready run. Runs in `ReadyQueue.suspects` don't count. */
   readonly busy: ReadyQueue[] = [];
-  /**
-   * The queues in `busy` from which the current call of `Decider.decide` may still lease runs. A queue is removed from
-   * this list when it is empty, or when none of its workers has room for another run.
-   */
-  open: ReadyQueue[] = [];
   submittedTotal = 0;
   succeededTotal = 0;
   failedAttemptsTotal = 0;
@@ -55,21 +53,10 @@ export class App {
   replayedTotal = 0;
   /** Counted only from `replayRulesTiming` on, because older checkpoints lack it. See queries/app-ends.ts. */
   endedTotal = 0;
-  /** Number of runs that `Decider` has picked for a lease, not counting suspects. */
-  picks = 0;
   /** Queues whose `suspects` list is not empty. */
   readonly suspectQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
   /** Queues whose `aside` list is not empty. */
   readonly asideQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
-  /** True if one of this app's workers is reserved for a run from `suspects`. */
-  hasReserved = false;
-  /**
-   * The monotonic time at which a suspect run was last *isolated*, that is, given a worker to itself.
-   * `SessionTable.limitIsolation` clears this field once no run is isolated any more.
-   */
-  isolatedMs: number | undefined;
-  /** The app's virtual time in weighted fair queuing. See `SessionTable.useCredit`. */
-  pickedKey = 0;
   /** See AppLimits. Undefined if the app has none. */
   limits: taskd.AppLimits | undefined;
   /** Leases below this offset were granted under laxer limits: see recalls.ts. 0 if the app has no limits. */
@@ -82,10 +69,6 @@ export class App {
   /** The number of submitted runs that were refused, and the last of them. Undefined if none was. */
   refusals: Pick<taskd.SavedRefusals, 'total' | 'run' | 'causeAt' | 'appendMs'> | undefined;
   readonly window: RateWindow = new RateWindow();
-  /** Number of leases that the owner has decided but not read back. */
-  leasing = 0;
-  /** Number of leases that the current `Decider.decide` may still grant. See `Allowance`. */
-  allowance: number = Number.POSITIVE_INFINITY;
   /** The days of each calendar, by its name. */
   calendars: ReadonlyMap<string, ReadonlySet<number>> = noCalendars;
   /** By name. Empty in the extra shards of a split app. */
@@ -112,15 +95,6 @@ export class App {
   removeDead(runs: RunTable, row: number): void {
     this.dead.remove(runs, row);
     this.deadIds.delete(runs.id.get(row));
-  }
-
-  /** Returns the limit that forbids another lease now, or undefined. `nowMs` is the `LogClock` time. */
-  limitReached(nowMs: number): 'concurrency' | 'rate' | undefined {
-    if (this.limits === undefined) return undefined;
-    const { concurrency, rate } = this.limits;
-    const leases = this.counts[RunState.RUNNING]! + this.counts[RunState.CANCELLING]! + this.leasing;
-    if (concurrency > 0 && leases >= concurrency) return 'concurrency';
-    return rate != null && this.window.room(rate as taskd.Rate, nowMs) <= this.leasing ? 'rate' : undefined;
   }
 }
 
@@ -177,10 +151,13 @@ export class ReadyQueue {
   readonly suspects: RunList = new RunList();
   /** Runs that can't start until one of their budgets is created or raised. They would block the others. */
   readonly aside: RunList = new RunList();
-  /** True while the next run waits for a budget. Only the owner sets this and `leases`: see budgets/budget-turns.ts. */
+  /** True while the owner makes the next run wait for its turn: see budgets/budget-turns.ts. */
   isBlocked = false;
-  /** Number of leases so far, if the runs use budgets. */
-  leases = 0;
+  /** False if no run with a policy has ever been here. */
+  hasPolicies = false;
+  /** The number of its runs that wait in tenant lines: see runs/tenant-lines.ts. */
+  behindTenants = 0;
+  #takes = 0;
 
   readonly #values: ValueLines;
 
@@ -209,8 +186,8 @@ export class ReadyQueue {
     return this.#size;
   }
 
-  /** True if the next run waits for a budget, or all value lines are held. */
-  get lacksBudget(): boolean {
+  /** True if the queue is blocked, or all its value lines are held. */
+  get isStalled(): boolean {
     return this.isBlocked || (this.#mask === 0 && this.#size > 0);
   }
 
@@ -223,14 +200,6 @@ export class ReadyQueue {
     return this.app.pauses?.covers(this.processor) === true;
   }
 
-  /** True if the processor is paused or throttled, or a budget is throttled, so that no run here may get a lease. */
-  get isClosed(): boolean {
-    const { throttles } = this.app;
-    if (throttles?.processor.has(this.processor)) return true;
-    if (throttles !== undefined && heldBy(this.route)?.some((name) => throttles.budget.has(name))) return true;
-    return this.isPaused;
-  }
-
   /** Since when a run that was due at `dueMs` has waited for a worker. A pause doesn't count: infinite while it lasts. */
   waitingSinceMs(dueMs: number): number {
     return Math.max(dueMs, this.app.pauses?.openSinceMs(this.processor) ?? 0);
@@ -241,17 +210,19 @@ export class ReadyQueue {
     return (31 - Math.clz32(this.#mask)) >> 1;
   }
 
-  push(runs: RunTable, row: number): void {
+  /** `hadTurn`: the run was next in this queue before, so it keeps its place before younger runs. */
+  push(runs: RunTable, row: number, hadTurn = false): void {
+    const policy = runs.policyOf(row);
+    if (policy !== undefined) this.hasPolicies = true;
     if (isSuspect(runs, row)) {
       this.suspects.push(runs, row);
       this.app.suspectQueues.add(this);
       return;
     }
     if (this.route !== undefined) this.#values.join(runs, this, row);
-    const policy = runs.policyOf(row);
     const line = policy?.key ? this.#lineOf(runs, row, policy.key) : undefined;
-    // A run whose lease was returned unstarted keeps its place before younger runs.
-    const isReturned = runs.lease.get(row) === -1 && runs.started.get(row) !== 0;
+    // A run whose lease was returned unstarted has had its turn too.
+    const isReturned = hadTurn || (runs.lease.get(row) === -1 && runs.started.get(row) !== 0);
     if (line !== undefined && (line.isHeld || line.listed >= (policy!.share || 1))) {
       runs.setPlace(row, Place.BEHIND_KEY);
       add(runs, line.behind, row, isReturned);
@@ -317,6 +288,7 @@ export class ReadyQueue {
   holdValue(runs: RunTable, value: ValueLine): void {
     const { listed, behind } = value;
     value.holds++;
+    if (value.permitted?.size) this.#values.toYield.add(value);
     if (listed === 0) return;
     this.#unlist(runs, listed, true);
     runs.setPlace(listed, Place.BEHIND_VALUE);
@@ -410,11 +382,18 @@ export class ReadyQueue {
     this.releaseValue(runs, value);
   }
 
-  /** Removes a run in order to lease it. This uses up the turn of its list. */
+  /** Lends a run to the owner, until `putBack` or `remove`. This uses up the turn of its list. */
   take(runs: RunTable, row: number): void {
     this.remove(runs, row);
     this.#wasKeyed = Boolean(runs.policyOf(row)?.key);
     this.#lastBack = undefined;
+    this.#takes++;
+    runs.setPlace(row, Place.TAKEN);
+  }
+
+  putBack(runs: RunTable, row: number): void {
+    runs.clearPlace(row, Place.TAKEN);
+    this.push(runs, row);
   }
 
   setAside(runs: RunTable, row: number): void {
@@ -434,6 +413,10 @@ export class ReadyQueue {
   }
 
   remove(runs: RunTable, row: number): void {
+    if (runs.hasPlace(row, Place.TAKEN)) {
+      runs.clearPlace(row, Place.TAKEN);
+      return;
+    }
     if (this.aside.size > 0 && runs.hasPlace(row, Place.ASIDE)) {
       runs.clearPlace(row, Place.ASIDE);
       this.aside.remove(runs, row);
@@ -459,6 +442,16 @@ export class ReadyQueue {
       }
       this.#busyIndex = -1;
     }
+  }
+
+  /**
+   * Returns `oldest` or `first`. A queue with budgets ignores `wantsOldest`, and counts by itself. Its next run has a turn
+   * at the budgets, so it must not change with the leases of other queues.
+   */
+  next(runs: RunTable, wantsOldest: boolean): number {
+    return (this.route?.budgets === undefined ? wantsOldest : isTurnOfOldest(this.#takes))
+      ? this.oldest(runs)
+      : this.first();
   }
 
   /** Returns the row of the next run of the highest priority, or 0 if there is none. */

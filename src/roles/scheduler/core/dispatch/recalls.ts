@@ -20,9 +20,9 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { EffectQueue } from '../effects.js';
 import type { RunList } from '../runs/run-list.js';
-import { Mark } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Allowance, Control } from './control.js';
+import type { PendingReports } from './pending-reports.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
 import type { Starts } from './starts.js';
@@ -34,24 +34,29 @@ export interface Unconfirmed {
   readonly mayStep: string[];
 }
 
+interface OwnerParts {
+  readonly sessions: SessionTable;
+  readonly starts: Starts;
+  readonly decisions: Decisions;
+  readonly reports: PendingReports;
+  readonly effects: EffectQueue;
+}
+
+type State = Tables<'runs' | 'queues' | 'jobs' | 'workers' | 'notes' | 'journals' | 'budgets' | 'throttles'>;
+
 export class Recalls {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #starts: Starts;
   readonly #decisions: Decisions;
+  readonly #reports: PendingReports;
   readonly #effects: EffectQueue;
   readonly #allowance: Allowance;
   /** The runs on which a decision was on its way to the log when a control of theirs was replayed. */
   readonly #overtaken = new Set<number>();
 
-  constructor(
-    state: ShardState,
-    sessions: SessionTable,
-    starts: Starts,
-    decisions: Decisions,
-    effects: EffectQueue,
-    allowance: Allowance,
-  ) {
+  constructor(state: State, { sessions, starts, decisions, reports, effects }: OwnerParts, allowance: Allowance) {
+    this.#reports = reports;
     this.#allowance = allowance;
     this.#state = state;
     this.#sessions = sessions;
@@ -78,7 +83,7 @@ export class Recalls {
       const { appId, sessionId, holdsLeases } = session.info;
       if (appId !== throttle.appId) continue;
       for (let row = session.leases.head; row !== 0 && !session.isRecalled; row = runs.next.get(row)) {
-        if (runs.hasMark(row, Mark.REPORTED) || !throttles.covers(throttle, row)) continue;
+        if (this.#reports.has(row) || !throttles.covers(throttle, row)) continue;
         if (holdsLeases) this.#effects.add({ kind: 'hold', sessionId, token: runs.lease.get(row) });
         else if (this.#starts.isWaiting(row)) this.#recallSession(session);
       }
@@ -95,19 +100,15 @@ export class Recalls {
     return this.#overtaken.size > 0 && this.#overtaken.delete(run);
   }
 
-  clear(): void {
-    this.#overtaken.clear();
-  }
-
   /**
    * True if an unstarted lease must be returned instead of being sent again. Its token doesn't decide that: an earlier
-   * owner may have granted the lease before it had read the control.
+   * owner may have granted the lease before it had read the control. And a rate counts only new leases.
    */
   isControlled(row: number): boolean {
     const { runs, queues, jobs } = this.#state;
     const { app, isPaused } = queues.of(row);
     if (this.#state.budgets.usesOf(row).length > 0 || this.#state.budgets.stakeOf(row).length > 0) return true;
-    if (this.#state.throttles.holds(row)) return true;
+    if (this.#state.throttles.holds(row) || runs.policyOf(row)?.rate != null) return true;
     return isPaused || app.limitedAt > 0 || (runs.job.get(row) !== 0 && jobs.at(runs.job.get(row)).limitedAt > 0);
   }
 
@@ -149,7 +150,7 @@ export class Recalls {
     return leases
       .rows(runs)
       .filter((row) => runs.lease.get(row) < this.#since(control, row))
-      .filter((row) => !runs.hasMark(row, Mark.REPORTED) && notes.of(row) === undefined);
+      .filter((row) => !this.#reports.has(row) && notes.of(row) === undefined);
   }
 
   /** The control outdates the run's leases below this offset. 0 if it doesn't apply to the run. */

@@ -1,4 +1,4 @@
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 
 /** Maximum number of runs whose failures are remembered. For further runs, only the last worker is known. */
 const runsMax = 100_000;
@@ -17,15 +17,17 @@ export interface Failures {
   soughtMs: number | undefined;
 }
 
+type State = Tables<'runs' | 'workers'>;
+
 /**
  * Remembers where unfinished runs have failed. Only the owner has this. For a failure that it hasn't seen, such as one
  * before a takeover, it uses the worker of the run's last lease, which is in the log.
  */
 export class RunFailures {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #byRow = new Map<number, Failures>();
 
-  constructor(state: ShardState) {
+  constructor(state: State) {
     this.#state = state;
   }
 
@@ -70,10 +72,6 @@ export class RunFailures {
 
   ended(row: number): void {
     if (this.#byRow.size > 0) this.#byRow.delete(row);
-  }
-
-  clear(): void {
-    this.#byRow.clear();
   }
 
   #entry(row: number): Failures {

@@ -1,12 +1,13 @@
 import { Heap } from '../../../../base/heap.js';
-import { Mark } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import { chunkRows, WordColumn } from '../runs/columns.js';
+import type { Tables } from '../shard-state.js';
 import { BlockedWorkers } from './blocked-workers.js';
 import { leaseMs } from './lease-times.js';
+import { Pools } from './pools.js';
 import type { App, ReadyQueue } from './ready-queue.js';
-import { type Offer, reservationMsMin, Session, type SessionInfo } from './session.js';
+import { Fleet, type Offer, reservationMsMin, Session, type SessionFilter, type SessionInfo } from './session.js';
+import { SetMap } from './set-map.js';
 
-export const weightDefault = 100;
 /**
  * A session gets new leases only if the owner has answered one of its pings within this time. Without a recent answer,
  * the worker doesn't know whether this process still owns the shard, and would return the leases.
@@ -28,10 +29,13 @@ class Offers extends Heap<Offer> {
   collector: Session | undefined;
 }
 
+type State = Tables<'runs' | 'queues' | 'workers'>;
+
 /** All sessions of a shard, the current session of each worker, and the sessions that can get leases. */
 export class SessionTable {
   readonly blocked: BlockedWorkers = new BlockedWorkers();
-  readonly #state: ShardState;
+  readonly pools: Pools;
+  readonly #state: State;
   readonly #byId: Map<number, Session> = new Map<number, Session>();
   readonly #byIndex: (Session | undefined)[] = [undefined];
   readonly #countByApp: Map<number, number> = new Map<number, number>();
@@ -39,15 +43,19 @@ export class SessionTable {
   readonly #anyByApp: Map<number, number> = new Map<number, number>();
   readonly #free: number[] = [];
   readonly #current: Map<string, Session> = new Map<string, Session>();
+  readonly #byWorker = new SetMap<Session>();
   readonly #heaps = new WeakMap<ReadyQueue, Offers>();
+  readonly #fleets = new Map<number, Fleet>();
+  /** The index of the session that holds each lease, by row. */
+  readonly #holders = new WordColumn();
+  #rows = 0;
   readonly #removed: (session: Session) => void;
-  /** Changes whenever a session is attached or detached. */
-  version = 0;
 
-  /** The callback `freed` gets each session that `removeIfUnused` removes. `clear` doesn't call it. */
-  constructor(state: ShardState, freed: (session: Session) => void) {
+  /** The callback `freed` gets each session that `removeIfUnused` removes. */
+  constructor(state: State, freed: (session: Session) => void) {
     this.#state = state;
     this.#removed = freed;
+    this.pools = new Pools(state, this);
   }
 
   get size(): number {
@@ -63,9 +71,41 @@ export class SessionTable {
     return this.#byIndex[index];
   }
 
+  /** The session that holds the run's lease. Undefined if it has none, or no worker has claimed it. */
+  holderOf(row: number): Session | undefined {
+    return row < this.#rows ? this.#byIndex[this.#holders.get(row)] : undefined;
+  }
+
+  addLease(session: Session, row: number): void {
+    for (; this.#rows <= row; this.#rows += chunkRows) this.#holders.grow();
+    this.#holders.set(row, session.index);
+    session.leases.push(this.#state.runs, row);
+  }
+
+  removeLease(session: Session, row: number): void {
+    this.#holders.set(row, 0);
+    session.leases.remove(this.#state.runs, row);
+  }
+
+  fleetOf(appId: number): Fleet {
+    let fleet = this.#fleets.get(appId);
+    if (fleet === undefined) this.#fleets.set(appId, (fleet = new Fleet()));
+    return fleet;
+  }
+
+  /** The number of the app's leases that are decided but not read back. */
+  leasing(appId: number): number {
+    return this.#fleets.get(appId)?.leasing ?? 0;
+  }
+
   /** Returns a worker's newest session, or undefined if that session is closed. */
   current(appId: number, workerId: string): Session | undefined {
     return this.#current.get(`${appId}/${workerId}`);
+  }
+
+  /** A worker's sessions among `all`. */
+  ofWorker(appId: number, workerId: string): Session[] {
+    return [...this.#byWorker.get(`${appId}/${workerId}`)];
   }
 
   /**
@@ -74,9 +114,7 @@ export class SessionTable {
    */
   isLocked({ appId, workerId, adopter, generation }: SessionInfo, monoMs: number): boolean {
     if (generation !== undefined) {
-      return [...this.all()].some(
-        ({ info }) => info.appId === appId && info.workerId === workerId && (info.generation ?? 0) > generation,
-      );
+      return this.ofWorker(appId, workerId).some(({ info }) => (info.generation ?? 0) > generation);
     }
     const holder = adopter === undefined ? undefined : this.current(appId, workerId);
     if (holder === undefined || holder.isFenced || holder.info.adopter === adopter) return false;
@@ -97,14 +135,15 @@ export class SessionTable {
       [...new Set(info.processors)].map((each) => queues.at(queues.internName(info.appId, each, needsArtifacts))),
     );
     const index = this.#free.pop() ?? this.#byIndex.length;
-    const session = new Session(index, info, worker, served);
+    const session = new Session(index, info, worker, served, this.fleetOf(info.appId));
     session.attachedMs = monoMs;
     this.#byIndex[index] = session;
     this.#byId.set(info.sessionId, session);
     addTo(this.#countByApp, info.appId, 1);
     if (info.anyProcessor === true) addTo(this.#anyByApp, info.appId, 1);
-    this.version++;
+    this.pools.attach(session);
     const key = `${info.appId}/${info.workerId}`;
+    this.#byWorker.add(key, session);
     const previous = this.#current.get(key);
     if (previous !== undefined && previous.info.generation !== info.generation) previous.isFenced = true;
     if (previous !== undefined && previous.info.sessionId > info.sessionId) {
@@ -128,7 +167,7 @@ export class SessionTable {
       addTo(this.#countByApp, session.info.appId, -1);
       if (session.info.anyProcessor === true) addTo(this.#anyByApp, session.info.appId, -1);
     }
-    this.version++;
+    this.pools.detach(session);
     const key = `${session.info.appId}/${session.info.workerId}`;
     if (this.#current.get(key) === session) this.#current.delete(key);
     for (const offer of session.offers) this.#heaps.get(offer.queue)?.remove(offer);
@@ -139,6 +178,7 @@ export class SessionTable {
   removeIfUnused(session: Session): void {
     if (!session.isClosed || session.leases.size > 0 || this.#byIndex[session.index] !== session) return;
     this.#byIndex[session.index] = undefined;
+    this.#byWorker.delete(`${session.info.appId}/${session.info.workerId}`, session);
     this.#free.push(session.index);
     this.#removed(session);
     this.#state.workers.release(session.worker);
@@ -173,6 +213,10 @@ export class SessionTable {
     );
   }
 
+  hasRoomAt(session: Session, queue: ReadyQueue, monoMs: number): boolean {
+    return this.mayLease(session, monoMs) && session.hasRoom(queue, monoMs);
+  }
+
   isResponsive(session: Session, monoMs: number): boolean {
     return (
       session.isCurrent &&
@@ -183,8 +227,12 @@ export class SessionTable {
     );
   }
 
-  /** If the session can get leases, makes it a candidate for `pick` in each ready queue that it serves. */
+  /**
+   * Call this whenever a session may have become ready, responsive or free. Makes it a candidate again, for `pick` and in
+   * the shortlists that have parked it.
+   */
   makeAvailable(session: Session, monoMs: number): void {
+    this.unpark(session, monoMs);
     if (!this.mayLease(session, monoMs)) return;
     for (const offer of session.offers) {
       if (offer.index >= 0) continue;
@@ -195,6 +243,11 @@ export class SessionTable {
     }
   }
 
+  /** Returns the session to the shortlists whose condition it meets again. */
+  unpark(session: Session, monoMs: number): void {
+    if (session.parkedIn.size > 0) for (const list of session.parkedIn) list.offer(session, monoMs);
+  }
+
   /** Number of candidates for `pick`. Some of them may have no room any more. */
   candidates(queue: ReadyQueue): number {
     return this.#heaps.get(queue)?.size ?? 0;
@@ -202,7 +255,9 @@ export class SessionTable {
 
   /** See `Session.setFull`. */
   setFull(session: Session, isFull: boolean): void {
-    if (session.setFull(isFull)) for (const offer of session.offers) if (session.rank < offer.rank) this.#rerank(offer);
+    if (!session.setFull(isFull)) return;
+    for (const offer of session.offers) if (session.rank < offer.rank) this.#rerank(offer);
+    for (const tier of session.tiers) tier.rerank(session);
   }
 
   /**
@@ -215,7 +270,7 @@ export class SessionTable {
     if (heap === undefined) return undefined;
     const { collector } = heap;
     if (collector?.batchOf(queue)?.isCollecting(monoMs)) {
-      if (this.mayLease(collector, monoMs) && collector.hasRoom(queue, monoMs)) return collector;
+      if (this.hasRoomAt(collector, queue, monoMs)) return collector;
     }
     for (let offer = heap.peek(); offer !== undefined; offer = heap.peek()) {
       const { session } = offer;
@@ -239,14 +294,14 @@ export class SessionTable {
    *
    * `session.key` is the session's virtual finish time. The session with the lowest key gets the next run, and each
    * lease or full batch adds 1 / weight to its key. Before that addition, a key below the app's virtual time
-   * (`app.pickedKey`) is raised to that time. Otherwise a new or idle session would have a far lower key than the
+   * (`fleet.pickedKey`) is raised to that time. Otherwise a new or idle session would have a far lower key than the
    * others, and would get every run until it caught up.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
-    const { app } = queue;
-    const from = Math.max(session.key, app.pickedKey);
-    app.pickedKey = from;
-    session.key = from + 1 / ((session.info.weight || weightDefault) * (session.batchOf(queue)?.settings.size ?? 1));
+    const { fleet } = session;
+    const from = Math.max(session.key, fleet.pickedKey);
+    fleet.pickedKey = from;
+    session.key = from + 1 / (session.weight * (session.batchOf(queue)?.settings.size ?? 1));
     session.useCredit(queue);
   }
 
@@ -273,16 +328,21 @@ export class SessionTable {
    * - A reservation times out if a long attempt keeps the session busy. After a pause, the session can be reserved
    *   again with twice the timeout, so the suspect runs eventually.
    *
-   * If `among` is given, only these sessions can be returned or reserved.
+   * `others` are the queues whose ordinary runs could start. If `among` is given, only these sessions can be returned or reserved.
    */
-  pickIdle(queue: ReadyQueue, monoMs: number, among?: readonly Session[]): Session | undefined {
+  pickIdle(
+    queue: ReadyQueue,
+    others: readonly ReadyQueue[],
+    monoMs: number,
+    among?: SessionFilter,
+  ): Session | undefined {
     let responsive = 0;
     let reserved = 0;
     let least: Session | undefined;
     for (const session of this.#byId.values()) {
       if (session.info.appId !== queue.app.id || !this.isResponsive(session, monoMs)) continue;
       responsive++;
-      const isWanted = queue.app.busy.some((each) => !each.isClosed && !each.lacksBudget && session.serves(each));
+      const isWanted = others.some((each) => session.serves(each));
       if (session.isReserved && isWanted && monoMs - session.reservedMs >= session.reservationMs) {
         session.isReserved = false;
         session.pausedUntilMs = monoMs + pausesPerReservation * session.reservationMs;
@@ -291,7 +351,7 @@ export class SessionTable {
       }
       if (session.isAlone || session.isReserved) reserved++;
       if (session.isAlone || (session.wasAlone && isWanted) || !session.serves(queue)) continue;
-      if (among?.includes(session) === false) continue;
+      if (among?.(session) === false) continue;
       if (session.inUse === 0) {
         session.reservationMs = reservationMsMin;
         session.pausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -307,16 +367,16 @@ export class SessionTable {
     if (least !== undefined && reserved < Math.max(1, responsive >> 1)) {
       least.isReserved = true;
       least.reservedMs = monoMs;
-      queue.app.hasReserved = true;
+      least.fleet.hasReserved = true;
     }
     return undefined;
   }
 
-  /** Call this when a session from `pickIdle` got its suspect. The session gets no other runs meanwhile. */
-  isolate(session: Session, app: App, monoMs: number): void {
+  /** Call this when a session's only run is a suspect. The session gets no other runs meanwhile. */
+  isolate(session: Session, monoMs: number): void {
     session.isReserved = false;
     session.isAlone = true;
-    app.isolatedMs = monoMs;
+    session.fleet.isolatedMs = monoMs;
   }
 
   /**
@@ -325,11 +385,12 @@ export class SessionTable {
    * one long-running suspect would block the whole app. Other suspects still wait until the worker is idle.
    */
   limitIsolation(app: App, monoMs: number): void {
-    if (app.isolatedMs === undefined || monoMs - app.isolatedMs < soleIsolationMs) return;
+    const fleet = this.fleetOf(app.id);
+    if (fleet.isolatedMs === undefined || monoMs - fleet.isolatedMs < soleIsolationMs) return;
     const sessions = [...this.#byId.values()].filter(
       (session) => session.info.appId === app.id && this.isResponsive(session, monoMs),
     );
-    if (!sessions.some(({ isAlone }) => isAlone)) app.isolatedMs = undefined;
+    if (!sessions.some(({ isAlone }) => isAlone)) fleet.isolatedMs = undefined;
     else if (sessions.length === 1) {
       sessions[0]!.isAlone = false;
       this.makeAvailable(sessions[0]!, monoMs);
@@ -338,7 +399,7 @@ export class SessionTable {
 
   /** Ends the app's reservations. Call this when the app has no suspects left (see `pickIdle`). */
   endReservations(app: App, monoMs: number): void {
-    app.hasReserved = false;
+    this.fleetOf(app.id).hasReserved = false;
     for (const session of this.#byId.values()) {
       if (!session.isReserved || session.info.appId !== app.id) continue;
       session.isReserved = false;
@@ -346,35 +407,18 @@ export class SessionTable {
     }
   }
 
-  /**
-   * Drops all sessions, and passes the open ones to the callback `each`. The leases of all dropped sessions stay
-   * unclaimed until their workers claim them on new sessions.
-   */
-  clear(each: (session: Session) => void): void {
+  /** Makes all leases unclaimed again, and releases what the sessions refer to. The table is unusable afterwards. */
+  giveBack(): void {
     const { runs, workers, queues } = this.#state;
     for (const session of this.all()) {
       const { unclaimed } = workers.at(session.worker);
       for (let row = session.leases.head; row !== 0; row = session.leases.head) {
         session.leases.remove(runs, row);
         unclaimed.push(runs, row);
-        runs.holder.set(row, 0);
-        runs.timer.set(row, 0);
-        runs.clearMark(row, Mark.REPORTED | Mark.HUNG | Mark.STARTED);
       }
-      for (const offer of session.offers) {
-        this.#heaps.get(offer.queue)?.remove(offer);
-        queues.release(offer.queue.index);
-      }
+      for (const queue of session.queues) queues.release(queue.index);
       workers.release(session.worker);
-      if (!session.isClosed) each(session);
     }
-    this.#byId.clear();
-    this.#countByApp.clear();
-    this.#anyByApp.clear();
-    this.version++;
-    this.#byIndex.length = 1;
-    this.#free.length = 0;
-    this.#current.clear();
   }
 }
 

@@ -2,7 +2,6 @@ import type { HeapEntry } from '../../../../base/heap.js';
 import type { BatchSettings } from '../../../../model/batches.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { RunList } from '../runs/run-list.js';
-import type { RunTable } from '../runs/run-table.js';
 import { BatchCredit, batchLeasesMax } from './batch-credit.js';
 import { Credit } from './credit.js';
 import { Lacks } from './lacks.js';
@@ -70,7 +69,12 @@ export interface Claim {
   readonly holdsSteps?: boolean;
 }
 
+export type SessionFilter = (session: Session) => boolean;
+
 export type Report = taskd.RunReport | taskd.IRunReport;
+
+const weightDefault = 100;
+const weightMax = 10_000;
 
 /** Initial value of `Session.reservationMs`. See `Session.isReserved` and `SessionTable.pickIdle`. */
 export const reservationMsMin = 5_000;
@@ -79,6 +83,31 @@ export const reservationMsMin = 5_000;
 const numbersMax = 2 ** 24;
 /** Added to the rank of a full worker (see `#isFull`). Exceeds any difference in `key`, so full workers rank last. */
 const fullRank = 2 ** 32;
+
+/** What the sessions of one app share. */
+export class Fleet {
+  /** The sum of their `Session.leasing`. */
+  leasing = 0;
+  /** The number of runs that `Dispatcher` has picked for them, not counting suspects. */
+  picks = 0;
+  /** The virtual time in weighted fair queuing. See `SessionTable.useCredit`. */
+  pickedKey = 0;
+  /** True if one of them may be reserved for a suspect. */
+  hasReserved = false;
+  /** When a suspect last got a worker to itself, by the monotonic clock. Undefined once none has one any more. */
+  isolatedMs: number | undefined;
+}
+
+/** What a session's changes need of a `Tier`. */
+export interface TierOfSession {
+  delete(session: Session): void;
+  rerank(session: Session): void;
+}
+
+/** The same for a `Shortlist`. */
+export interface ShortlistOfSession {
+  offer(session: Session, monoMs: number): void;
+}
 
 /** A session's offer to take a run of one ready queue. */
 export interface Offer extends HeapEntry {
@@ -104,11 +133,18 @@ export interface Offer extends HeapEntry {
 export class Session {
   readonly index: number;
   readonly info: SessionInfo;
+  readonly fleet: Fleet;
   /** Index of the worker's id and incarnation in `ShardState.workers`. */
   readonly worker: number;
   readonly queues: readonly ReadyQueue[];
   /** For each of `queues`, the session's entry for that queue's heap of sessions that can take a run. */
   readonly offers: readonly Offer[];
+  /** `SessionInfo.weight`, or its default. */
+  readonly weight: number;
+  /** Its tier in each pool that has it. See pools.ts. */
+  readonly tiers: Set<TierOfSession> = new Set<TierOfSession>();
+  /** The shortlists whose condition it didn't meet when it was last checked. */
+  readonly parkedIn: Set<ShortlistOfSession> = new Set<ShortlistOfSession>();
   readonly leases: RunList = new RunList();
   /** How the worker does with each processor. See worker-health.ts. */
   readonly standings: Map<string, Standing> = new Map<string, Standing>();
@@ -187,13 +223,13 @@ export class Session {
   isSerial = false;
   /** `inUse` by processor. Only for a worker that takes any processor. */
   readonly #inUseBy: Map<string, number> | undefined;
-  /** Handle of the timer that checks for expired leases, or 0. */
-  timer = 0;
 
-  constructor(index: number, info: SessionInfo, worker: number, queues: readonly ReadyQueue[]) {
+  constructor(index: number, info: SessionInfo, worker: number, queues: readonly ReadyQueue[], fleet: Fleet) {
+    this.fleet = fleet;
     this.index = index;
     this.info = info;
     this.worker = worker;
+    this.weight = Math.min(info.weight || weightDefault, weightMax);
     this.queues = queues;
     this.lacks = info.anyProcessor === true ? new Lacks() : undefined;
     this.#inUseBy = info.anyProcessor === true ? new Map() : undefined;
@@ -326,35 +362,27 @@ export class Session {
     this.#credit.inherit(previous.#credit);
   }
 
-  /**
-   * Assigns a number to a new dispatch and returns it. The worker sends this number back to announce the start. Returns
-   * 0 if the worker doesn't announce starts.
-   */
-  dispatched(runs: RunTable, row: number): number {
-    if (this.#dispatched.length === 0) {
-      runs.markStarted(row);
-      return 0;
-    }
-    const number = this.#dispatchedTotal++ % numbersMax;
-    const at = number & (this.#dispatched.length - 1);
-    // This entry may still hold an older dispatch whose start hasn't been announced. Once the entry is overwritten, the
-    // announcement can't be matched to that run. So mark the run as started now.
-    this.#markStarted(runs, this.#dispatched[at]!);
-    this.#dispatched[at] = row;
-    return number + 1;
+  /** The number of the next dispatch, with which the worker announces its start. 0 if it announces none. */
+  get nextNumber(): number {
+    return this.#dispatched.length === 0 ? 0 : (this.#dispatchedTotal % numbersMax) + 1;
   }
 
-  /** The worker announced the start of the dispatch with this number. */
-  started(runs: RunTable, number: number): void {
+  /** Gives the run `nextNumber`. Returns the row of a run whose start can't be announced from now on, or 0. */
+  dispatched(row: number): number {
+    return this.#dispatched.length === 0 ? row : this.#exchange(this.#dispatchedTotal++ % numbersMax, row);
+  }
+
+  /** The worker announced the start of the dispatch with this number. Returns its row, or 0. */
+  started(number: number): number {
     this.startsTotal++;
-    if (number === 0 || this.#dispatched.length === 0) return;
-    const at = (number - 1) & (this.#dispatched.length - 1);
-    this.#markStarted(runs, this.#dispatched[at]!);
-    this.#dispatched[at] = 0;
+    return number === 0 || this.#dispatched.length === 0 ? 0 : this.#exchange(number - 1, 0);
   }
 
-  #markStarted(runs: RunTable, row: number): void {
-    if (row !== 0 && runs.holder.get(row) === this.index) runs.markStarted(row);
+  #exchange(position: number, row: number): number {
+    const at = position & (this.#dispatched.length - 1);
+    const former = this.#dispatched[at]!;
+    this.#dispatched[at] = row;
+    return former;
   }
 
   /** False if the queue's processor runs in its own threads or processes. */

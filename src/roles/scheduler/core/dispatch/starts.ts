@@ -2,11 +2,15 @@ import { noteBytesMax } from '../../../../model/adoption.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { EffectQueue } from '../effects.js';
-import { Flag, Mark, Place } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import { RowSet } from '../runs/columns.js';
+import type { LateStarts } from '../runs/late-starts.js';
+import { Flag } from '../runs/run-table.js';
+import type { Tables } from '../shard-state.js';
 import type { BatchCredit } from './batch-credit.js';
 import type { Session } from './session.js';
 import type { SessionTable } from './session-table.js';
+
+type State = Tables<'runs' | 'queues' | 'specs' | 'notes' | 'ownership'>;
 
 /**
  * Tracks which leased runs have started. When a worker dies, only the runs that it had started should count as lost. So
@@ -20,16 +24,25 @@ import type { SessionTable } from './session-table.js';
  * lease of a run with a deadline is guarded too: see runs/start-deadlines.ts.
  */
 export class Starts {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #decisions: Decisions;
   readonly #effects: EffectQueue;
+  readonly #lateStarts: LateStarts;
+  readonly #started = new RowSet();
   /** The guarded leases for which a worker has asked permission to start. Maps run id to lease token. */
   readonly #requested = new Map<number, number>();
   /** For the requests of adopters: who has asked, and the note. By run id. */
   readonly #noted = new Map<number, { readonly session: Session; readonly note: Uint8Array }>();
 
-  constructor(state: ShardState, sessions: SessionTable, decisions: Decisions, effects: EffectQueue) {
+  constructor(
+    state: State,
+    sessions: SessionTable,
+    decisions: Decisions,
+    lateStarts: LateStarts,
+    effects: EffectQueue,
+  ) {
+    this.#lateStarts = lateStarts;
     this.#decisions = decisions;
     this.#state = state;
     this.#sessions = sessions;
@@ -51,14 +64,14 @@ export class Starts {
     for (const [run, token] of this.#requested) {
       if (this.#decisions.room === 0) return;
       const row = runs.find(run);
-      if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
+      if (row !== 0 && this.#decisions.isPending(row)) continue;
       this.#requested.delete(run);
       const noted = this.#noted.get(run);
       if (noted !== undefined) this.#noted.delete(run);
       if (row === 0 || runs.state.get(row) !== taskd.RunState.RUNNING || runs.lease.get(row) !== token) continue;
-      if (noted !== undefined && this.#sessions.at(runs.holder.get(row)) !== noted.session) continue;
+      if (noted !== undefined && this.#sessions.holderOf(row) !== noted.session) continue;
       if (!runs.hasFlag(row, Flag.UNBEGUN)) {
-        if (!this.#state.deadlines.isWithheld(row)) this.begun(row);
+        if (!this.#lateStarts.isWithheld(row)) this.begun(row);
       } else if (noted === undefined) this.#decisions.addOnLease(row, taskd.RecordType.LEASE_BEGUN);
       else if (noted.session.isCurrent) this.#beginWithNote(row, noted.session, noted.note);
     }
@@ -71,29 +84,39 @@ export class Starts {
     this.#decisions.addOnRun(row, taskd.RecordType.LEASE_BEGUN, value);
   }
 
-  clear(): void {
-    this.#requested.clear();
-    this.#noted.clear();
+  /** True if the worker has announced the start or has claimed the lease, or if no announcement can come. */
+  hasStarted(row: number): boolean {
+    return this.#started.has(row);
+  }
+
+  /** Does nothing unless the session still holds the lease. `row` may be 0. */
+  started(session: Session, row: number): void {
+    if (this.#sessions.holderOf(row) !== session) return;
+    this.#started.add(row);
+    this.#state.runs.watches.touch(row);
+  }
+
+  released(row: number): void {
+    this.#started.delete(row);
   }
 
   /** Tells the worker that it may call the processor. Call this once the run's LeaseBegun is on disk. */
   begun(row: number): void {
     const { runs } = this.#state;
-    const session = this.#sessions.at(runs.holder.get(row));
+    const session = this.#sessions.holderOf(row);
     if (session === undefined) return;
     if (session.info.adopter !== undefined) {
       // The next session may have had this lease returned.
       if (!session.isCurrent) return;
-      runs.markStarted(row);
+      this.started(session, row);
     }
     this.#effects.add({ kind: 'begun', sessionId: session.info.sessionId, token: runs.lease.get(row) });
   }
 
   /** True if the worker has announced the start of this leased run. The worker won't start the same lease again. */
   isAnnounced(row: number): boolean {
-    const { runs } = this.#state;
-    const session = this.#sessions.at(runs.holder.get(row));
-    return session?.info.announces === true && runs.hasMark(row, Mark.STARTED);
+    const session = this.#sessions.holderOf(row);
+    return session?.info.announces === true && this.hasStarted(row);
   }
 
   /**
@@ -105,43 +128,7 @@ export class Starts {
     const { runs, specs } = this.#state;
     if (runs.hasFlag(row, Flag.UNBEGUN)) return true;
     if (specs.at(runs.spec.get(row)).attemptsMax === 1 || this.#state.notes.of(row) !== undefined) return false;
-    return session?.info.announces === true && session.isClosedByWorker && !runs.hasMark(row, Mark.STARTED);
-  }
-
-  /**
-   * Calls `visit` for each run that is outside its ready queue, but has not started:
-   * - Runs whose lease is being written, and leased runs that wait for a free slot at their worker. Users see both
-   *   kinds as READY.
-   * - Broadcasts (runs with one part for each worker) that wait until at least one worker is connected.
-   * - The second run of each line that is held up (see run-lines.ts), so that a stuck key raises the alarm on old runs.
-   * - For the same reason, the runs that wait for cancelled descendants (see wind-downs.ts).
-   *
-   * If `appId` is given, visits only the runs of that app.
-   */
-  eachUnstarted(appId: number | undefined, visit: (row: number) => void): void {
-    const { runs, queues } = this.#state;
-    this.#decisions.each((run) => {
-      const row = runs.find(run);
-      if (row === 0 || !runs.hasMark(row, Mark.OFF_QUEUE)) return;
-      if (appId === undefined || queues.of(row).app.id === appId) visit(row);
-    });
-    const { undecided, groups } = this.#state.relations;
-    for (const row of undecided) {
-      if (!runs.hasPlace(row, Place.HELD) || groups.has(row)) continue;
-      if (appId === undefined || queues.of(row).app.id === appId) visit(row);
-    }
-    for (const row of this.#state.windDowns.held.keys()) {
-      if (appId === undefined || queues.of(row).app.id === appId) visit(row);
-    }
-    this.#state.lines.eachNext((row) => {
-      if (appId === undefined || queues.of(row).app.id === appId) visit(row);
-    });
-    for (const { info, leases } of this.#sessions.all()) {
-      if (appId !== undefined && info.appId !== appId) continue;
-      for (let row = leases.head; row !== 0; row = runs.next.get(row)) {
-        if (runs.state.get(row) === taskd.RunState.RUNNING && this.isWaiting(row)) visit(row);
-      }
-    }
+    return session?.info.announces === true && session.isClosedByWorker && !this.hasStarted(row);
   }
 
   /** Counts the slots of a worker that its started leases occupy. It takes batches to be as full as they can be. */
@@ -159,6 +146,6 @@ export class Starts {
   isWaiting(row: number): boolean {
     const { runs } = this.#state;
     if (runs.hasFlag(row, Flag.UNBEGUN)) return true;
-    return runs.holder.get(row) !== 0 && !runs.hasMark(row, Mark.STARTED);
+    return this.#sessions.holderOf(row) !== undefined && !this.hasStarted(row);
   }
 }

@@ -1,9 +1,9 @@
-import type { Due } from '../../../../runtime/due-heap.js';
+import { remainingMs } from '../timers/log-clock.js';
 
 export type ThrottleScope = 'budget' | 'key' | 'processor';
 
 /** One throttle. runs/throttles.ts has the rules, and `SavedThrottle` in throttles.proto explains the fields. */
-export class Throttle implements Due {
+export class Throttle {
   readonly appId: number;
   readonly scope: ThrottleScope;
   readonly name: string;
@@ -11,9 +11,6 @@ export class Throttle implements Due {
   sinceMs = 0;
   untilMs = 0;
   cause = 0;
-  /** When the owner's timer fires, by `LogClock.elapsedMs`. */
-  dueMs = 0;
-  index = -1;
 
   constructor(appId: number, scope: ThrottleScope, name: string) {
     this.appId = appId;
@@ -31,13 +28,8 @@ export class Throttle implements Due {
     return this.name.split('\0')[0]!;
   }
 
-  get order(): number {
-    return this.cause;
-  }
-
-  /** If the log's clock was set back, it is unknown how much time has passed, so none counts. */
   leftMs(logMs: number): number {
-    return Math.max(0, this.untilMs - Math.max(this.sinceMs, logMs));
+    return remainingMs(this.sinceMs, this.untilMs, logMs);
   }
 }
 

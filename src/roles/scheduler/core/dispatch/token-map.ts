@@ -32,11 +32,6 @@ export class TokenMap<E extends { readonly token: number }> {
     if (entry !== undefined && entry.token === token) this.#slots[slot] = undefined;
     else if (this.#displaced.size > 0) this.#displaced.delete(token);
   }
-
-  clear(): void {
-    this.#slots = [];
-    this.#displaced.clear();
-  }
 }
 
 const slotOf = (token: number): number => token & (slotCount - 1);

@@ -8,7 +8,7 @@ import { priorityMax } from '../../../../model/job-definition.js';
 import { labelValue } from '../../../../model/labels.js';
 import { OptionalColumn } from '../runs/columns.js';
 import { RunList } from '../runs/run-list.js';
-import type { RunTable } from '../runs/run-table.js';
+import { Place, type RunTable } from '../runs/run-table.js';
 import { heldBy, type Route } from './route.js';
 
 /** What value lines use of a `ReadyQueue`. */
@@ -25,10 +25,12 @@ export interface ValueLine {
   listed: number;
   /** The runs that wait for that place. */
   readonly behind: RunList;
-  /** The number of its runs, including those that wait in a `KeyLine`. */
+  /** The number of its runs, including those that wait in a `KeyLine` or a `TenantLine`. */
   size: number;
-  /** How many throttles and accounts hold the line. It has no run in the list while this is above 0. */
+  /** How many throttles, accounts and claims hold the line. It has no run in the list while this is above 0. */
   holds: number;
+  /** The rows that have a permit of a gate, which they are to yield if the line is held. */
+  permitted: Set<number> | undefined;
   /** Its entries in `ValueLines.#sums`. */
   readonly sums: readonly string[];
 }
@@ -37,6 +39,8 @@ const none: readonly string[] = [];
 
 /** The value lines of all queues. A line exists while it has runs. */
 export class ValueLines {
+  /** The lines that were held while they had `permitted` runs. See budgets/key-places.ts. */
+  readonly toYield: Set<ValueLine> = new Set<ValueLine>();
   readonly #byId = new LargeMap<string, ValueLine>();
   readonly #byIndex: (ValueLine | undefined)[] = [];
   readonly #free: number[] = [];
@@ -50,30 +54,53 @@ export class ValueLines {
     return index === undefined ? undefined : this.#byIndex[index];
   }
 
+  all(): Iterable<ValueLine> {
+    return this.#byId.values();
+  }
+
   /** Call this when a run enters the queue. Does nothing if none of the queue's budgets has `per`. */
   join(runs: RunTable, queue: DividedQueue, row: number): void {
     const names = labelsOf(queue);
     if (names.length === 0) return;
-    const labels = runs.terms.labelsOf(row);
-    const values = names.map((name) => labelValue(labels, name) ?? '');
+    const values = valuesOf(runs, names, row);
     const id = idOf(queue, runs.priority.get(row), values.join('\n'));
     let line = this.#byId.get(id);
     if (line === undefined) {
       const index = this.#free.pop() ?? this.#byIndex.length;
       const sums = names.length === 1 ? none : names.map((name, i) => sumOf(queue, name, values[i]!));
-      line = this.#byIndex[index] = { id, index, listed: 0, behind: new RunList(), size: 0, holds: 0, sums };
+      line = this.#byIndex[index] = {
+        id,
+        index,
+        listed: 0,
+        behind: new RunList(),
+        size: 0,
+        holds: 0,
+        permitted: undefined,
+        sums,
+      };
       this.#byId.set(id, line);
     }
     this.#ofRow.set(row, line.index);
     this.#count(line, 1);
+    if (runs.hasPlace(row, Place.PERMIT)) this.watch(row);
+  }
+
+  /** Adds the run to `ValueLine.permitted`, if it has a value line. */
+  watch(row: number): void {
+    const line = this.of(row);
+    if (line === undefined) return;
+    (line.permitted ??= new Set()).add(row);
+    if (line.holds > 0) this.toYield.add(line);
   }
 
   leave(row: number): void {
     const line = this.of(row);
     if (line === undefined) return;
     this.#ofRow.delete(row);
+    line.permitted?.delete(row);
     this.#count(line, -1);
     if (line.size > 0) return;
+    this.toYield.delete(line);
     this.#byId.delete(line.id);
     this.#byIndex[line.index] = undefined;
     this.#free.push(line.index);
@@ -103,11 +130,17 @@ const idOf = ({ index }: DividedQueue, priority: number, values: string): string
 const sumOf = ({ index }: DividedQueue, label: string, value: string): string => `${index} ${label}=${value}`;
 
 /** The names of the labels by which the queue's runs are divided. */
-function labelsOf({ app, route }: DividedQueue): readonly string[] {
+export function labelsOf({ app, route }: DividedQueue): readonly string[] {
   let names = none;
   for (const budget of heldBy(route) ?? none) {
     const per = app.budgets.get(budget)?.per;
     if (per && !names.includes(per)) names = [...names, per];
   }
   return names;
+}
+
+/** The run's values of these labels. A label that it lacks gives an empty one. */
+export function valuesOf(runs: RunTable, names: readonly string[], row: number): string[] {
+  const labels = runs.terms.labelsOf(row);
+  return names.map((name) => labelValue(labels, name) ?? '');
 }

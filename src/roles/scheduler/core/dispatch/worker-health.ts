@@ -15,7 +15,7 @@
 
 import { errorLine } from '../../../../base/error-text.js';
 import type { EffectQueue } from '../effects.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Report, Session } from './session.js';
 import type { SessionTable } from './session-table.js';
@@ -40,9 +40,13 @@ export function heldBack({ standings, isCurrent }: Session): [processor: string,
 }
 
 const noOutcomes = new Standing();
+const standingOf = ({ standings }: Session, { processor }: ReadyQueue): Standing =>
+  standings.get(processor) ?? noOutcomes;
+
+type State = Tables<'logClock'>;
 
 export class WorkerHealth {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   readonly #effects: EffectQueue;
   /**
@@ -50,13 +54,18 @@ export class WorkerHealth {
    * attempts that succeed aren't counted.
    */
   readonly #open = new Map<Standing, Session>();
+  /** Those of `#open` that have been failing since the last review. Only they are reviewed after each outcome. */
+  readonly #failing = new Map<Standing, Session>();
+  /** For a standing that is held back, a peer whose success has justified that. It saves a search among all peers. */
+  readonly #witnesses = new WeakMap<Standing, Session>();
   /** The processors for which a worker gets only probes, by app id. */
   readonly #probed = new Map<number, Set<string>>();
   /** Number of outcomes that were counted. */
   #outcomes = 0;
   #reviewDueMs = 0;
+  #pruneDueMs = 0;
 
-  constructor(state: ShardState, sessions: SessionTable, effects: EffectQueue) {
+  constructor(state: State, sessions: SessionTable, effects: EffectQueue) {
     this.#effects = effects;
     this.#state = state;
     this.#sessions = sessions;
@@ -104,6 +113,7 @@ export class WorkerHealth {
     // A failure in a queue without peers must not lift a hold.
     if (standing.failuresInRow++ === 0 || queue === standing.queue || this.#isShared(queue, session))
       standing.queue = queue;
+    if (standing.failuresInRow >= failuresMin) this.#failing.set(standing, session);
     standing.isFinal = report.nonRetryable === true && report.unfit !== true;
     standing.error = errorLine(report.error ?? '').slice(0, errorLengthMax);
     standing.errorRun = report.run ?? 0;
@@ -137,29 +147,54 @@ export class WorkerHealth {
     if (this.#open.size + this.#probed.size === 0 || monoMs < this.#reviewDueMs) return;
     this.#reviewDueMs = monoMs + reviewMs;
     this.#probed.clear();
+    if (monoMs >= this.#pruneDueMs) {
+      this.#pruneDueMs = monoMs + reviewMs;
+      for (const [standing, { isClosed }] of this.#open) if (isClosed) this.#open.delete(standing);
+    }
     const peersByQueue = new Map<ReadyQueue, Standing[]>();
-    for (const [standing, session] of this.#open) {
-      if (session.isClosed) this.#open.delete(standing);
+    for (const [standing, session] of this.#failing) {
+      if (session.isClosed || standing.failuresInRow < failuresMin) this.#failing.delete(standing);
       if (!session.isCurrent || standing.failuresInRow < failuresMin) continue;
       const queue = standing.queue!;
-      if (!peersByQueue.has(queue)) peersByQueue.set(queue, this.#peers(queue, monoMs));
-      this.#judge(session, standing, peersByQueue.get(queue)!, monoMs);
+      if (!this.#staysHeld(standing, monoMs)) {
+        if (!peersByQueue.has(queue)) peersByQueue.set(queue, this.#peers(queue, monoMs));
+        this.#judge(session, standing, peersByQueue.get(queue)!, monoMs);
+      }
       if (standing.state === 'good') continue;
       this.#probed.set(queue.app.id, (this.#probed.get(queue.app.id) ?? new Set<string>()).add(queue.processor));
     }
   }
 
-  /** The standings of the workers that could take the queue's runs, and aren't failing themselves. */
   #peers(queue: ReadyQueue, monoMs: number): Standing[] {
     return [...this.#sessions.attached()]
-      .filter((session) => this.#sessions.isResponsive(session, monoMs) && session.serves(queue))
-      .map((session) => session.standings.get(queue.processor) ?? noOutcomes)
-      .filter(({ failuresInRow }) => failuresInRow < failuresMin);
+      .filter((session) => this.#isPeer(session, queue, monoMs))
+      .map((session) => standingOf(session, queue));
+  }
+
+  /** True if the worker could take the queue's runs, and isn't failing itself. */
+  #isPeer(session: Session, queue: ReadyQueue, monoMs: number): boolean {
+    return (
+      this.#sessions.isResponsive(session, monoMs) &&
+      session.serves(queue) &&
+      standingOf(session, queue).failuresInRow < failuresMin
+    );
+  }
+
+  /** True if the standing is held back, and a peer has succeeded since its failures began. */
+  #staysHeld(standing: Standing, monoMs: number): boolean {
+    if (standing.state !== 'held back') return false;
+    const queue = standing.queue!;
+    const isWitness = (peer: Session): boolean =>
+      standingOf(peer, queue).lastSuccess > standing.firstFailure && this.#isPeer(peer, queue, monoMs);
+    const known = this.#witnesses.get(standing);
+    if (known !== undefined && isWitness(known)) return true;
+    const witness = [...this.#sessions.attached()].find(isWitness);
+    if (witness !== undefined) this.#witnesses.set(standing, witness);
+    return witness !== undefined;
   }
 
   #judge({ info }: Session, standing: Standing, peers: readonly Standing[], monoMs: number): void {
     const hasSucceeded = (peer: Standing): boolean => peer.lastSuccess > standing.firstFailure;
-    if (standing.state === 'held back' && peers.some(hasSucceeded)) return;
     const better = peers.filter(({ failureRate }) => failureRate ** standing.failuresInRow < chanceMax);
     if (better.length > 0 && standing.doubtedMs === undefined) {
       standing.doubtedMs = standing.probedMs = monoMs;
@@ -173,11 +208,5 @@ export class WorkerHealth {
     } else
       standing.state =
         better.length > 0 && !standing.isFinal && monoMs - standing.doubtedMs! < doubtMsMax ? 'doubted' : 'good';
-  }
-
-  /** Call this when all sessions have ended. */
-  clear(): void {
-    this.#open.clear();
-    this.#probed.clear();
   }
 }

@@ -1,9 +1,11 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { tryDecode } from '../hot-records.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { BlockedWorker } from './blocked-workers.js';
 import { blockedGraceMs } from './lease-times.js';
 import type { SessionTable } from './session-table.js';
+
+type State = Tables<'runs' | 'queues' | 'specs' | 'workers' | 'logClock'>;
 
 /**
  * Tracks the heartbeats of workers that have no session, so that the leases of their running attempts don't expire.
@@ -13,12 +15,12 @@ import type { SessionTable } from './session-table.js';
  * heartbeats directly to the owner (see `heard`).
  */
 export class WorkerHeartbeats {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #sessions: SessionTable;
   /** Maps a lease's token to the time of the last heartbeat for that lease. Monotonic clock. */
   readonly #heardMs = new Map<number, number>();
 
-  constructor(state: ShardState, sessions: SessionTable) {
+  constructor(state: State, sessions: SessionTable) {
     this.#state = state;
     this.#sessions = sessions;
   }
@@ -29,10 +31,6 @@ export class WorkerHeartbeats {
 
   forget(row: number): void {
     if (this.#heardMs.size > 0) this.#heardMs.delete(this.#state.runs.lease.get(row));
-  }
-
-  clear(): void {
-    this.#heardMs.clear();
   }
 
   /** Renews the leases that a WorkerAlive record lists. */
@@ -51,7 +49,7 @@ export class WorkerHeartbeats {
   /** True if a blocked worker must lose this lease. A lease without a session has no timer that would end it. */
   #isOverdue(row: number, monoMs: number): boolean {
     const { runs, specs, logClock } = this.#state;
-    const session = this.#sessions.at(runs.holder.get(row));
+    const session = this.#sessions.holderOf(row);
     if (session !== undefined) return session.stall?.isHung(monoMs) === true;
     if (runs.state.get(row) === taskd.RunState.CANCELLING) return true;
     const { timeoutMs } = specs.at(runs.spec.get(row));

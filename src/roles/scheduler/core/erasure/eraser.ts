@@ -20,7 +20,7 @@ import { isCorrecting } from '../runs/corrections.js';
 import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { newestFirst } from '../runs/saved-runs.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
 import { dropJobEntries, eraseRemovedJobs } from './removed-jobs.js';
 
@@ -35,11 +35,30 @@ const codecsWithValues = new Map<number, { decode(value: Uint8Array): { readonly
 /** Selects runs of one app by their ids. */
 type IsChosen = (run: number) => boolean;
 
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'jobs'
+  | 'verdicts'
+  | 'audit'
+  | 'erasures'
+  | 'ended'
+  | 'journals'
+  | 'relations'
+  | 'calls'
+  | 'duplicates'
+  | 'rules'
+  | 'accept'
+  | 'refuse'
+  | 'mayRun'
+  | 'hasValuesOf'
+>;
+
 export class Eraser {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #runs: RunMachine;
 
-  constructor(state: ShardState, runs: RunMachine) {
+  constructor(state: State, runs: RunMachine) {
     this.#state = state;
     this.#runs = runs;
   }

@@ -1,6 +1,6 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Success } from '../jobs/success.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 
 const { RunState } = taskd;
 
@@ -19,7 +19,10 @@ export interface ExpiryQuery {
  * Returns the ids of the runs whose retention is over, by app. A result stays while another run needs it: that of a part
  * until its parent is done, and that of a job while it is an input of a job with `after`.
  */
-export function expiredRuns(state: ShardState, query: ExpiryQuery): Map<number, number[]> {
+export function expiredRuns(
+  state: Tables<'runs' | 'queues' | 'jobs' | 'ended' | 'deadLetters' | 'relations' | 'mayRun'>,
+  query: ExpiryQuery,
+): Map<number, number[]> {
   const { runs, queues, jobs, relations, ended, deadLetters } = state;
   const found = new Map<number, number[]>();
   const add = (appId: number, run: number): unknown => found.get(appId)?.push(run) ?? found.set(appId, [run]);
@@ -38,7 +41,7 @@ export function expiredRuns(state: ShardState, query: ExpiryQuery): Map<number, 
   };
   const visit = (row: number): boolean => {
     const { id: appId } = queues.of(row).app;
-    const isDue = runs.cause.get(row) < query.endedBefore && isOver(appId, runs.state.get(row), runs.timer.get(row));
+    const isDue = runs.cause.get(row) < query.endedBefore && isOver(appId, runs.state.get(row), runs.endedMs.get(row));
     if (isDue && !relations.mayRepeat(runs, row) && !isNeeded(row)) add(appId, runs.id.get(row));
     return true;
   };
@@ -59,7 +62,7 @@ export function expiredRuns(state: ShardState, query: ExpiryQuery): Map<number, 
  * Returns the forgotten runs of an app that may have expired, and whose audit entries still have values. The shard no
  * longer knows when and how they ended, so the shorter retention counts, from the time of the entry.
  */
-export function auditedRuns({ runs, audit }: ShardState, appId: number, query: ExpiryQuery): number[] {
+export function auditedRuns({ runs, audit }: Tables<'runs' | 'audit'>, appId: number, query: ExpiryQuery): number[] {
   const { succeededMs, failedMs } = query.retentionOf(appId)!;
   const beforeMs = query.nowMs - Math.min(succeededMs || failedMs, failedMs || succeededMs);
   const found = new Set<number>();

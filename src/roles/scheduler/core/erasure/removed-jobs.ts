@@ -2,14 +2,18 @@
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { bytesOf, type KeptEntry } from '../audit/audit-trail.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Unrelayed } from './erasures.js';
 import { datedDigestsIn } from './mentions.js';
 
 type Selector = taskd.RemovedJobs.$Properties;
 
 /** Returns the audit entries of each selected job that still has values there. */
-export function removedJobsIn({ audit, jobs }: ShardState, appId: number, selector: Selector): KeptEntry[][] {
+export function removedJobsIn(
+  { audit, jobs }: Tables<'jobs' | 'audit'>,
+  appId: number,
+  selector: Selector,
+): KeptEntry[][] {
   const entries = [...audit.series()]
     .flatMap((series) => (series.appId === appId ? series.entries : []))
     .filter(({ action }) => action.startsWith('job.'))
@@ -32,7 +36,11 @@ export function removedJobsIn({ audit, jobs }: ShardState, appId: number, select
   return removed.filter((own) => own.some(isSelected));
 }
 
-export function* eraseRemovedJobs(state: ShardState, erasure: Unrelayed, selector: Selector): Sliced {
+export function* eraseRemovedJobs(
+  state: Tables<'jobs' | 'audit' | 'rules'>,
+  erasure: Unrelayed,
+  selector: Selector,
+): Sliced {
   const { jobs } = state;
   const { appId } = erasure;
   const entries = new Set(removedJobsIn(state, appId, selector).flat());
@@ -43,7 +51,7 @@ export function* eraseRemovedJobs(state: ShardState, erasure: Unrelayed, selecto
 
 /** Drops the values of audit entries, and releases their artifacts: nothing else knows those of a job's old versions. */
 export function* dropJobEntries(
-  { audit }: ShardState,
+  { audit }: Tables<'audit'>,
   { appId, digests }: Unrelayed,
   isChosen: (entry: KeptEntry) => boolean,
 ): Sliced {

@@ -2,7 +2,7 @@
 
 import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 
 /**
@@ -17,7 +17,11 @@ export function backfillEndMs({ nextFireMs }: Job, nowMs: number): number {
  * Returns the id of the unfinished run that makes a backfill of this fire a duplicate, if there is one. A run that is
  * being cancelled doesn't count.
  */
-export function liveRunOfFire(state: ShardState, job: Job, fireMs: number): number | undefined {
+export function liveRunOfFire(
+  state: Tables<'runs' | 'relations' | 'rules'>,
+  job: Job,
+  fireMs: number,
+): number | undefined {
   const backfill = job.backfills?.get(fireMs);
   if (state.rules < replayRulesJobChanges) return backfill;
   return (
@@ -27,7 +31,7 @@ export function liveRunOfFire(state: ShardState, job: Job, fireMs: number): numb
 }
 
 /** True if a backfill makes the replay of the ended run in `row` a duplicate, because another run has its fire. */
-export function isFireTaken(state: ShardState, row: number): boolean {
+export function isFireTaken(state: Tables<'runs' | 'jobs' | 'relations' | 'rules'>, row: number): boolean {
   const { runs, jobs, relations } = state;
   const fireMs = relations.fireMs.get(row);
   if (fireMs === undefined || state.rules < replayRulesJobChanges) return false;
@@ -38,13 +42,16 @@ export function isFireTaken(state: ShardState, row: number): boolean {
   return other !== undefined && other !== relations.parts.get(row)?.group.parent;
 }
 
-function unlessCancelled({ runs, relations }: ShardState, id: number | undefined): number | undefined {
+function unlessCancelled(
+  { runs, relations }: Tables<'runs' | 'relations'>,
+  id: number | undefined,
+): number | undefined {
   if (id === undefined) return undefined;
   const row = runs.find(id);
   return runs.isCancelled(row) || relations.groups.get(row)?.isCancelled ? undefined : id;
 }
 
-function regularRunsOf({ runs, relations }: ShardState, job: Job): Map<number, number> {
+function regularRunsOf({ runs, relations }: Tables<'runs' | 'relations'>, job: Job): Map<number, number> {
   const byFire = new Map<number, number>();
   for (const id of job.liveRuns().reverse()) {
     const row = runs.find(id);

@@ -9,12 +9,16 @@
 
 import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { Flag, Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 import { delayedRunsMax, hasStarted } from './overlap.js';
 
 /** Call this before the run in `newRow` joins its job. Updates the trait DELAYED, and returns the rows to cancel, newest first. */
-export function replacePrevious(state: ShardState, job: Job, newRow: number): number[] {
+export function replacePrevious(
+  state: Tables<'runs' | 'journals' | 'relations' | 'rules'>,
+  job: Job,
+  newRow: number,
+): number[] {
   const { runs } = state;
   const rows = job.liveRuns().map((id) => runs.find(id));
   if (state.rules < replayRulesJobChanges) return rows.filter((row) => !runs.hasTrait(row, Trait.BACKFILL));

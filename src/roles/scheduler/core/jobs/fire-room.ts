@@ -1,7 +1,7 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { leaseMs } from '../dispatch/lease-times.js';
 import { Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 import { delayedRunsMax, hasStarted, overlaps } from './overlap.js';
 
@@ -11,6 +11,8 @@ const { Overlap, SkipReason } = taskd;
 export const overdueMs = 1_000;
 const caughtUp = -1;
 
+type State = Tables<'runs' | 'journals' | 'relations' | 'rules'>;
+
 /**
  * Decides whether a scheduled fire has room for a run. The job's `overlap` is about the job's own pace, so it isn't
  * blamed for runs that piled up for another reason:
@@ -18,13 +20,13 @@ const caughtUp = -1;
  * - After an outage, a fire without room is skipped as missed.
  */
 export class FireRoom {
-  readonly #state: ShardState;
+  readonly #state: State;
   /** When the job last had an overdue fire, by the wall clock. */
   readonly #overdueAtMs = new WeakMap<Job, number>();
   /** For a job that is behind because of a backfill, the run that had the turn at its last fire. Otherwise `caughtUp`. */
   readonly #lastTurns = new WeakMap<Job, number>();
 
-  constructor(state: ShardState) {
+  constructor(state: State) {
     this.#state = state;
   }
 

@@ -1,10 +1,17 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 
 /** Fires that are due this soon after a hold queue behind the held ones, so they count as held too. */
 const catchUpMs = 10_000;
+
+/** When this process last saw a low disk, by the wall clock. The disk may have been too full even for an Acquire. */
+export interface LowDisk {
+  seenMs: number;
+}
+
+type State = Tables<'ownership' | 'firesHeldUntilMs'>;
 
 /**
  * Holds back fires while disk space or memory is low, because they create runs. A held fire is late, not missed: afterwards
@@ -12,20 +19,16 @@ const catchUpMs = 10_000;
  * that a later owner treats these fires the same way.
  */
 export class HeldFires {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #decisions: Decisions;
-  /** When this owner last saw a low disk, by the wall clock. The disk may have been too full for the first record. */
-  #lowAtMs = 0;
+  readonly #lowDisk: LowDisk;
   /** The value of `firesHeldUntilMs` that a pending record will set. */
   #pendingMs: number | undefined;
 
-  constructor(state: ShardState, decisions: Decisions) {
+  constructor(state: State, decisions: Decisions, lowDisk: LowDisk) {
+    this.#lowDisk = lowDisk;
     this.#state = state;
     this.#decisions = decisions;
-  }
-
-  sawLowDisk(wallMs: number): void {
-    this.#lowAtMs = Math.ceil(wallMs);
   }
 
   /** Writes the beginning or the end of a hold, if one is due. Returns true if jobs may fire now. */
@@ -36,10 +39,10 @@ export class HeldFires {
     let untilMs: number | undefined;
     if (isLow) untilMs = hasDueJobs && !isOpen ? Number.POSITIVE_INFINITY : undefined;
     else if (isOpen) untilMs = Math.ceil(wallMs);
-    else if (hasDueJobs && this.#lowAtMs > firesHeldUntilMs) untilMs = this.#lowAtMs;
+    else if (hasDueJobs && this.#lowDisk.seenMs > firesHeldUntilMs) untilMs = this.#lowDisk.seenMs;
     this.#pendingMs = untilMs;
     if (untilMs === undefined) return !isLow;
-    if (!isLow) this.#lowAtMs = 0;
+    if (!isLow) this.#lowDisk.seenMs = 0;
     const message = { epoch: ownership.epoch, untilMs: isLow ? null : untilMs };
     this.#decisions.add(taskd.RecordType.FIRES_HELD, taskd.FiresHeld.encode(message).finish());
     return false;
@@ -49,10 +52,5 @@ export class HeldFires {
   wasHeld(job: Job): boolean {
     const { firesHeldUntilMs } = this.#state;
     return firesHeldUntilMs > 0 && job.nextDueMs <= firesHeldUntilMs + catchUpMs;
-  }
-
-  /** Call this when this process no longer owns the shard. */
-  drop(): void {
-    this.#pendingMs = undefined;
   }
 }

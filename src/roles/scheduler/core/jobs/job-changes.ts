@@ -14,19 +14,33 @@ import { replayRulesJobChanges, replayRulesResumptions } from '../../../../model
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { isStricter } from '../dispatch/control.js';
 import { routeOf, stepsRouteOf, withSteps } from '../dispatch/route.js';
-import { Flag, Mark, Place, Trait } from '../runs/run-table.js';
+import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 
 const { Overlap, RunState } = taskd;
 const noPolicy = new taskd.RunPolicy();
 
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'jobs'
+  | 'journals'
+  | 'gates'
+  | 'budgets'
+  | 'relations'
+  | 'windDowns'
+  | 'rules'
+  | 'observer'
+  | 'nextOffset'
+>;
+
 export class JobChanges {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #waiting: RunWaiting;
 
-  constructor(state: ShardState, waiting: RunWaiting) {
+  constructor(state: State, waiting: RunWaiting) {
     this.#state = state;
     this.#waiting = waiting;
   }
@@ -40,7 +54,7 @@ export class JobChanges {
     this.#state.jobs.outdated.add(job);
     if (this.#state.rules < replayRulesResumptions || !isStricterJob(job, before)) return;
     job.limitedAt = this.#state.nextOffset;
-    this.#state.observer.controlled({ appId: job.appId, limits: true, job: job.name });
+    this.#state.observer?.recalls.recall({ appId: job.appId, limits: true, job: job.name });
   }
 
   /** Call this when the replay of a dead letter has been created, before it joins its job or a queue. */
@@ -54,8 +68,7 @@ export class JobChanges {
     const policy = runs.policyOf(row) ?? noPolicy;
     const ordered = policyOf(this.#state, job).ordered && !hasParts(policy);
     if (policy.ordered !== ordered) this.#setPolicy(row, { ...policy, ordered });
-    if (!runs.hasTrait(dead, Trait.BACKFILL | Trait.PART))
-      runs.setTrait(row, Trait.CONCURRENT, job.policy.overlap === Overlap.OVERLAP_ALLOW);
+    if (!runs.hasTrait(dead, Trait.BACKFILL | Trait.PART)) this.#waiting.turns.followOverlap(row, job);
     jobs.outdated.add(job);
   }
 
@@ -89,7 +102,7 @@ export class JobChanges {
     const limits = ordered ? { key, concurrency, rate: rate ?? null, share } : undefined;
     this.#setPolicy(row, { ...policyOf(this.#state, job), ...begun, ...limits, ordered });
     if (begun === undefined) {
-      runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
+      relations.expectParts(runs, row);
       relations.undecided.delete(row);
     }
     if (journals.isResumed(row)) gates.rest(row);
@@ -105,7 +118,7 @@ export class JobChanges {
       (journals.isUnderway(row) || runs.policyOf(row)?.ordered === true) && (runs.policyOf(row)?.key || key) !== key;
     const rows = live.filter((row) => !this.#hasLimitsOf(job, row) && !staysWithKey(row));
     // A run with a pending lease is in no queue. Like a leased run, it gets a permit whatever the new limits say.
-    const queued = rows.filter((row) => runs.state.get(row) === RunState.READY && !runs.hasMark(row, Mark.OFF_QUEUE));
+    const queued = rows.filter((row) => runs.state.get(row) === RunState.READY && !runs.hasPlace(row, Place.TAKEN));
     for (const row of queued.toReversed()) this.#waiting.stopWaiting(row);
     for (const row of rows) {
       if (runs.isLeased(row)) gates.leaseEnded(row);
@@ -113,20 +126,20 @@ export class JobChanges {
       this.#setLimits(row, job);
       if (runs.isLeased(row)) gates.leased(row);
       else if (journals.isResumed(row)) gates.rest(row);
-      else if (runs.hasMark(row, Mark.OFF_QUEUE)) gates.reserve(row);
+      else if (runs.hasPlace(row, Place.TAKEN)) gates.reserve(row);
     }
     for (const row of queued) this.#waiting.startSoon(row, runs.due.get(row));
   }
 
   #followOverlap(job: Job, live: readonly number[]): void {
-    const { runs, gates, relations, journals } = this.#state;
+    const { runs, relations, journals } = this.#state;
     const { turns } = this.#waiting;
     const isConcurrent = job.policy.overlap === Overlap.OVERLAP_ALLOW;
     const rows = live.filter(
       (row) =>
         !runs.hasTrait(row, Trait.PART | Trait.BACKFILL) && runs.hasTrait(row, Trait.CONCURRENT) !== isConcurrent,
     );
-    for (const row of rows) runs.setTrait(row, Trait.CONCURRENT, isConcurrent);
+    for (const row of rows) turns.followOverlap(row, job);
     if (isConcurrent) {
       for (const row of turns.exempt(job, rows)) this.#waiting.scheduleNext(row);
       for (const row of rows) if (this.#state.windDowns.held.has(row)) this.#waiting.reconsider(row);
@@ -134,16 +147,10 @@ export class JobChanges {
     }
     const isExecuting = (row: number): boolean =>
       journals.isUnderway(row) ||
-      runs.hasMark(row, Mark.OFF_QUEUE) ||
+      runs.hasPlace(row, Place.TAKEN) ||
       (runs.hasTrait(row, Trait.PARENT) && relations.groups.has(row));
     for (const row of rows) if (isExecuting(row)) turns.executing(row, job);
-    for (const row of rows) {
-      if (isExecuting(row) || !this.#isDue(row)) continue;
-      this.#waiting.stopWaiting(row);
-      gates.release(row);
-      turns.request(row);
-      this.#waiting.startSoon(row, runs.due.get(row));
-    }
+    for (const row of rows) if (!isExecuting(row) && this.#isDue(row)) this.#waiting.requestTurn(row);
   }
 
   #isDue(row: number): boolean {
@@ -181,7 +188,7 @@ export class JobChanges {
  * Returns the rows of the job's unfinished runs, oldest first. Each parent is followed by its unfinished parts. Replayed
  * parts of ended parents come last.
  */
-export function liveRowsOf({ runs, relations }: ShardState, job: Job): number[] {
+export function liveRowsOf({ runs, relations }: Tables<'runs' | 'relations'>, job: Job): number[] {
   const rows: number[] = [];
   for (const id of job.liveRuns().reverse()) {
     const row = runs.find(id);
@@ -194,13 +201,20 @@ export function liveRowsOf({ runs, relations }: ShardState, job: Job): number[] 
 }
 
 /** A suspended run and a parent that waits for its parts need no worker, and the part of a broadcast belongs to its worker. */
-export function isRevisable({ runs, relations, journals }: ShardState, row: number): boolean {
+export function isRevisable(
+  { runs, relations, journals }: Tables<'runs' | 'journals' | 'relations'>,
+  row: number,
+): boolean {
   const isSplit = runs.hasTrait(row, Trait.PARENT) && relations.groups.has(row);
   return runs.isWaiting(row) && !isSplit && !journals.isSuspended(row) && !relations.pinned.has(row);
 }
 
 /** Returns the index of the ready queue to which a RunRevised would move the run. The caller must release it. */
-export function revisedQueue(state: ShardState, row: number, job: Job): number {
+export function revisedQueue(
+  state: Tables<'runs' | 'queues' | 'journals' | 'relations'>,
+  row: number,
+  job: Job,
+): number {
   const { queues, relations } = state;
   const policy = policyOf(state, job);
   const before = queues.of(row);
@@ -214,7 +228,12 @@ export function revisedQueue(state: ShardState, row: number, job: Job): number {
  * A job's arguments are made for its processor, so a run that changes its processor takes them too. A replay keeps its
  * arguments, and so does a run that a client has given its own.
  */
-function takesArguments({ runs, relations }: ShardState, row: number, before: string, after: string): boolean {
+function takesArguments(
+  { runs, relations }: Tables<'runs' | 'relations'>,
+  row: number,
+  before: string,
+  after: string,
+): boolean {
   const part = relations.parts.get(row);
   const whole = part === undefined ? row : runs.find(part.group.parent);
   if (before === after || whole === 0 || !runs.isLive(whole) || runs.hasFlag(whole, Flag.IS_REPLAY)) return false;
@@ -235,6 +254,6 @@ function isStricterJob({ put, policy }: Job, before: Job['put']): boolean {
   return isStricter(put!.policy, put!.policy?.key === before?.policy?.key ? before?.policy : undefined);
 }
 
-function policyOf({ runs }: ShardState, { runPolicy }: Job): taskd.RunPolicy {
+function policyOf({ runs }: Tables<'runs'>, { runPolicy }: Job): taskd.RunPolicy {
   return runPolicy === 0 ? noPolicy : runs.policies.at(runPolicy);
 }

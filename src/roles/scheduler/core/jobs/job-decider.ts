@@ -1,14 +1,18 @@
 import { ErrorCode, isTaskdError } from '../../../../base/errors.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesDialects, replayRulesFullDisk } from '../../../../model/replay-rules.js';
 import { FieldWriter, fieldBytesMax } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { Owner } from '../owner.js';
-import type { ShardState } from '../shard-state.js';
+import type { RunWaiting } from '../runs/run-waiting.js';
+import type { Tables } from '../shard-state.js';
 import type { Shortage } from '../shortage.js';
+import type { IndexedTimers } from '../timers/timer-sets.js';
+import { Follows } from '../timers/timers.js';
 import type { Dependencies } from './dependencies.js';
 import { FireRoom, overdueMs } from './fire-room.js';
-import { HeldFires } from './held-fires.js';
+import { HeldFires, type LowDisk } from './held-fires.js';
 import type { Fire, JobPlanner } from './job-planner.js';
 import type { Job } from './job-table.js';
 import { overlaps } from './overlap.js';
@@ -17,16 +21,40 @@ import { StrandedRuns } from './stranded-runs.js';
 
 const { RecordType, Missed, Overlap, SkipReason } = taskd;
 
+/** What the decisions about jobs need of their process. */
+export interface JobServices {
+  readonly planner: JobPlanner;
+  readonly dependencies: Dependencies;
+  readonly lowDisk: LowDisk;
+  readonly waiting: RunWaiting;
+}
+
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'jobs'
+  | 'journals'
+  | 'logClock'
+  | 'relations'
+  | 'rules'
+  | 'ownership'
+  | 'firesHeldUntilMs'
+  | 'hasPolicies'
+>;
+
 /** Makes the owner's decisions about jobs: answers to proposals, fires, new plans, and revised runs. */
 export class JobDecider {
-  readonly held: HeldFires;
-  readonly #state: ShardState;
+  readonly #held: HeldFires;
+  /** The timers of the planned fires, by the job's index. */
+  readonly #timers: IndexedTimers;
+  readonly #state: State;
   readonly #owner: Owner;
+  readonly #waiting: RunWaiting;
   readonly #planner: JobPlanner;
   readonly #dependencies: Dependencies;
   readonly #decisions: Decisions;
   readonly #review: PlanReview;
-  #room: FireRoom;
+  readonly #room: FireRoom;
   readonly #stranded: StrandedRuns;
   /** Jobs whose planned fire is due. */
   readonly #dueJobs: Set<number> = new Set<number>();
@@ -38,27 +66,30 @@ export class JobDecider {
   readonly #fields = new FieldWriter();
   #wallMs = 0;
 
-  constructor(state: ShardState, owner: Owner, planner: JobPlanner, dependencies: Dependencies) {
+  constructor(state: State, owner: Owner, { planner, dependencies, lowDisk, waiting }: JobServices) {
+    this.#timers = owner.timers.indexed(Follows.WALL);
     this.#state = state;
     this.#owner = owner;
+    this.#waiting = waiting;
     this.#planner = planner;
     this.#dependencies = dependencies;
     this.#decisions = owner.decisions;
-    this.#review = new PlanReview(state.jobs, planner);
+    this.#review = new PlanReview(state.jobs, planner, owner.decisions);
     this.#room = new FireRoom(state);
-    this.held = new HeldFires(state, owner.decisions);
+    this.#held = new HeldFires(state, owner.decisions, lowDisk);
     this.#stranded = new StrandedRuns(state, owner);
   }
 
   decide(wallMs: number, monoMs: number, shortage: Shortage | undefined): void {
     this.#wallMs = wallMs;
+    this.#timers.fire((index) => this.#dueJobs.add(index), this.#decisions.fireRoom);
     this.#plan(shortage?.memory);
     this.#replan();
-    this.#correctPlans(monoMs);
+    this.#correctPlans();
     // Older rules can't record a hold, so a held fire could be lost.
     if (
       this.#state.rules < replayRulesFullDisk ||
-      this.held.mayFire(shortage !== undefined, this.#dueJobs.size > 0, wallMs)
+      this.#held.mayFire(shortage !== undefined, this.#dueJobs.size > 0, wallMs)
     ) {
       this.#fire();
       this.#fireDownstream();
@@ -67,20 +98,21 @@ export class JobDecider {
     if (this.#review.hasMore) this.#decisions.leaveWork();
   }
 
-  /** Marks the job as due. Call this when the job's timer has expired. */
-  due(index: number): void {
-    this.#state.jobs.at(index).timer = 0;
-    this.#dueJobs.add(index);
+  activate(): Sliced {
+    const { jobs } = this.#state;
+    return eachOf(jobs.all(), (job) => {
+      job.problem = '';
+      this.planned(job);
+      if (job.isInForce && job.policy.after.length > 0) jobs.woken.add(job);
+      if (job.isInForce && job.liveCount > 0) jobs.outdated.add(job);
+      if (job.limitedAt > 0 && job.liveCount > 1)
+        for (const row of this.#waiting.turns.dropUnleased(job)) this.#waiting.requestTurn(row);
+    });
   }
 
-  /**
-   * Forgets which jobs are due, and what held up their last fires. Call this whenever `Owner.drop` is called. No fire is
-   * lost, because `Owner.drop` sets new timers for these jobs.
-   */
-  drop(): void {
-    this.#dueJobs.clear();
-    this.held.drop();
-    this.#room = new FireRoom(this.#state);
+  planned(job: Job): void {
+    if (job.nextFireMs === undefined) this.#timers.cancel(job.index);
+    else this.#timers.set(job.index, job.nextDueMs);
   }
 
   get #epoch(): number {
@@ -88,15 +120,14 @@ export class JobDecider {
   }
 
   #add(job: Job, type: number, encoded: { finish(): Uint8Array }): void {
-    job.isPending = true;
-    this.#decisions.add(type, encoded.finish());
+    this.#decisions.addOnJob(job, type, encoded.finish());
   }
 
   #plan(memory: Shortage['memory']): void {
     const hasDialects = this.#state.rules >= replayRulesDialects;
     for (const job of this.#state.jobs.proposed) {
       if (this.#decisions.room <= 0) return;
-      if (job.isPending) continue;
+      if (this.#decisions.isJobPending(job)) continue;
       const proposal = job.proposals[0]!;
       const plan = this.#planner.judge(job, proposal, this.#wallMs, hasDialects);
       const about = { epoch: this.#epoch, appId: job.appId, name: job.name, version: proposal.offset };
@@ -126,7 +157,7 @@ export class JobDecider {
   #replan(): void {
     for (const job of this.#state.jobs.unplanned) {
       if (this.#decisions.room <= 0) return;
-      if (job.isPending || job.proposals.length > 0 || job.problem !== '') continue;
+      if (this.#decisions.isUnsettled(job) || job.problem !== '') continue;
       const plan = this.#planned(job, () => ({ nextFireMs: this.#planner.replanned(job, this.#wallMs) ?? null }));
       if (plan === undefined) continue;
       this.#add(
@@ -138,8 +169,8 @@ export class JobDecider {
   }
 
   /** Reschedules fires that were planned while the clock was wrong. */
-  #correctPlans(monoMs: number): void {
-    this.#review.observe(this.#epoch, this.#wallMs, monoMs);
+  #correctPlans(): void {
+    this.#review.observe(this.#owner.timers.isWallSetBack);
     for (const { job, nextFireMs } of this.#review.corrections(this.#wallMs)) {
       const message = { ...this.#about(job), nextFireMs };
       if (job.nextFireMs !== undefined)
@@ -163,13 +194,13 @@ export class JobDecider {
       if (this.#decisions.fireRoom <= 0) return;
       const job = jobs.at(index);
       // Ignore a job that was changed or deleted after its timer expired. Any newly planned fire has its own timer.
-      if (job?.nextFireMs === undefined || job.timer !== 0) {
+      if (job?.nextFireMs === undefined || this.#timers.has(index)) {
         this.#dueJobs.delete(index);
         continue;
       }
-      if (job.isPending || job.proposals.length > 0) continue;
+      if (this.#decisions.isUnsettled(job)) continue;
       this.#dueJobs.delete(index);
-      const wasHeld = this.held.wasHeld(job);
+      const wasHeld = this.#held.wasHeld(job);
       if (
         (wasHeld || job.policy.missed === Missed.MISSED_ALL) &&
         this.#isCatchingUp(job) &&
@@ -196,7 +227,7 @@ export class JobDecider {
     const { woken, blocked } = this.#state.jobs;
     for (const job of woken) {
       if (this.#decisions.room <= 0) return;
-      if (job.isPending || job.proposals.length > 0) continue;
+      if (this.#decisions.isUnsettled(job)) continue;
       // If the overlap rule allows no further run now, delay the fire. The upstream jobs might never succeed again, so a
       // skipped fire could leave their latest results unprocessed. Skip it only if the job has OVERLAP_SKIP.
       const isFull = overlaps(this.#state, job);
@@ -236,8 +267,7 @@ export class JobDecider {
     fields.number(0x30, merged);
     fields.number(0x38, reason ?? 0);
     const value = rest === undefined ? fields.finish() : Buffer.concat([fields.finish(), rest]);
-    job.isPending = true;
-    this.#decisions.add(reason === undefined ? RecordType.RUN_SCHEDULED : RecordType.FIRE_SKIPPED, value);
+    this.#decisions.addOnJob(job, reason === undefined ? RecordType.RUN_SCHEDULED : RecordType.FIRE_SKIPPED, value);
   }
 
   #about(job: Job): { epoch: number; job: number; version: number } {
@@ -254,7 +284,7 @@ export class JobDecider {
     } catch (error) {
       if (!isTaskdError(error)) throw error;
       job.problem = error.message;
-      this.#owner.unplannable(job);
+      this.#owner.effects.add({ kind: 'unplannable', appId: job.appId, name: job.name, problem: job.problem });
       return undefined;
     }
   }

@@ -16,7 +16,7 @@ import { noBytes } from '../hot-records.js';
 import { encodedWithoutLabels } from '../runs/policy-labels.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
-import { jobPayload, type ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { backfillEndMs } from './backfills.js';
 import { isSameSchedule } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
@@ -54,12 +54,27 @@ function isOfSameJob({ of: a }: taskd.Input, { of: b }: taskd.Input.$Properties)
   return a?.app === b?.app && a?.job === b?.job;
 }
 
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'jobs'
+  | 'specs'
+  | 'journals'
+  | 'budgets'
+  | 'relations'
+  | 'rules'
+  | 'observer'
+  | 'accept'
+  | 'refuse'
+  | 'hasPolicies'
+>;
+
 export class JobMachine {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #runs: RunMachine;
   readonly #creator: RunCreator;
 
-  constructor(state: ShardState, runs: RunMachine, creator: RunCreator) {
+  constructor(state: State, runs: RunMachine, creator: RunCreator) {
     this.#creator = creator;
     this.#state = state;
     this.#runs = runs;
@@ -88,7 +103,7 @@ export class JobMachine {
     while (job.proposals.length > 0) {
       this.#state.refuse(jobs.takeProposal(job).offset, ErrorCode.SUPERSEDED, 'the job was deleted in the meantime');
     }
-    this.#disarm(job);
+    this.#arm(job, undefined);
     const wasInForce = job.isInForce;
     // Cancel the newest run first. In the opposite order, each cancellation would needlessly make the job's next run
     // READY.
@@ -280,14 +295,7 @@ export class JobMachine {
   }
 
   #arm(job: Job, nextFireMs: number | undefined): void {
-    this.#disarm(job);
     job.nextFireMs = nextFireMs;
-    if (nextFireMs !== undefined) job.timer = this.#state.wheel.add(job.nextDueMs, jobPayload(job.index));
-  }
-
-  #disarm(job: Job): void {
-    job.nextFireMs = undefined;
-    if (job.timer !== 0) this.#state.wheel.cancel(job.timer);
-    job.timer = 0;
+    this.#state.observer?.jobs.planned(job);
   }
 }

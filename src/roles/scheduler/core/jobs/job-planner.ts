@@ -9,7 +9,7 @@ import { replayRulesErasure, replayRulesTasks } from '../../../../model/replay-r
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type CronDialect as DialectName, planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
 
@@ -60,6 +60,8 @@ const refuse = (code: number, message: string): Plan => ({ accepted: false, code
 const olderScheduler =
   'another scheduler of this cluster is older and would read the expression differently: update it first';
 
+type State = Tables<'queues' | 'logClock' | 'budgets'>;
+
 /**
  * Accepts or refuses proposals, and computes the fires of jobs. Replay must not use this class, because the results
  * depend on the clock and on the time zones that this process knows.
@@ -69,9 +71,9 @@ export class JobPlanner {
   readonly #plans: Map<string, ReturnType<Planner>> = new Map<string, ReturnType<Planner>>();
   /** The last result of `#plan`. Cached because jobs that fire together often share the same `put` object. */
   #last: { readonly put: taskd.JobPut; readonly dialect: taskd.CronDialect; readonly plan: Schedule } | undefined;
-  readonly #state: ShardState;
+  readonly #state: State;
 
-  constructor(planner: Planner, state: ShardState) {
+  constructor(planner: Planner, state: State) {
     this.#state = state;
     this.#planner = planner;
   }

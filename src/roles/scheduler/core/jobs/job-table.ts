@@ -74,8 +74,6 @@ export class Job {
   limitedAt: number;
   nextFireMs: number | undefined;
   readonly handled: HandledTimes = new HandledTimes();
-  /** Handle of the job's timer in `ShardState.wheel`, or 0. */
-  timer: number;
   fires = 0;
   skipped = 0;
   /** The latest skipped fires, oldest first. */
@@ -135,8 +133,6 @@ export class Job {
   isDeleted = false;
   /** Number of runs that refer to this job. */
   references = 0;
-  /** True from when the owner makes a decision about this job until the decision is read back from the log. */
-  isPending = false;
   /** Why this process can't compute the next fire, or empty. */
   problem = '';
 
@@ -147,7 +143,7 @@ export class Job {
     // Assign these fields here, not in their declarations, so that V8 doesn't type them as small integers. If it did,
     // then the first double stored in such a field would make V8 change the layout of every existing job object.
     this.generation = this.version = this.newestRun = this.turn = this.#live = -1;
-    this.timer = this.missedMs = this.pausedMs = this.limitedAt = 0;
+    this.missedMs = this.pausedMs = this.limitedAt = 0;
   }
 
   get isInForce(): boolean {

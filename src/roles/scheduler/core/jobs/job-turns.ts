@@ -20,16 +20,29 @@
  */
 
 import { replayRulesFirst, replayRulesJobChanges, replayRulesResumptions } from '../../../../model/replay-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import { RunList } from '../runs/run-list.js';
 import { Flag, Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 
-export class JobTurns {
-  readonly #state: ShardState;
+type State = Tables<'runs' | 'jobs' | 'journals' | 'lines' | 'gates' | 'relations' | 'rules' | 'appendMs'>;
 
-  constructor(state: ShardState) {
+export class JobTurns {
+  readonly #state: State;
+
+  constructor(state: State) {
     this.#state = state;
+  }
+
+  /** Lets the run execute without the turn if its job allows overlaps, and otherwise not. */
+  followOverlap(row: number, job: Job): void {
+    this.#state.runs.setTrait(row, Trait.CONCURRENT, job.policy.overlap === taskd.Overlap.OVERLAP_ALLOW);
+  }
+
+  inheritOverlap(replay: number, dead: number): void {
+    const { runs } = this.#state;
+    runs.setTrait(replay, Trait.CONCURRENT, runs.hasTrait(dead, Trait.CONCURRENT));
   }
 
   /** Adds a new run to its job, and requests the turn for it. */
@@ -70,6 +83,24 @@ export class JobTurns {
     const id = this.#state.runs.id.get(row);
     if (job.turn === -1) job.turn = id;
     else (job.stragglers ??= new Set()).add(id);
+  }
+
+  /**
+   * Undoes `executing` for the runs whose leases were decided, but never stored. Returns the rows of the ready runs that
+   * must request the turn again.
+   */
+  dropUnleased(job: Job): number[] {
+    const { runs, journals } = this.#state;
+    const isUnleased = (row: number): boolean =>
+      runs.state.get(row) === taskd.RunState.READY && !runs.hasTrait(row, Trait.CONCURRENT) && !journals.isResumed(row);
+    const rows = job
+      .liveRuns()
+      .reverse()
+      .map((id) => runs.find(id))
+      .filter(isUnleased);
+    for (const row of rows) job.stragglers?.delete(runs.id.get(row));
+    if (job.stragglers?.size) for (const row of rows) this.#pass(row, job);
+    return rows.filter((row) => runs.id.get(row) !== job.turn);
   }
 
   /** Call this when these runs no longer need the turn. Returns the rows of the parked runs that may proceed. */

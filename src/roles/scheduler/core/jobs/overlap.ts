@@ -4,7 +4,7 @@ import { queueMaxDefault } from '../../../../model/policy-rules.js';
 import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Flag } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 
 const { Overlap } = taskd;
@@ -19,7 +19,7 @@ export const delayedRunsMax = 1_000;
  * unfinished runs. The job's `overlap` setting, raised by `extra`, limits only *active* runs: those that are leased or
  * waiting for their first attempt. Runs that wait for a retry, and backfills, are not active.
  */
-export function overlaps(state: ShardState, job: Job, extra = 0): boolean {
+export function overlaps(state: Tables<'runs' | 'journals' | 'relations' | 'rules'>, job: Job, extra = 0): boolean {
   const room = activeMax(job.policy) + extra - job.occupancy;
   if (room <= 0 || job.liveCount >= liveRunsMax) return true;
   // A job with a queue has one place more than the queue's length. Only a run that has started can use that place,
@@ -36,7 +36,10 @@ export function overlaps(state: ShardState, job: Job, extra = 0): boolean {
 }
 
 /** True if the run is leased or suspended, or is a parent with a part that has been leased or has ended. */
-export function hasStarted({ runs, relations, journals }: ShardState, row: number): boolean {
+export function hasStarted(
+  { runs, relations, journals }: Tables<'runs' | 'journals' | 'relations'>,
+  row: number,
+): boolean {
   if (journals.isUnderway(row)) return true;
   const parts = relations.groups.get(row)?.parts ?? [];
   const wasLeased = (part: number): boolean => runs.lease.get(part) >= 0 || journals.isResumed(part);

@@ -1,9 +1,7 @@
-import { JumpDetector } from '../../../../runtime/jump-detector.js';
+import type { Decisions } from '../decisions.js';
 import type { JobPlanner } from './job-planner.js';
 import type { Job, JobTable } from './job-table.js';
 
-/** If the wall clock is set back by more than this, all jobs are reviewed. */
-const setBackMs = 1_000;
 /** The review skips jobs that are due within this time. */
 const soonMs = 60_000;
 /** Maximum number of jobs whose next fire is recomputed in one call of `corrections`. */
@@ -25,24 +23,21 @@ export class PlanReview {
   readonly #jobs: JobTable;
   readonly #planner: JobPlanner;
   readonly #unchecked: Set<Job> = new Set<Job>();
-  #epoch = -1;
-  /** The initial reading doesn't matter: the first call of `observe` has a new epoch, and starts a review anyway. */
-  readonly #jumps = new JumpDetector(0, 0);
+  readonly #decisions: Decisions;
+  #isNew = true;
   /** True if the last call of `corrections` stopped at `jobsMax`. The caller must then call it again soon. */
   hasMore = false;
 
-  constructor(jobs: JobTable, planner: JobPlanner) {
+  constructor(jobs: JobTable, planner: JobPlanner, decisions: Decisions) {
+    this.#decisions = decisions;
     this.#jobs = jobs;
     this.#planner = planner;
   }
 
-  /** Starts a review of all jobs if the epoch has changed or the clock was set back. Call it before `corrections`. */
-  observe(epoch: number, wallMs: number, monoMs: number): void {
-    const jumpMs = this.#jumps.observe(wallMs, monoMs);
-    if (epoch !== this.#epoch || jumpMs < -setBackMs) {
-      for (const job of this.#jobs.all()) this.#unchecked.add(job);
-    }
-    this.#epoch = epoch;
+  /** Starts a review of all jobs at the first call, and if the clock was set back. Call it before `corrections`. */
+  observe(isSetBack: boolean): void {
+    if (this.#isNew || isSetBack) for (const job of this.#jobs.all()) this.#unchecked.add(job);
+    this.#isNew = false;
   }
 
   /**
@@ -54,7 +49,7 @@ export class PlanReview {
     let checked = 0;
     this.hasMore = false;
     for (const job of this.#unchecked) {
-      if (job.isPending || job.proposals.length > 0) continue;
+      if (this.#decisions.isUnsettled(job)) continue;
       if (checked === jobsMax) {
         this.hasMore = true;
         break;

@@ -3,7 +3,7 @@ import { eachOf } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { copyFields, type Loading, type Section } from '../checkpoints/section.js';
 import { Flag, Trait } from '../runs/run-table.js';
-import { jobPayload, type ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 import { RecentRuns } from './recent-runs.js';
 import type { Success } from './success.js';
@@ -19,7 +19,7 @@ const plainFields = [
   'preempted', 'events', 'refusal',
 ] as const;
 
-export function jobSection(state: ShardState): Section<taskd.SavedJob.$Properties> {
+export function jobSection(state: Tables<'runs' | 'queues' | 'jobs' | 'specs'>): Section<taskd.SavedJob.$Properties> {
   const { jobs } = state;
   return {
     *saved() {
@@ -46,7 +46,7 @@ export function jobSection(state: ShardState): Section<taskd.SavedJob.$Propertie
 
 const resultAt = (success: Success | null | undefined): number => (success?.isErased === false ? success.cause : -1);
 
-function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
+function savedJob({ jobs }: Tables<'jobs'>, job: Job): taskd.SavedJob.$Properties {
   const saved: taskd.SavedJob.$Properties = {
     index: job.index,
     appId: job.appId,
@@ -82,8 +82,12 @@ function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Properties {
   return copyFields(plainFields, job, saved);
 }
 
-function restoreJob(state: ShardState, saved: taskd.SavedJob, loading: Loading): void {
-  const { jobs, wheel } = state;
+function restoreJob(
+  state: Tables<'runs' | 'queues' | 'jobs' | 'specs'>,
+  saved: taskd.SavedJob,
+  loading: Loading,
+): void {
+  const { jobs } = state;
   const job = jobs.ensure(saved.appId, saved.name);
   // Hold a reference until `loaded`, so that a deleted job isn't freed before its runs are restored.
   job.references++;
@@ -116,11 +120,15 @@ function restoreJob(state: ShardState, saved: taskd.SavedJob, loading: Loading):
     jobs.propose(job, { offset, kind, put: put == null ? undefined : ownPut(put), author: author ?? undefined });
   }
   job.nextFireMs = saved.nextFireMs ?? undefined;
-  if (job.nextFireMs !== undefined) job.timer = wheel.add(job.nextDueMs, jobPayload(job.index));
   if (saved.isDeleted) jobs.delete(job);
 }
 
-function retainSettings({ queues, specs, runs }: ShardState, job: Job, saved: taskd.SavedJob, loading: Loading): void {
+function retainSettings(
+  { queues, specs, runs }: Tables<'runs' | 'queues' | 'specs'>,
+  job: Job,
+  saved: taskd.SavedJob,
+  loading: Loading,
+): void {
   job.queue = loading.indexes.queue[saved.queue]!;
   job.spec = loading.indexes.spec[saved.spec]!;
   job.runPolicy = loading.indexes.policy[saved.runPolicy]!;
@@ -140,10 +148,10 @@ function ownPut(saved: taskd.JobPut.$Properties): taskd.JobPut {
 }
 
 /** Rebuilds what a job knows of a restored run. */
-export function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
+export function linkJob({ runs, relations }: Tables<'runs' | 'relations'>, row: number, job: Job): void {
   job.references++;
   if (!runs.isLive(row)) {
-    if (!runs.hasTrait(row, Trait.PART)) job.ended(runs.id.get(row), runs.state.get(row), runs.timer.get(row));
+    if (!runs.hasTrait(row, Trait.PART)) job.ended(runs.id.get(row), runs.state.get(row), runs.endedMs.get(row));
     return;
   }
   if (runs.hasTrait(row, Trait.PART)) {

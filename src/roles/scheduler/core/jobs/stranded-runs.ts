@@ -2,24 +2,25 @@ import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Owner } from '../owner.js';
-import { Mark } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { isRevisable, liveRowsOf, revisedQueue } from './job-changes.js';
 import type { Job } from './job-table.js';
 
 const { RecordType, RunState } = taskd;
 const checkMs = 1_000;
 
+type State = Tables<'runs' | 'queues' | 'jobs' | 'journals' | 'relations' | 'rules' | 'ownership'>;
+
 /**
  * Finds runs that are *stranded* by a change of their job: no worker can take them as they were created, but one could
  * with the job's current processor and choice of worker. Such a run would block its job for ever, so it is revised.
  */
 export class StrandedRuns {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #owner: Owner;
   #checkedMs = 0;
 
-  constructor(state: ShardState, owner: Owner) {
+  constructor(state: State, owner: Owner) {
     this.#state = state;
     this.#owner = owner;
   }
@@ -52,7 +53,7 @@ export class StrandedRuns {
       served.get(queue) ?? served.set(queue, this.#isServed(queue, monoMs)).get(queue)!;
     for (const row of liveRowsOf(this.#state, job)) {
       if (!isRevisable(this.#state, row) || runs.state.get(row) === RunState.RETRY_WAIT) continue;
-      if (runs.hasMark(row, Mark.PENDING) || isServed(queues.of(row))) continue;
+      if (decisions.isPending(row) || isServed(queues.of(row))) continue;
       const queue = revisedQueue(this.#state, row, job);
       const wouldHelp = isServed(queues.at(queue));
       queues.release(queue);
@@ -65,7 +66,7 @@ export class StrandedRuns {
 
   #isServed(queue: ReadyQueue, monoMs: number): boolean {
     const { router, sessions } = this.#owner;
-    if (router.serving(queue).length > 0) return router.problem(queue) === '';
+    if (router.isServed(queue)) return router.problem(queue) === '';
     return sessions.blocked.isAwaitedFor(queue, monoMs);
   }
 }

@@ -3,7 +3,7 @@
 import { replayRulesSuccesses } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { Flag, Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Job } from './job-table.js';
 import type { Origin, Success } from './success.js';
 
@@ -14,7 +14,7 @@ export function latestInputs({ policy, inputs }: Job): readonly taskd.Input[] {
   return policy.afterAny ? inputs.slice(-1) : inputs;
 }
 
-export function originOf({ runs, relations }: ShardState, row: number): Origin {
+export function originOf({ runs, relations }: Tables<'runs' | 'relations'>, row: number): Origin {
   const inputs = relations.inputs.get(row);
   if (inputs === undefined)
     return { fireMs: relations.fireMs.get(row) ?? null, isBackfill: runs.hasTrait(row, Trait.BACKFILL) };
@@ -26,7 +26,7 @@ export function originOf({ runs, relations }: ShardState, row: number): Origin {
 }
 
 /** Returns the new `Job.success` for the run in `row`, which has just succeeded. */
-export function successOf(state: ShardState, row: number): Success {
+export function successOf(state: Tables<'runs' | 'jobs' | 'relations' | 'rules'>, row: number): Success {
   const { runs, jobs, relations } = state;
   const job = jobs.at(runs.job.get(row));
   const { success: previous, version } = job;
@@ -35,7 +35,7 @@ export function successOf(state: ShardState, row: number): Success {
   const success: Success = {
     run: runs.id.get(row),
     cause: runs.cause.get(row),
-    endedMs: runs.timer.get(row),
+    endedMs: runs.endedMs.get(row),
     isReplay,
     isErased: false,
     isOutdated: isReplay && !hasAll(relations.inputs.get(row) ?? noInputs, latestInputs(job)),

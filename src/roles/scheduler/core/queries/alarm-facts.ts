@@ -5,6 +5,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';
 import { heldBack } from '../dispatch/worker-health.js';
+import { eachDue } from '../holds/holds.js';
 import type { Dependencies } from '../jobs/dependencies.js';
 import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
@@ -42,7 +43,7 @@ export interface RefusalFact extends Pick<RunFact, 'run' | 'appId' | 'processor'
 
 /**
  * A summary of one ready queue. `ready` and `oldestDueMs` also include the runs that have left the queue but haven't
- * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`) and throttled ones. An app has one or
+ * started, such as leased runs that wait at a worker (see `Hold.eachDue`) and throttled ones. An app has one or
  * more ready queues for each processor in use. Paused queues are left out, and `oldestDueMs` is never before the last
  * resume.
  */
@@ -88,13 +89,17 @@ export interface PauseFact {
 /** Read-only queries for the state that can trigger alarms: dead letters, running runs, missed fires and queues. */
 export class AlarmFacts {
   readonly #state: ShardState;
-  readonly #owner: Owner;
+  readonly #currentOwner: () => Owner;
   readonly #dependencies: Dependencies;
 
-  constructor(state: ShardState, owner: Owner, dependencies: Dependencies) {
+  constructor(state: ShardState, owner: () => Owner, dependencies: Dependencies) {
     this.#state = state;
-    this.#owner = owner;
+    this.#currentOwner = owner;
     this.#dependencies = dependencies;
+  }
+
+  get #owner(): Owner {
+    return this.#currentOwner();
   }
 
   /** Returns the dead letters whose last attempt ended at or after log offset `from`, oldest first. */
@@ -103,7 +108,7 @@ export class AlarmFacts {
     const found: RunFact[] = [];
     for (const { dead } of queues.apps.values()) {
       for (let row = dead.tail; row !== 0 && runs.cause.get(row) >= from; row = runs.previous.get(row)) {
-        found.push(this.#fact(row, runs.timer.get(row)));
+        found.push(this.#fact(row, runs.endedMs.get(row)));
       }
     }
     return found.sort((a, b) => a.causeAt - b.causeAt);
@@ -284,8 +289,7 @@ export class AlarmFacts {
       const { ready = 0, oldestDueMs = Number.POSITIVE_INFINITY } = found.get(queue) ?? {};
       found.set(queue, { ready: ready + count, oldestDueMs: Math.min(oldestDueMs, runs.due.get(oldest)) });
     };
-    this.#owner.starts.eachUnstarted(undefined, (row) => add(row, 1));
-    for (const { head, size } of this.#state.throttles.heldLines()) add(head, size);
+    eachDue(this.#state, this.#owner, undefined, add);
     for (const [queue, waiting] of found) {
       if (queue.isPaused) continue;
       const { pauses } = queue.app;

@@ -3,7 +3,7 @@
  * comparing the runs in memory with this count shows whether any were evicted.
  */
 import type { EndPosition } from '../runs/ended-runs.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 
 export interface EventPosition extends EndPosition {
   readonly count: number;
@@ -16,10 +16,12 @@ interface EndsPage {
   readonly missing: number;
 }
 
-export class AppEnds {
-  readonly #state: ShardState;
+type State = Tables<'queues' | 'ended'>;
 
-  constructor(state: ShardState) {
+export class AppEnds {
+  readonly #state: State;
+
+  constructor(state: State) {
     this.#state = state;
   }
 

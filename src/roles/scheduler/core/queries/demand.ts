@@ -1,10 +1,11 @@
 /** An app's *demand* is the number of worker slots that its runs could use now. Autoscalers read it as a metric. */
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Budget, Charge } from '../budgets/budget.js';
+import type { AppLimits } from '../dispatch/app-limits.js';
 import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Tally } from '../runs/processor-tallies.js';
 import { Place } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 
 const { RunState } = taskd;
 /** Under a rate limit, count the runs that may start within this time. A new worker needs about as long to arrive. */
@@ -12,13 +13,16 @@ const horizonMs = 60_000;
 const sampledLinesMax = 256;
 
 /** Yields the demand of each app in this shard. Doesn't visit the runs of a backlog. */
-export function* demands(state: ShardState): Iterable<readonly [appId: number, slots: number]> {
+export function* demands(
+  state: Tables<'runs' | 'queues' | 'detached' | 'logClock' | 'budgets' | 'relations'>,
+  limits: AppLimits,
+): Iterable<readonly [appId: number, slots: number]> {
   const { runs, queues, detached } = state;
   const unsplit = unsplitRuns(state, (queue) => queue.app);
   const outside = new Map<App, number>();
   for (let row = detached.all.head; row !== 0; row = runs.next.get(row)) increment(outside, queues.of(row).app);
   for (const app of queues.apps.values()) {
-    const leases = app.counts[RunState.RUNNING]! + app.counts[RunState.CANCELLING]! + app.leasing;
+    const leases = limits.leasesOf(app);
     const room = Math.max(0, (app.limits?.concurrency || Number.POSITIVE_INFINITY) - leases);
     const waiting = startable(state, app, new Set([...app.busy, ...app.suspectQueues]), unsplit.get(app) ?? 0);
     const slots = leases - (outside.get(app) ?? 0) + Math.min(room, waiting);
@@ -32,7 +36,7 @@ export function* demands(state: ShardState): Iterable<readonly [appId: number, s
  * processors. If those have used it up, it still needs one worker, or it would never get its turn.
  */
 export function processorDemand(
-  state: ShardState,
+  state: Tables<'runs' | 'queues' | 'logClock' | 'budgets'>,
   app: App,
   { counts, detached }: Tally,
   queues: ReadonlySet<ReadyQueue>,
@@ -47,7 +51,7 @@ export function processorDemand(
 
 /** Counts the due broadcasts. They are in no queue, and get their parts only when a worker has connected. */
 export function unsplitRuns<K>(
-  { runs, queues, relations }: ShardState,
+  { runs, queues, relations }: Tables<'runs' | 'queues' | 'relations'>,
   keyOf: (queue: ReadyQueue) => K,
 ): Map<K, number> {
   const counts = new Map<K, number>();
@@ -63,7 +67,12 @@ function increment<K>(counts: Map<K, number>, key: K): void {
 }
 
 /** The due runs that no pause, budget or rate of the app holds back. Runs that wait at a gate are in no queue. */
-function startable(state: ShardState, { limits }: App, queues: ReadonlySet<ReadyQueue>, unsplit: number): number {
+function startable(
+  state: Tables<'runs' | 'queues' | 'logClock' | 'budgets'>,
+  { limits }: App,
+  queues: ReadonlySet<ReadyQueue>,
+  unsplit: number,
+): number {
   let [fresh, resumed] = [unsplit, 0];
   const taken = new Map<Budget, number>();
   for (const queue of queues) {
@@ -78,7 +87,11 @@ function startable(state: ShardState, { limits }: App, queues: ReadonlySet<Ready
 }
 
 /** How many runs of the queue its budgets allow, if all cost as much as the first. Adds their costs to `taken`. */
-function withinBudgets(state: ShardState, queue: ReadyQueue, taken: Map<Budget, number>): number {
+function withinBudgets(
+  state: Tables<'runs' | 'queues' | 'logClock' | 'budgets'>,
+  queue: ReadyQueue,
+  taken: Map<Budget, number>,
+): number {
   const first = queue.first() || queue.suspects.head;
   if (first === 0) return 0;
   const charges = state.budgets.chargesOf(first);
@@ -89,7 +102,11 @@ function withinBudgets(state: ShardState, queue: ReadyQueue, taken: Map<Budget, 
 }
 
 /** How many runs the accounts of the queue's value lines allow. Estimates that from the first lines if there are many. */
-function withinAccounts(state: ShardState, queue: ReadyQueue, taken: Map<Budget, number>): number {
+function withinAccounts(
+  state: Tables<'runs' | 'queues' | 'logClock' | 'budgets'>,
+  queue: ReadyQueue,
+  taken: Map<Budget, number>,
+): number {
   const { runs, queues, budgets } = state;
   let [lines, count] = [0, 0];
   for (const row of queue.first() === 0 ? [] : queue.startingWith(runs, queue.first())) {
@@ -97,12 +114,13 @@ function withinAccounts(state: ShardState, queue: ReadyQueue, taken: Map<Budget,
     count += within(state, charges, queues.values.of(row)!.size, taken);
     if (++lines === sampledLinesMax) return Math.min(queue.size, Math.round((count * queue.listed) / lines));
   }
-  return count;
+  // A value line also counts runs that wait at their gates.
+  return Math.min(queue.size, count);
 }
 
 /** How many of `most` runs with these charges there is room for. Adds their costs to `taken`. */
 function within(
-  { logClock }: ShardState,
+  { logClock }: Tables<'logClock'>,
   charges: readonly Charge[],
   most: number,
   taken: Map<Budget, number>,

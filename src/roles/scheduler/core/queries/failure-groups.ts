@@ -2,7 +2,7 @@ import { murmur2 } from '../../../../base/murmur2.js';
 import type { Sliced } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App } from '../dispatch/ready-queue.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { errorPattern } from './error-pattern.js';
 
 const { RunState, StepKind } = taskd;
@@ -50,7 +50,7 @@ const utf8 = new TextEncoder();
  * Returns the offset of the record with the run's latest error, if the run is a dead letter, or waits for another attempt
  * or for another try of a step. Otherwise returns -1.
  */
-export function errorOffsetOf({ runs, journals }: ShardState, row: number): number {
+export function errorOffsetOf({ runs, journals }: Tables<'runs' | 'journals'>, row: number): number {
   if (runs.isDeadLetter(row)) return runs.cause.get(row);
   if (!runs.isWaiting(row) || runs.isErased(row)) return -1;
   if (!journals.isSuspended(row)) {
@@ -65,15 +65,17 @@ export function errorOffsetOf({ runs, journals }: ShardState, row: number): numb
   return retry?.id ?? -1;
 }
 
+type State = Tables<'runs' | 'queues' | 'jobs' | 'deadLetters' | 'journals'>;
+
 /**
  * Groups a shard's failed runs by job and error. Errors are not in memory, so the driver reads those of `unread` from
  * the log, and passes them to `assign`. Only the group's id is kept, in `RunTable.failure`, until the run's next lease or
  * its death. Replay never reads it.
  */
 export class FailureGroups {
-  readonly #state: ShardState;
+  readonly #state: State;
 
-  constructor(state: ShardState) {
+  constructor(state: State) {
     this.#state = state;
   }
 
@@ -141,7 +143,7 @@ export class FailureGroups {
       const id = runs.failure.get(row);
       if (id === 0) tally.unread++;
       else if (groups.has(id) || groups.size < max)
-        this.#add(groups, row, runs.cause.get(row), runs.timer.get(row)).count++;
+        this.#add(groups, row, runs.cause.get(row), runs.endedMs.get(row)).count++;
     }
   }
 

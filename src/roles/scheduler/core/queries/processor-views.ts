@@ -5,7 +5,8 @@ import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import type { Tally } from '../runs/processor-tallies.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
+import type { Backlogs, Standstill } from './backlogs.js';
 import { processorDemand, unsplitRuns } from './demand.js';
 import { errorOffsetOf } from './failure-groups.js';
 
@@ -21,6 +22,8 @@ export interface ProcessorSnapshot extends Outcomes {
   readonly retryWait: number;
   readonly dead: number;
   readonly oldestReadyMs: number | null;
+  readonly oldestHeldMs: number | null;
+  readonly blocker: { readonly run: number; readonly forMs: number } | null;
   readonly demand: number;
   readonly workers: number;
   readonly isPaused: boolean;
@@ -51,33 +54,49 @@ interface Found {
   /** Leased runs that wait for a slot at their worker. */
   prefetched: number;
   waitingSinceMs: number;
+  heldSinceMs?: number;
+  standstill?: Standstill;
   workers: number;
 }
 
 /** True if a run that has failed waits for its retry, or may be executing it. A flow that has gone on to sleep does neither. */
-export function isRetried(state: ShardState, run: number): boolean {
+export function isRetried(state: Tables<'runs' | 'journals'>, run: number): boolean {
   const { runs } = state;
   const row = run < 0 ? 0 : runs.find(run);
   return row !== 0 && runs.isLive(row) && (runs.isLeased(row) || errorOffsetOf(state, row) >= 0);
 }
 
-export function outcomesOf(state: ShardState, { counts, activity }: Tally, nowMs: number): Outcomes {
+export function outcomesOf(state: Tables<'runs' | 'journals'>, { counts, activity }: Tally, nowMs: number): Outcomes {
   const { succeeded = 0, failed = 0 } = activity?.outcomes(nowMs) ?? {};
   // A run that waits for the next try of a step is SCHEDULED, and one whose retry is due is READY.
   const isRetrying = counts[RunState.RETRY_WAIT]! > 0 || isRetried(state, activity?.failedRun ?? -1);
   return { succeeded, failed, failuresInRow: activity?.failuresInRow ?? 0, isRetrying };
 }
 
-export function processorPage(state: ShardState, owner: Owner, query: ProcessorQuery): ProcessorPage {
+export function processorPage(
+  state: Tables<'runs' | 'queues' | 'journals' | 'logClock' | 'budgets' | 'relations'>,
+  owner: Owner,
+  backlogs: Backlogs,
+  query: ProcessorQuery,
+): ProcessorPage {
   const { queues } = state;
   const { max, nowMs } = query;
   const groups = query.groups.map((ids) => ids.flatMap((id) => [...queues.tallies.of(id).values()]));
   const chosen = groups.flatMap((tallies) => (tallies.length > max ? busiest(state, tallies, max, nowMs) : tallies));
   const { found, standIns } = find(state, owner, chosen);
+  const search = backlogs.search(owner);
+  for (const backlog of backlogs.find(owner, ({ tally }) => found.has(tally))) {
+    if (backlog.sinceMs > nowMs) continue;
+    const own = found.get(backlog.queue.tally)!;
+    own.heldSinceMs = Math.min(own.heldSinceMs ?? nowMs, backlog.sinceMs);
+    const standstill = backlogs.standstill(owner, backlog, search);
+    if (standstill && standstill.sinceMs <= (own.standstill?.sinceMs ?? nowMs)) own.standstill = standstill;
+  }
+  const ageOf = (sinceMs: number): number => Math.max(0, Math.round(nowMs - sinceMs));
   const unsplit = unsplitRuns(state, (queue) => queue.tally);
   const processors = chosen.map((tally): ProcessorSnapshot => {
     const { appId, name, counts, activity } = tally;
-    const { queues: own, prefetched, waitingSinceMs, workers: naming } = found.get(tally)!;
+    const { queues: own, prefetched, waitingSinceMs, heldSinceMs, standstill, workers: naming } = found.get(tally)!;
     const app = queues.apps.get(appId)!;
     const mayHave = ({ lacks }: Session): boolean => !lacks?.names(owner.monoMs).includes(name);
     const workers = naming || (standIns.get(appId)?.filter(mayHave).length ?? 0);
@@ -91,7 +110,9 @@ export function processorPage(state: ShardState, owner: Owner, query: ProcessorQ
       running: counts[RunState.RUNNING]! + counts[RunState.CANCELLING]! - prefetched,
       retryWait: counts[RunState.RETRY_WAIT]!,
       dead: counts[RunState.DEAD]! + counts[RunState.TIMED_OUT]!,
-      oldestReadyMs: Number.isFinite(waitingSinceMs) ? Math.max(0, Math.round(nowMs - waitingSinceMs)) : null,
+      oldestReadyMs: Number.isFinite(waitingSinceMs) ? ageOf(waitingSinceMs) : null,
+      oldestHeldMs: heldSinceMs === undefined ? null : ageOf(heldSinceMs),
+      blocker: standstill ? { run: standstill.run, forMs: ageOf(standstill.sinceMs) } : null,
       demand: processorDemand(state, app, tally, own, broadcasts),
       workers,
       isPaused: app.pauses?.covers(name) === true,
@@ -105,7 +126,7 @@ export function processorPage(state: ShardState, owner: Owner, query: ProcessorQ
 }
 
 /** Failing processors come first, then those with the most due runs and recent attempts. */
-function busiest(state: ShardState, tallies: readonly Tally[], max: number, nowMs: number): Tally[] {
+function busiest(state: Tables<'runs' | 'journals'>, tallies: readonly Tally[], max: number, nowMs: number): Tally[] {
   const weightOf = (tally: Tally): number => {
     const { counts, activity } = tally;
     const due = counts[RunState.READY]! + counts[RunState.RUNNING]! + counts[RunState.RETRY_WAIT]!;
@@ -122,7 +143,7 @@ function busiest(state: ShardState, tallies: readonly Tally[], max: number, nowM
 
 /** Visits the queues and sessions of the processors' apps once. `standIns` are the workers that take any processor. */
 function find(
-  { runs, queues }: ShardState,
+  { runs, queues }: Tables<'runs' | 'queues'>,
   owner: Owner,
   tallies: readonly Tally[],
 ): { found: Map<Tally, Found>; standIns: Map<number, Session[]> } {
@@ -163,5 +184,5 @@ function find(
 }
 
 function isUnserved({ router, sessions, monoMs }: Owner, queue: ReadyQueue): boolean {
-  return !queue.isPaused && router.serving(queue).length === 0 && !sessions.blocked.isAwaitedFor(queue, monoMs);
+  return !queue.isPaused && !router.isServed(queue) && !sessions.blocked.isAwaitedFor(queue, monoMs);
 }

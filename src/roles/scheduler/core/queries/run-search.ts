@@ -7,7 +7,7 @@ import { endsInPeriod, labelChoicesOf } from '../../../../model/run-filter.js';
 import { type Grouping, RunTally, type TalliedGroup } from '../../../../model/run-tally.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { comparePositions, mergedRows, type Position, positionOf } from '../runs/run-order.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { errorOffsetOf } from './failure-groups.js';
 import type { RunSnapshot } from './snapshots.js';
 import type { Views } from './views.js';
@@ -45,11 +45,13 @@ export interface CountQuery extends SearchQuery {
   readonly endedSinceMs: number;
 }
 
+type State = Tables<'runs' | 'queues' | 'jobs' | 'workers' | 'journals' | 'nextOffset' | 'uncommittedFrom'>;
+
 export class RunSearch {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #views: Views;
 
-  constructor(state: ShardState, views: Views) {
+  constructor(state: State, views: Views) {
     this.#state = state;
     this.#views = views;
   }
@@ -121,11 +123,11 @@ export class RunSearch {
       }
       const createdMs = runs.created.get(row);
       if (createdMs < sinceMs || createdMs >= untilMs || !this.#matches(row, filter, conditions)) return;
-      if (runs.isLive(row) || runs.timer.get(row) >= endedSinceMs) {
+      if (runs.isLive(row) || runs.endedMs.get(row) >= endedSinceMs) {
         tally.total++;
         if (by !== '') groupOf(row).count++;
       } else if (runs.state.get(row) !== taskd.RunState.DEAD && runs.state.get(row) !== taskd.RunState.TIMED_OUT) {
-        earliestEndMs = Math.min(runs.timer.get(row), earliestEndMs ?? Number.POSITIVE_INFINITY);
+        earliestEndMs = Math.min(runs.endedMs.get(row), earliestEndMs ?? Number.POSITIVE_INFINITY);
       }
     };
     const isIndexed = conditions.some((terms) => this.#countOf(terms) <= indexedMax);
@@ -170,7 +172,7 @@ export class RunSearch {
     if ((key !== '' || withoutErased) && runs.isErased(row)) return false;
     if (worker !== '' && (runs.worker.get(row) === 0 || workers.at(runs.worker.get(row)).workerId !== worker))
       return false;
-    if (!endsInPeriod(filter, runs.isLive(row) ? undefined : runs.timer.get(row))) return false;
+    if (!endsInPeriod(filter, runs.isLive(row) ? undefined : runs.endedMs.get(row))) return false;
     if (failure !== 0 && (runs.failure.get(row) !== failure || errorOffsetOf(this.#state, row) < 0)) return false;
     if (onlyDeadLetters && !runs.isDeadLetter(row)) return false;
     if (states.length > 0 && !states.includes(this.#views.stateOf(runs.id.get(row)))) return false;

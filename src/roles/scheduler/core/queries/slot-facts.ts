@@ -1,9 +1,11 @@
 import type { Charge } from '../budgets/budget.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
+import { type Blockers, childOf, type RunAddress, type Search, type ToldWait } from '../holds/blockers.js';
+import { blockersOf } from '../holds/holds.js';
+import type { Waiters } from '../holds/waiters.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
-import { type AwaitsInStep, type Blockers, blockersOf, childOf, type RunAddress } from './blockers.js';
 
 /** What a live run needs in order to end. */
 export interface Needs {
@@ -21,11 +23,15 @@ export type Taker = Pick<Session, 'info' | 'isDraining'>;
 /** Tells what runs need: a slot, a place in their app's limit or in a budget, or other runs. Changes nothing. */
 export class SlotFacts {
   readonly #state: ShardState;
-  readonly #owner: Owner;
+  readonly #currentOwner: () => Owner;
 
-  constructor(state: ShardState, owner: Owner) {
+  constructor(state: ShardState, owner: () => Owner) {
     this.#state = state;
-    this.#owner = owner;
+    this.#currentOwner = owner;
+  }
+
+  get #owner(): Owner {
+    return this.#currentOwner();
   }
 
   worker(sessionId: number): SessionInfo | undefined {
@@ -42,7 +48,7 @@ export class SlotFacts {
     const { isActive, router } = this.#owner;
     const app = this.#state.queues.apps.get(appId);
     const mayStart = (queue: ReadyQueue): boolean =>
-      !queue.isClosed && !queue.lacksBudget && (!isActive || router.serving(queue).length > 0);
+      !this.#owner.isClosed(queue) && !queue.isStalled && (!isActive || router.isServed(queue));
     return app !== undefined && [...app.busy, ...app.suspectQueues].some(mayStart);
   }
 
@@ -56,16 +62,25 @@ export class SlotFacts {
     return childOf(this.#state, shard, callId);
   }
 
-  blockersOf(address: RunAddress, awaitsInStep: AwaitsInStep): Blockers | undefined {
-    return blockersOf(this.#state, address, awaitsInStep);
+  blockersOf(run: number, search: Search): Blockers | undefined {
+    return blockersOf(this.#state, this.#owner, run, search);
+  }
+
+  addTold(waiters: Waiters, lease: ToldWait['leases'][number], told: ToldWait): void {
+    waiters.addTold(this.#state, lease, told);
+  }
+
+  addUnpaid(waiters: Waiters, shard: number): void {
+    waiters.addUnpaid(this.#state, this.#owner, shard);
   }
 
   /** Undefined if the run has ended, or can end without a worker. */
   needs({ shard, run }: RunAddress): Needs | undefined {
-    const { runs, queues, workers, journals, relations, detached, deadlines } = this.#state;
+    const { runs, queues, workers, journals, relations, detached } = this.#state;
     const row = run < 0 ? 0 : runs.find(run);
     if (row === 0 || !runs.isLive(row) || detached.has(row)) return undefined;
-    if (deadlines.applies(row) && (!runs.isLeased(row) || this.#owner.starts.isWaiting(row))) return undefined;
+    if (this.#owner.lateStarts.applies(row) && (!runs.isLeased(row) || this.#owner.starts.isWaiting(row)))
+      return undefined;
     const queue = queues.of(row);
     const charges = this.#state.budgets.stakeOf(row);
     if (runs.isLeased(row)) {

@@ -11,6 +11,7 @@ import type { ThrottleScope } from '../dispatch/throttle.js';
 import { heldBack } from '../dispatch/worker-health.js';
 import { erasedSnapshot } from '../erasure/erased-snapshot.js';
 import { auditedRuns, type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
+import { eachDue, waitReason } from '../holds/holds.js';
 import { backfillEndMs } from '../jobs/backfills.js';
 import type { Dependencies, FoundSuccess } from '../jobs/dependencies.js';
 import type { JobPlanner } from '../jobs/job-planner.js';
@@ -24,7 +25,9 @@ import type { Refusal } from '../runs/submit-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
+import { Backlogs } from './backlogs.js';
 import { demands } from './demand.js';
+import { jobProblem } from './job-problem.js';
 import { type ProcessorPage, type ProcessorQuery, processorPage } from './processor-views.js';
 import type {
   AppSnapshot,
@@ -35,7 +38,6 @@ import type {
   Verdict,
   WorkerSnapshot,
 } from './snapshots.js';
-import { jobProblem, waitReason } from './waits-for.js';
 
 const { RunState } = taskd;
 const noDelays: readonly number[] = [];
@@ -44,7 +46,7 @@ const checkedMax = 100_000;
 
 const isDead = (state: taskd.RunState): boolean => state === RunState.DEAD || state === RunState.TIMED_OUT;
 
-/** An app's workers, and a summary of its unstarted runs (see `Starts.eachUnstarted`). */
+/** An app's workers, and a summary of its unstarted runs (see `Hold.eachDue`). */
 interface Activity {
   readonly workers: WorkerSnapshot[];
   /** Number of unstarted runs that are leased, and wait for a free slot at their worker. */
@@ -60,23 +62,29 @@ export type DeadlockOf = (run: number) => OwnReason | undefined;
 /** Answers queries from a shard's state. Changes nothing. */
 export class Views {
   readonly #state: ShardState;
-  readonly #owner: Owner;
+  readonly #currentOwner: () => Owner;
+  readonly #backlogs: Backlogs;
   readonly #planner: JobPlanner;
   readonly #dependencies: Dependencies;
   readonly #deadlockOf: DeadlockOf | undefined;
 
   constructor(
     state: ShardState,
-    owner: Owner,
+    owner: () => Owner,
     planner: JobPlanner,
     dependencies: Dependencies,
     deadlockOf?: DeadlockOf,
   ) {
     this.#state = state;
-    this.#owner = owner;
+    this.#backlogs = new Backlogs(state);
+    this.#currentOwner = owner;
     this.#planner = planner;
     this.#dependencies = dependencies;
     this.#deadlockOf = deadlockOf;
+  }
+
+  get #owner(): Owner {
+    return this.#currentOwner();
   }
 
   /** Returns the lease with this token if it has a note. See lease-notes.ts. */
@@ -242,7 +250,7 @@ export class Views {
     });
     yield* runs.eachRow((row) => {
       if (queues.of(row).app.id !== appId || runs.isErased(row)) return;
-      if (!this.#state.mayRun(row) && runs.timer.get(row) < endedSinceMs) return;
+      if (!this.#state.mayRun(row) && runs.endedMs.get(row) < endedSinceMs) return;
       if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
       this.#state.journals.addRecords(row, offsets);
       this.#state.relations.groups.get(row)?.parts.forEach((part) => {
@@ -299,7 +307,18 @@ export class Views {
   }
 
   processorPage(query: ProcessorQuery): ProcessorPage {
-    return processorPage(this.#state, this.#owner, query);
+    return processorPage(this.#state, this.#owner, this.#backlogs, query);
+  }
+
+  /** By app and by the label of a hold: since when its oldest run has waited. */
+  heldSinceMs(): Map<number, Record<string, number>> {
+    const byApp = new Map<number, Record<string, number>>();
+    for (const { queue, hold, sinceMs } of this.#backlogs.find(this.#owner, () => true)) {
+      const own = byApp.get(queue.app.id) ?? {};
+      own[hold.label!] = Math.min(own[hold.label!] ?? sinceMs, sinceMs);
+      byApp.set(queue.app.id, own);
+    }
+    return byApp;
   }
 
   /** True while leases for this session are being written. */
@@ -327,7 +346,7 @@ export class Views {
       // Only successes are sure to be in the order of their ends. A dead letter is added when it leaves its list.
       if (runs.state.get(row) !== RunState.SUCCEEDED) return true;
       if (runs.cause.get(row) <= cause) return false;
-      if (runs.job.get(row) === job.index && !runs.hasTrait(row, Trait.PART) && runs.timer.get(row) >= sinceMs)
+      if (runs.job.get(row) === job.index && !runs.hasTrait(row, Trait.PART) && runs.endedMs.get(row) >= sinceMs)
         first = row;
       return true;
     });
@@ -425,7 +444,7 @@ export class Views {
   }
 
   demands(): Iterable<readonly [appId: number, slots: number]> {
-    return demands(this.#state);
+    return demands(this.#state, this.#owner.appLimits);
   }
 
   jobStats(): Iterable<JobStats> {
@@ -443,14 +462,15 @@ export class Views {
   waitingRuns(appId: number): number {
     const app = this.#state.queues.apps.get(appId);
     if (app === undefined) return 0;
-    const { counts, leasing } = app;
+    const { counts } = app;
+    const leasing = this.#owner.sessions.leasing(appId);
     return counts[RunState.SCHEDULED]! + counts[RunState.READY]! + counts[RunState.RETRY_WAIT]! - leasing;
   }
 
   /** Number of leases, including those that this process has granted but not yet read back from the log. */
   leaseCount(appId: number): number {
     const app = this.#state.queues.apps.get(appId);
-    return app === undefined ? 0 : app.counts[RunState.RUNNING]! + app.counts[RunState.CANCELLING]! + app.leasing;
+    return app === undefined ? 0 : this.#owner.appLimits.leasesOf(app);
   }
 
   /** `leaseCount` of all apps together. */
@@ -463,7 +483,7 @@ export class Views {
   /** Number of leases that count against the app's `rate` at `logTimeMs`. */
   recentLeases(appId: number, rate: taskd.Rate, logTimeMs: number): number {
     const app = this.#state.queues.apps.get(appId);
-    return app === undefined ? 0 : rate.count - app.window.room(rate, logTimeMs) + app.leasing;
+    return app === undefined ? 0 : rate.count - app.window.room(rate, logTimeMs) + this.#owner.sessions.leasing(appId);
   }
 
   /** For each app, the number of attempts that have ended since the start of the log. */
@@ -524,7 +544,7 @@ export class Views {
         })),
       });
     }
-    this.#owner.starts.eachUnstarted(appId, (row) => {
+    eachDue(this.#state, this.#owner, appId, (row) => {
       const activity = activityOf(queues.of(row).app.id);
       activity.dueMs = Math.min(activity.dueMs, queues.of(row).waitingSinceMs(runs.due.get(row)));
       if (runs.isLeased(row) && !runs.hasTrait(row, Trait.COMPENSATES)) activity.waiting++;
@@ -537,11 +557,6 @@ export class Views {
     let earliestDueMs = dueMs;
     for (const queue of app === undefined ? [] : [...app.busy, ...app.suspectQueues, ...app.asideQueues]) {
       earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(queue.earliestDueMs(this.#state.runs)));
-    }
-    for (const { head } of app?.throttles === undefined ? [] : this.#state.throttles.heldLines()) {
-      const queue = this.#state.queues.of(head);
-      if (queue.app === app)
-        earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(this.#state.runs.due.get(head)));
     }
     const counts = Array.from(app?.counts ?? []);
     for (const row of this.#state.compensations.ofApp(appId) ?? []) {
@@ -619,13 +634,13 @@ export class Views {
       dueMs: this.#state.journals.dueMs(row),
       createdMs: runs.created.get(row),
       startedMs: this.#state.journals.startedMs(row),
-      endedMs: isLive ? 0 : runs.timer.get(row),
+      endedMs: runs.endedMs.get(row),
       workerId: worker === 0 ? '' : workers.at(worker).workerId,
       token: runs.isLeased(row) ? runs.lease.get(row) : -1,
       priority: runs.priority.get(row),
       isReplay: runs.hasFlag(row, Flag.IS_REPLAY),
-      isReplaced: runs.hasTrait(row, Trait.REPLACED) && runs.job.get(row) === 0,
-      isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED) && runs.job.get(row) === 0,
+      isReplaced: runs.hasTrait(row, Trait.REPLACED),
+      isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED),
       isErased,
       argumentsAt: runs.argumentsAt(row),
       causeAt: runs.cause.get(row),

@@ -142,3 +142,28 @@ export class ByteColumn {
     for (let i = 0; i < rows.length; i++) this.set(rows[i]!, values[i]!);
   }
 }
+
+/** A set of rows, with one bit for each. */
+export class RowSet {
+  #words = new Int32Array(0);
+
+  has(row: number): boolean {
+    return row >>> 5 < this.#words.length && (this.#words[row >>> 5]! & (1 << row)) !== 0;
+  }
+
+  add(row: number): void {
+    if (row >>> 5 >= this.#words.length) {
+      const words = new Int32Array(2 * (row >>> 5) + 16);
+      words.set(this.#words);
+      this.#words = words;
+    }
+    this.#words[row >>> 5]! |= 1 << row;
+  }
+
+  /** Returns false if the row wasn't in the set. */
+  delete(row: number): boolean {
+    if (!this.has(row)) return false;
+    this.#words[row >>> 5]! &= ~(1 << row);
+    return true;
+  }
+}

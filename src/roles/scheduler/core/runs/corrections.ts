@@ -4,7 +4,7 @@ import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../model/labels.js';
 import { replayRulesTasks } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { Trait } from './run-table.js';
 
 export interface Correction {
@@ -17,12 +17,16 @@ export interface Correction {
 /** The fields of a RunReplay, or of a call's child. */
 type Given = Pick<taskd.RunReplay.$Properties, 'arguments' | 'argumentsArtifact'> & { readonly labels: LabelList };
 
-export function isCorrecting({ rules }: ShardState, given: Given): boolean {
+export function isCorrecting({ rules }: Tables<'rules'>, given: Given): boolean {
   return rules >= replayRulesTasks && (given.arguments != null || given.labels.length > 0);
 }
 
 /** Returns the correction of the dead letter in the row `dead`, or why it is refused. Undefined if there is none. */
-export function correctionOf(state: ShardState, dead: number, given: Given): Correction | string | undefined {
+export function correctionOf(
+  state: Tables<'runs' | 'relations' | 'rules'>,
+  dead: number,
+  given: Given,
+): Correction | string | undefined {
   if (!isCorrecting(state, given)) return undefined;
   const inherited = state.runs.terms.labelsOf(dead);
   const problem =
@@ -33,7 +37,7 @@ export function correctionOf(state: ShardState, dead: number, given: Given): Cor
   return { arguments: given.arguments == null ? undefined : form, labels: mergedLabels(inherited, given.labels) };
 }
 
-function argumentsProblem({ runs, relations }: ShardState, dead: number, bytes: number): string {
+function argumentsProblem({ runs, relations }: Tables<'runs' | 'relations'>, dead: number, bytes: number): string {
   if (bytes > runArgumentsBytesMax)
     return `the arguments have ${bytes} bytes; at most ${runArgumentsBytesMax} are allowed`;
   const isPart = runs.hasTrait(dead, Trait.PART);

@@ -1,22 +1,24 @@
 import { replayRulesResumptions } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Children } from '../steps/children.js';
-import { Mark, Trait } from './run-table.js';
+import { Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
 const { RunState } = taskd;
 
 type Cancel = (run: number, offset: number, appendMs: number) => void;
 
+type State = Tables<'runs' | 'queues' | 'arguments' | 'debounces' | 'gates' | 'rules' | 'observer'>;
+
 /** Sets the waits of debounced runs, and applies their updates. See debounces.ts. */
 export class Debouncer {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #waiting: RunWaiting;
   readonly #children: Children;
   readonly #cancel: Cancel;
 
-  constructor(state: ShardState, waiting: RunWaiting, children: Children, cancel: Cancel) {
+  constructor(state: State, waiting: RunWaiting, children: Children, cancel: Cancel) {
     this.#state = state;
     this.#waiting = waiting;
     this.#children = children;
@@ -50,7 +52,7 @@ export class Debouncer {
     if (waitMs === 0 && !changesQueue && runs.state.get(row) === RunState.READY) return;
     this.#waiting.stopWaiting(row);
     // A lease that is on its way to the log will take effect, so it needs the permit.
-    if (!runs.hasMark(row, Mark.PENDING)) gates.release(row);
+    if (!this.#state.observer?.decisions.isPending(row)) gates.release(row);
     if (changesQueue) {
       runs.queue.set(row, queues.internName(queue.app.id, queue.processor, isArtifact, queue.route));
       queues.release(queue.index);

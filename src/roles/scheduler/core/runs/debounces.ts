@@ -125,6 +125,11 @@ export class Debounces {
   }
 
   /** Call this when a run stops being a dead letter. */
+  /** Yields the second run of each line, or 0. */
+  *seconds(): Generator<number> {
+    for (const line of this.#lines.values()) yield line[1] ?? 0;
+  }
+
   forget(row: number): void {
     this.#byRow.delete(row);
   }

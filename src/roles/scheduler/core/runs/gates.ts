@@ -5,6 +5,8 @@
  * permit, and its next lease is no new start for a rate. Resting runs are listed outside the heap. A gate that has nothing
  * else is removed, and is made again from that list.
  *
+ * A run that waits for its tenant's budget gives its permit up, and needs it again for its lease: see tenant-lines.ts.
+ *
  * The runs of a key can have unequal limits. Each run is checked against its own. A start is remembered for the period of
  * its own rate, and counts in that time for each run of the key whose period includes it.
  *
@@ -19,16 +21,18 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { isBreak, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { TimingWheel, timerStepsMax } from '../../../../timer/timing-wheel.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
+import type { Observer } from '../observer.js';
 import type { Journals } from '../steps/journals.js';
 import { SmallMap } from '../steps/small-map.js';
+import type { LogClock } from '../timers/log-clock.js';
+import { Gate } from './gate.js';
 import { NamedLists } from './named-lists.js';
-import { type LogClock, RateWindow, rateReason } from './rate-window.js';
-import { RunList } from './run-list.js';
-import { Mark, Place, type RunTable } from './run-table.js';
+import { RateWindow, rateReason } from './rate-window.js';
+import { Place, type RunTable } from './run-table.js';
+import { TenantLines } from './tenant-lines.js';
 
 /** What the gates use of `ShardState`. */
 interface GateState {
@@ -38,87 +42,16 @@ interface GateState {
   readonly logClock: LogClock;
   readonly journals: Journals;
   readonly rules: number;
+  readonly observer: Pick<Observer, 'gateTimers'> | undefined;
 }
 
 const recentMax = 4_096;
-/** A gate gives out this many permits at once. Its timer gives out the rest. */
+/** A gate moves this many runs at once. Its timer moves the rest. */
 const admitsMax = 256;
-/** `advance` checks how much it has done after this many timers. */
-const timersAtOnce = 16;
 const none: readonly never[] = [];
 
-const haveSameLimits = (a: taskd.RunPolicy, b: taskd.RunPolicy): boolean =>
-  a.concurrency === b.concurrency && a.rate?.count === b.rate?.count && a.rate?.perMs === b.rate?.perMs;
-
-class Gate {
-  name: string;
-  /** The app and key for which `Gates.#recent` may return this gate. `appId` is -1 if it must not. */
-  appId = -1;
-  key = '';
-  readonly waiting: RunList = new RunList();
-  /** The recent starts, in one window for each period. */
-  windows: readonly RateWindow[] = none;
-  /** The runs that got a permit and still wait for their lease, grouped by their limits. */
-  admitted: readonly { readonly limits: taskd.RunPolicy; readonly rows: SmallMap<number> }[] = none;
-  /** Number of runs that hold a permit. */
-  permits = 0;
-  /** Number of permit holders that are leased. */
-  leased = 0;
-  /** Number of permit holders that rest. */
-  resting = 0;
-  /** The rows of the permit holders that are leased, each by itself. */
-  leasedRows: SmallMap<number> | undefined;
-  /** See `Gates.blockingRows`. */
-  underway: Pick<SmallMap<number>, 'values'> | undefined;
-  /** True if the first waiting run waits only because of `admitsMax`. */
-  isBehind = false;
-  /** The run that got a permit last, or 0 if that run is leased or has lost its permit. */
-  newest = 0;
-  /** Handle of the timer that fires when the rate allows the next lease, or 0. */
-  timer = 0;
-  /** When that timer fires, and its payload. */
-  dueMs = 0;
-  payload = 0;
-
-  constructor(name: string) {
-    this.name = name;
-  }
-
-  addAdmitted(row: number, limits: taskd.RunPolicy): void {
-    let group = this.admitted.find((each) => haveSameLimits(each.limits, limits));
-    if (group === undefined) {
-      group = { limits, rows: new SmallMap<number>() };
-      this.admitted = this.admitted.concat(group);
-    }
-    group.rows.set(row, row);
-    this.newest = row;
-  }
-
-  removeAdmitted(row: number): void {
-    if (this.newest === row) this.newest = 0;
-    for (const { rows } of this.admitted) {
-      if (rows.delete(row) && rows.size === 0) this.admitted = this.admitted.filter((each) => each.rows !== rows);
-    }
-  }
-
-  windowOf({ perMs }: taskd.Rate): RateWindow | undefined {
-    return this.windows.find((each) => each.perMs === perMs);
-  }
-
-  countStart(rate: taskd.Rate, atMs: number): void {
-    const window = this.windowOf(rate) ?? new RateWindow();
-    if (window.perMs === 0)
-      this.windows = this.windows.filter((each) => each.waitMs(atMs) !== undefined).concat(window);
-    window.add(rate, atMs);
-  }
-
-  /** Time until fewer starts count for this period. Infinite if none does. */
-  waitMs(nowMs: number, perMs = Number.POSITIVE_INFINITY): number {
-    return this.windows.reduce((ms, each) => Math.min(ms, each.waitMs(nowMs, perMs) ?? ms), Number.POSITIVE_INFINITY);
-  }
-}
-
 export class Gates {
+  readonly tenants: TenantLines;
   readonly #state: GateState;
   readonly #byName = new LargeMap<string, Gate>();
   /** The resting runs, by the name of their gate. */
@@ -127,22 +60,18 @@ export class Gates {
   #recent: (Gate | undefined)[] | undefined;
   /** Where the next `#sweep` continues in `#byName`. */
   #cursor: Iterator<Gate> = this.#byName.values();
-  /** The gates' timers. Undefined unless this process owns the shard. */
-  #wheel: TimingWheel | undefined;
-  /** Maps a timer's payload to its gate. The *payload* is the number that `#wheel` passes back when the timer fires. */
-  #byPayload = new LargeMap<number, Gate>();
-  #payloads = 0;
   /** Number of restored gates that no run has used yet, and whose name is still a hash. */
   #hashed = 0;
 
   constructor(state: GateState) {
     this.#state = state;
+    this.tenants = new TenantLines(state);
   }
 
   /** Handles a READY run that has a policy: puts the run into its ready queue, or makes it wait at its gate. */
   enter(row: number): void {
     const { runs, queues } = this.#state;
-    const gate = runs.hasPlace(row, Place.PERMIT) ? undefined : this.#of(row);
+    const gate = runs.hasPlace(row, Place.PERMIT) || this.tenants.of(row) ? undefined : this.#of(row);
     if (gate === undefined) {
       queues.of(row).push(runs, row);
       return;
@@ -157,16 +86,17 @@ export class Gates {
     const { runs } = this.#state;
     const gate = this.#of(row)!;
     runs.clearPlace(row, Place.AT_GATE);
-    gate.waiting.remove(runs, row);
+    if (!this.#leaveTenant(row)) gate.waiting.remove(runs, row);
     this.#admit(gate);
   }
 
   /** Takes back the run's permit, if it has one. The run must not be leased or in its ready queue. */
   release(row: number): void {
     const { runs } = this.#state;
-    if (!runs.hasPlace(row, Place.PERMIT)) return;
+    const hasPermit = runs.hasPlace(row, Place.PERMIT);
+    if (!hasPermit && !this.#leaveTenant(row)) return;
     const gate = this.#of(row)!;
-    this.#takePermit(gate, row);
+    if (hasPermit) this.#takePermit(gate, row);
     this.#admit(gate);
   }
 
@@ -175,14 +105,96 @@ export class Gates {
    * run back to the front of its gate's waiting list and returns false.
    */
   mayLease(row: number): boolean {
-    const { runs } = this.#state;
+    const { runs, queues, logClock } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT) || runs.hasPlace(row, Place.RESTING)) return true;
     const gate = this.#of(row)!;
-    if (this.#allows(gate, runs.policyOf(row)!, gate.permits - 1)) return true;
+    if (gate.allows(runs.policyOf(row)!, gate.permits - 1, logClock)) return true;
+    const value = queues.values.of(row);
+    if (value !== undefined && this.#mayYield(row)) {
+      // The former owner has let other tenants pass. This tenant's later runs must not start in place of this one.
+      for (const each of new Set([row, ...gate.admittedRows()]))
+        if (queues.values.of(each) === value && this.#mayYield(each)) this.#yield(gate, each);
+      this.returnYielded(row);
+      return false;
+    }
     this.#sendBack(gate, row);
     gate.waiting.insertBefore(runs, row, gate.waiting.head);
     this.#admit(gate);
     return false;
+  }
+
+  /** Call this for a run in a ready queue that waits for its tenant's budget. Returns true if other runs have moved. */
+  yieldPermit(row: number): boolean {
+    if (!this.#mayYield(row) && this.tenants.of(row) === undefined) return false;
+    const gate = this.#of(row)!;
+    const isWanted = gate.waiting.size > 0 || this.tenants.hasAny(gate);
+    // A tenant line for each of a million keys would take much memory. Only a value line can ask again later.
+    if (isWanted || this.#state.queues.values.of(row) === undefined) this.#yield(gate, row);
+    else if (!gate.spare?.has(row)) (gate.spare ??= new SmallMap()).set(row, row);
+    return this.#admit(gate) > 0;
+  }
+
+  /** Gives a yielded run its permit again. Returns false if the limits have no room for it. */
+  retake(row: number): boolean {
+    const gate = this.#of(row)!;
+    if (this.#reachedLimits(gate, row) !== undefined) return false;
+    this.#permitYielded(gate, row);
+    // The queue must not change now, because the run is about to be leased.
+    if (this.tenants.next(gate) !== undefined) this.#wakeIn(gate, 0);
+    return true;
+  }
+
+  /** Moves a yielded run, and those behind it in its value line, to the front of their tenant line. */
+  returnYielded(row: number): void {
+    const { runs, queues } = this.#state;
+    const line = this.tenants.of(row)!;
+    const lastFirst = (a: number, b: number): number =>
+      runs.due.get(b) - runs.due.get(a) || runs.id.get(b) - runs.id.get(a);
+    for (const each of [...this.tenants.yieldedLike(line, row)].sort(lastFirst)) {
+      queues.of(each).remove(runs, each);
+      runs.setPlace(each, Place.AT_GATE);
+      this.tenants.addBehind(line, each, true);
+    }
+    line.returned = line.behind.head;
+    this.#admit(line.gate);
+  }
+
+  /**
+   * Call this when a waiting run's labels have changed. If it has another tenant now, it returns to the end of the gate's
+   * line. Returns false if it was in no tenant line.
+   */
+  relabelled(row: number): boolean {
+    const { runs, queues } = this.#state;
+    const line = this.tenants.of(row);
+    if (line === undefined || runs.hasPlace(row, Place.TAKEN)) return false;
+    if (this.tenants.find(line.gate, row) === line) return true;
+    if (!runs.hasPlace(row, Place.AT_GATE)) queues.of(row).remove(runs, row);
+    this.#leaveTenant(row);
+    this.enter(row);
+    return true;
+  }
+
+  #mayYield(row: number): boolean {
+    const { runs } = this.#state;
+    return runs.hasPlace(row, Place.PERMIT) && !runs.hasPlace(row, Place.RESTING) && !runs.policyOf(row)!.ordered;
+  }
+
+  #yield(gate: Gate, row: number): void {
+    if (this.#state.runs.hasPlace(row, Place.PERMIT)) this.#takePermit(gate, row);
+    this.tenants.addYielded(gate, row);
+  }
+
+  #permitYielded(gate: Gate, row: number): void {
+    this.#leaveTenant(row);
+    this.#permit(gate, row);
+    this.#state.queues.values.watch(row);
+  }
+
+  /** Returns false if the run is in no tenant line. */
+  #leaveTenant(row: number): boolean {
+    const line = this.tenants.of(row);
+    if (line !== undefined) this.tenants.remove(line, row);
+    return line !== undefined;
   }
 
   /**
@@ -197,16 +209,18 @@ export class Gates {
     const { newest, waiting, permits } = gate;
     const isOldest =
       runs.policyOf(row)!.rate == null || waiting.size === 0 || runs.id.get(row) < runs.id.get(waiting.head);
-    if (isOldest && this.#allows(gate, runs.policyOf(row)!, permits - 1)) return;
-    const mayYield =
-      isOldest && newest !== 0 && !runs.hasMark(newest, Mark.OFF_QUEUE) && runs.id.get(newest) > runs.id.get(row);
-    const younger = mayYield ? newest : row;
+    if (isOldest && gate.allows(runs.policyOf(row)!, permits - 1, this.#state.logClock)) return;
+    const isNewestYounger =
+      isOldest && newest !== 0 && !runs.hasPlace(newest, Place.TAKEN) && runs.id.get(newest) > runs.id.get(row);
+    const younger = isNewestYounger ? newest : row;
     this.#sendBack(gate, younger);
-    waiting.insertById(runs, younger);
+    const line = this.tenants.find(gate, younger);
+    if (line === undefined) waiting.insertById(runs, younger);
+    else this.tenants.addBehind(line, younger, true);
     this.#admit(gate);
   }
 
-  /** Takes a run out of its ready queue. The caller must add it to `gate.waiting`. */
+  /** Takes a run out of its ready queue. The caller must add it to a line of the gate. */
   #sendBack(gate: Gate, row: number): void {
     const { runs, queues } = this.#state;
     queues.of(row).remove(runs, row);
@@ -244,6 +258,7 @@ export class Gates {
     if (gate === undefined) return;
     const { rate } = runs.policyOf(row)!;
     if (rate != null && appendMs !== undefined) gate.countStart(rate as taskd.Rate, appendMs);
+    this.#leaveTenant(row);
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT);
     this.stopResting(row);
@@ -274,6 +289,7 @@ export class Gates {
     const { runs } = this.#state;
     const gate = this.#of(row);
     if (gate === undefined || runs.hasPlace(row, Place.RESTING)) return;
+    this.#leaveTenant(row);
     if (!runs.hasPlace(row, Place.PERMIT)) gate.permits++;
     runs.setPlace(row, Place.PERMIT | Place.RESTING);
     gate.resting++;
@@ -312,14 +328,15 @@ export class Gates {
   waitReason(row: number): OwnReason {
     const { runs } = this.#state;
     const gate = this.#of(row)!;
-    const { key, concurrency, rate } = this.#reachedLimits(gate) ?? runs.policyOf(gate.waiting.head)!;
+    const first = this.#next(gate) || row;
+    const { key, concurrency, rate } = this.#reachedLimits(gate, first) ?? runs.policyOf(first)!;
     const of: OwnReason = key === '' ? { code: 'ownJob' } : { code: 'key', key };
     const counts: OwnReason = {
       code: 'limitCounts',
       running: gate.leased,
       resting: gate.resting || undefined,
       ahead: gate.permits - gate.leased - gate.resting || undefined,
-      waiting: gate.waiting.size,
+      waiting: gate.waiting.size + this.tenants.countAt(gate),
     };
     return rate == null || (concurrency > 0 && gate.permits >= concurrency)
       ? { code: 'concurrency', of, limit: concurrency, counts }
@@ -328,7 +345,8 @@ export class Gates {
 
   /**
    * For a run whose attempt has not begun: the runs that are underway at its gate, if they alone fill its concurrency.
-   * That is the same object for all runs of a gate. Otherwise the first run of its line, if they block that one.
+   * For a run at the gate, all permit holders count. Each is the same object for all runs of a gate. Otherwise the first
+   * run of its line, if that one is blocked.
    */
   blockingRows(row: number): Pick<SmallMap<number>, 'values'> | number | undefined {
     const { runs } = this.#state;
@@ -337,13 +355,22 @@ export class Gates {
     const name = this.#nameOf(row);
     const gate = this.#resting.count(name) > 0 ? this.#of(row) : this.#byName.get(name);
     if (gate === undefined) return undefined;
-    const { leased, resting, waiting } = gate;
-    const isFullFor = (each: number): boolean => {
+    const { leased, resting } = gate;
+    const isFullFor = (each: number, admitted = 0): boolean => {
       const { concurrency } = runs.policyOf(each)!;
-      return concurrency > 0 && leased + resting >= concurrency;
+      return concurrency > 0 && leased + resting + admitted >= concurrency;
     };
     if (isFullFor(row)) return (gate.underway ??= { values: () => this.#underway(gate) });
-    return isAtGate && isFullFor(waiting.head) ? waiting.head : undefined;
+    if (
+      isAtGate &&
+      isFullFor(
+        row,
+        gate.admitted.reduce((sum, { rows }) => sum + rows.size, 0),
+      )
+    )
+      return (gate.holders ??= { values: () => this.#holders(gate) });
+    const first = isAtGate ? this.#next(gate) : 0;
+    return first !== 0 && isFullFor(first) ? first : undefined;
   }
 
   *#underway({ name, leasedRows }: Gate): Generator<number> {
@@ -351,43 +378,27 @@ export class Gates {
     yield* this.#resting.rows(name);
   }
 
-  /** Call this when this process has acquired the shard. */
-  *activate(elapsedMs: number): Sliced {
-    this.drop();
-    const wheel = (this.#wheel = new TimingWheel(elapsedMs));
+  *#holders(gate: Gate): Generator<number> {
+    for (const { rows } of gate.admitted) yield* rows.values();
+    yield* this.#underway(gate);
+  }
+
+  *firstRuns(): Generator<number> {
+    for (const gate of this.#byName.values()) yield this.#next(gate);
+  }
+
+  /** Lets each gate give out the permits that time has freed, and ask a new owner for its timer. */
+  *admitAll(): Sliced {
     let index = 0;
-    for (const gate of this.#byName.values()) {
-      if (this.#wheel !== wheel) return;
-      gate.timer = 0;
-      if (this.#admit(gate) > 0 || isBreak(index++)) yield;
-    }
+    for (const gate of this.#byName.values()) if (this.#admit(gate) > 0 || isBreak(index++)) yield;
   }
 
-  /** Drops all timers when this process loses the shard. Their handles stay in the gates until `activate`. */
-  drop(): void {
-    this.#wheel = undefined;
-    this.#byPayload = new LargeMap();
-  }
-
-  advance(elapsedMs: number): void {
-    if (this.#byPayload.size === 0) return;
-    let steps = 0;
-    const fire = (payload: number): void => {
-      const gate = this.#byPayload.get(payload)!;
-      this.#byPayload.delete(payload);
-      gate.timer = 0;
-      gate.isBehind = false;
-      steps += this.#admit(gate);
-    };
-    do {
-      this.#wheel!.advance(elapsedMs, fire, timersAtOnce);
-      steps += timersAtOnce;
-    } while (steps < timerStepsMax && (this.nextDueMs() ?? Number.POSITIVE_INFINITY) <= elapsedMs);
-  }
-
-  /** The elapsed time at which `advance` must be called next. */
-  nextDueMs(): number | undefined {
-    return this.#byPayload.size === 0 ? undefined : this.#wheel!.nextDueMs();
+  /** Call this when the timer of a gate has fired. Returns the number of runs that it has moved. */
+  wake(name: string): number {
+    const gate = this.#byName.get(name);
+    if (gate === undefined) return 0;
+    gate.isBehind = false;
+    return this.#admit(gate);
   }
 
   /** A gate outlasts the runs of its key, which may be erased. So only the hash of its name is saved. */
@@ -463,74 +474,89 @@ export class Gates {
 
   /** Removes a gate that has no recent starts, and no runs but resting ones. */
   #removeIfIdle(gate: Gate): void {
-    if (gate.permits + gate.waiting.size > gate.resting) return;
+    if (gate.permits + gate.waiting.size > gate.resting || this.tenants.hasAny(gate)) return;
     if (gate.waitMs(this.#state.logClock.nowMs) !== Number.POSITIVE_INFINITY) return;
     this.#byName.delete(gate.name);
     if (isKeyHash(gate.name)) this.#hashed--;
     gate.appId = -1;
   }
 
-  /**
-   * True if these limits allow a run while `permits` other runs hold a permit. A run that holds a permit but has no
-   * lease yet already counts against the rate, because it is about to be leased.
-   */
-  #allows(gate: Gate, { concurrency, rate }: taskd.RunPolicy, permits: number): boolean {
-    if (concurrency > 0 && permits >= concurrency) return false;
-    const starting = permits - gate.leased - gate.resting;
-    if (rate == null) return true;
-    let room = rate.count!;
-    for (const window of gate.windows) room -= window.countWithin(rate.perMs!, this.#state.logClock.nowMs);
-    return room > starting;
+  /** The run that gets the next permit, or 0. */
+  #next(gate: Gate): number {
+    const line = this.tenants.next(gate);
+    return line === undefined ? gate.waiting.head : (line.claim?.row ?? line.behind.head);
   }
 
   /**
-   * The limits that keep the first waiting run from a permit: its own, or those of an earlier run that still waits for
-   * its lease. Otherwise runs with higher limits would send that run back to the gate again and again.
+   * The limits that keep the run from a permit: its own, or those of an earlier run that still waits for its lease.
+   * Otherwise runs with higher limits would send that run back to the gate again and again.
    */
-  #reachedLimits(gate: Gate): taskd.RunPolicy | undefined {
-    const own = this.#state.runs.policyOf(gate.waiting.head)!;
-    if (!this.#allows(gate, own, gate.permits)) return own;
-    return gate.admitted.find(({ limits }) => !this.#allows(gate, limits, gate.permits))?.limits;
+  #reachedLimits(gate: Gate, row: number): taskd.RunPolicy | undefined {
+    const { runs, logClock } = this.#state;
+    const own = runs.policyOf(row)!;
+    if (!gate.allows(own, gate.permits, logClock)) return own;
+    return gate.admitted.find(({ limits }) => !gate.allows(limits, gate.permits, logClock))?.limits;
   }
 
-  /** Gives permits to waiting runs, and returns how many. */
+  /** Gives permits to waiting runs, and returns how many runs have moved. */
   #admit(gate: Gate): number {
-    const { runs, queues, logClock } = this.#state;
+    const { queues, logClock } = this.#state;
     // Each record of a batch may call this.
     const countMax = gate.isBehind ? 1 : admitsMax;
     let count = 0;
     let reached: taskd.RunPolicy | undefined;
-    for (let row = gate.waiting.head; row !== 0; row = gate.waiting.head) {
-      reached = this.#reachedLimits(gate);
+    let row = this.#next(gate);
+    for (; row !== 0; row = this.#next(gate)) {
+      reached = this.#reachedLimits(gate, row);
       if (reached !== undefined || count === countMax) break;
       count++;
-      gate.waiting.remove(runs, row);
-      runs.clearPlace(row, Place.AT_GATE);
-      runs.setPlace(row, Place.PERMIT);
-      gate.permits++;
-      gate.addAdmitted(row, runs.policyOf(row)!);
-      queues.of(row).push(runs, row);
+      this.#advance(gate, row);
     }
-    gate.isBehind = reached === undefined && gate.waiting.size > 0;
-    if (this.#wheel === undefined) return count;
-    if (gate.isBehind) this.#setTimer(gate, Math.floor(logClock.elapsedMs));
-    else if (reached?.rate != null) {
-      this.#setTimer(gate, logClock.elapsedMs + Math.ceil(gate.waitMs(logClock.nowMs, reached.rate.perMs!)));
+    gate.isBehind = reached === undefined && row !== 0;
+    if (gate.isBehind) this.#wakeIn(gate, 0);
+    else if (reached?.rate != null) this.#wakeIn(gate, Math.ceil(gate.waitMs(logClock.nowMs, reached.rate.perMs!)));
+    if (reached !== undefined && gate.spare !== undefined) {
+      for (const each of gate.spare.values()) queues.values.watch(each);
+      gate.spare = undefined;
     }
     return count;
   }
 
-  #setTimer(gate: Gate, dueMs: number): void {
-    if (dueMs === Number.POSITIVE_INFINITY) return;
-    if (gate.timer !== 0) {
-      // Keep the timer unless it is too late. It may have been set for a slower rate, or for a run that was cancelled.
-      if (gate.dueMs <= dueMs + 1) return;
-      this.#wheel!.cancel(gate.timer);
-    } else {
-      gate.payload = this.#payloads = (this.#payloads + 1) % 2 ** 31;
-      this.#byPayload.set(gate.payload, gate);
+  /** Moves the gate's next run on: into its ready queue, or behind the earlier runs of its tenant. */
+  #advance(gate: Gate, row: number): void {
+    const { runs, queues } = this.#state;
+    const { tenants } = this;
+    if (!runs.hasPlace(row, Place.AT_GATE)) {
+      this.#permitYielded(gate, row);
+      return;
     }
-    gate.dueMs = dueMs;
-    gate.timer = this.#wheel!.add(dueMs, gate.payload);
+    const own = tenants.of(row);
+    // With a permit, it would pass the yielded runs that are before it in the queue.
+    const yields = own !== undefined && tenants.hasYieldedLike(own, row);
+    const hadTurn = own?.returned === row;
+    if (own !== undefined) tenants.remove(own, row);
+    else {
+      gate.waiting.remove(runs, row);
+      const line = tenants.find(gate, row);
+      if (line !== undefined) {
+        tenants.addBehind(line, row, false);
+        return;
+      }
+    }
+    runs.clearPlace(row, Place.AT_GATE);
+    if (!yields) this.#permit(gate, row);
+    queues.of(row).push(runs, row, hadTurn);
+    if (yields) tenants.addYielded(gate, row);
+  }
+
+  #permit(gate: Gate, row: number): void {
+    const { runs } = this.#state;
+    runs.setPlace(row, Place.PERMIT);
+    gate.permits++;
+    gate.addAdmitted(row, runs.policyOf(row)!);
+  }
+
+  #wakeIn({ name }: Gate, delayMs: number): void {
+    this.#state.observer?.gateTimers.bringForward(name, name, this.#state.logClock.elapsedMs + delayMs);
   }
 }

@@ -1,5 +1,5 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { Flag, Place } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
@@ -10,7 +10,12 @@ const { RunState, StepKind } = taskd;
  * throttles that hold it. Returns why that is impossible, or ''. The answer doesn't depend on whether the owner has
  * made the run READY, because the log doesn't say so.
  */
-export function hurry(state: ShardState, waiting: RunWaiting, run: number, appendMs: number): string {
+export function hurry(
+  state: Tables<'runs' | 'journals' | 'deadlines' | 'pastAttempts' | 'throttles' | 'relations' | 'observer'>,
+  waiting: RunWaiting,
+  run: number,
+  appendMs: number,
+): string {
   const { runs, journals, relations, deadlines, pastAttempts } = state;
   const row = runs.find(run);
   if (row === 0 || !runs.isLive(row)) return 'it has ended';
@@ -30,14 +35,14 @@ export function hurry(state: ShardState, waiting: RunWaiting, run: number, appen
 }
 
 /** Makes the retries of a suspended run's steps due. The owner then closes these waits with StepDue, as usual. */
-function hurrySteps({ journals, waitTimers }: ShardState, row: number, appendMs: number): string {
+function hurrySteps({ journals, observer }: Tables<'journals' | 'observer'>, row: number, appendMs: number): string {
   const journal = journals.edit(row)!;
   const retries = [...journal.waits!.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
   if (retries.length === 0) return 'it waits in one of its steps';
   for (const wait of retries) {
-    waitTimers.disarm(row, wait);
+    observer?.waitTimers.disarm(row, wait);
     wait.dueMs = Math.min(wait.dueMs, appendMs);
-    waitTimers.arm(row, wait, appendMs);
+    observer?.waitTimers.arm(row, wait);
   }
   return '';
 }

@@ -3,9 +3,8 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { routeOf, withSteps } from '../dispatch/route.js';
 import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { PartGroup } from './part-group.js';
-import { Mark } from './run-table.js';
 
 const { RecordType, RunState } = taskd;
 
@@ -20,6 +19,8 @@ export function orphanError(worker: string): string {
   return `its worker ${worker} has been disconnected for ${workerGoneMs / 1_000} s`;
 }
 
+type State = Tables<'runs' | 'queues' | 'relations' | 'ownership' | 'hasResumptions' | 'keepsDecisions'>;
+
 /**
  * Decides what becomes of an *orphan*: a part of a broadcast whose worker is gone. It goes to a *replacement*, a worker
  * that has no part of this broadcast. If there is none, the part becomes a dead letter, or its parent would never end.
@@ -28,13 +29,13 @@ export function orphanError(worker: string): string {
  * A part whose worker lacks the processor (see lacks.ts) goes to any worker too, and waits as long as there is none.
  */
 export class Orphans {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #owner: Owner;
   /** Maps the run id of each orphan to the time when its worker was first found disconnected. */
   #goneSinceMs = new Map<number, number>();
   #checkedMs = 0;
 
-  constructor(state: ShardState, owner: Owner) {
+  constructor(state: State, owner: Owner) {
     this.#state = state;
     this.#owner = owner;
   }
@@ -49,9 +50,9 @@ export class Orphans {
     /** The workers of each broadcast, including the replacements that were chosen in this call. */
     const taken = new Map<PartGroup, Set<string>>();
     for (const row of relations.pinned) {
-      if (runs.state.get(row) !== RunState.READY || runs.hasMark(row, Mark.PENDING)) continue;
+      if (runs.state.get(row) !== RunState.READY || decisions.isPending(row)) continue;
       const queue = queues.of(row);
-      if (router.serving(queue).length > 0 || sessions.blocked.isAwaitedFor(queue, monoMs)) continue;
+      if (router.isServed(queue) || sessions.blocked.isAwaitedFor(queue, monoMs)) continue;
       if (this.#state.hasResumptions && router.standIns(queue).length > 0) {
         if (!isCutOff) this.#passOn(row);
         continue;
@@ -78,11 +79,6 @@ export class Orphans {
       const value = taskd.PartOrphaned.encode({ epoch, run, worker, replacement }).finish();
       decisions.addOnRun(row, RecordType.PART_ORPHANED, value);
     }
-  }
-
-  /** Call this when this process no longer owns the shard. */
-  drop(): void {
-    this.#goneSinceMs.clear();
   }
 
   /** Moves a part whose worker lacks the processor. If all others have lacked it too, the part is the next probe. */

@@ -227,6 +227,22 @@ export class RunRelations {
     return runs.hasFlag(row, Flag.IS_REPLAY) && (this.callers.has(row) || this.originals.has(row));
   }
 
+  /** Makes a run that has not begun a parent if its policy has parts, and otherwise an ordinary run. */
+  expectParts(runs: RunTable, row: number): void {
+    runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
+  }
+
+  /** Makes the run the parent of parts that exist. */
+  adopt(runs: RunTable, row: number, group: PartGroup): void {
+    this.groups.set(row, group);
+    runs.setTrait(row, Trait.PARENT);
+  }
+
+  stopAwaitingParts(runs: RunTable, row: number): void {
+    runs.clearTrait(row, Trait.PARENT);
+    this.undecided.delete(row);
+  }
+
   /** Call this when a run is removed from memory. */
   evict(row: number): void {
     if (this.groups.size > 0 && this.groups.delete(row)) this.undecided.delete(row);

@@ -1,58 +1,7 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
-
-/** If append times jump back by more than this, assume that the broker's clock was set back. */
-export const setBackMs = 5_000;
-/** How long `LogClock.mayBeBehind` stays true. */
-const catchUpMs = 5_000;
-
-/**
- * Estimates the broker's current time from the append times of the batches read so far. Rate limits use this clock, so
- * that a new owner can rebuild their state from the log.
- */
-export class LogClock {
-  #offsetMs: number = Number.NEGATIVE_INFINITY;
-  #steppedBackAtMs: number = Number.NEGATIVE_INFINITY;
-  monoMs = 0;
-  /** See `Clock.suspendedMs`. */
-  suspendedMs = 0;
-
-  /**
-   * The monotonic time plus the host's suspensions. Everything that a run waits for follows this time. Leases and the
-   * time limits of work follow `monoMs`, because no work is done during a suspension.
-   */
-  get elapsedMs(): number {
-    return this.elapsedAt(this.monoMs);
-  }
-
-  elapsedAt(monoMs: number): number {
-    return monoMs + this.suspendedMs;
-  }
-
-  batchRead(appendMs: number, monoMs: number): void {
-    this.monoMs = monoMs;
-    // `offsetMs` estimates the broker's clock minus our elapsed time. Any delay between appending and reading a
-    // batch makes the estimate too small, so the largest one is the most accurate. Accept a smaller value only if the
-    // broker's clock was set back.
-    const offsetMs = appendMs - this.elapsedMs;
-    const stepsBack = offsetMs < this.#offsetMs - setBackMs;
-    if (stepsBack) this.#steppedBackAtMs = this.elapsedMs;
-    if (stepsBack || offsetMs > this.#offsetMs) this.#offsetMs = offsetMs;
-  }
-
-  /**
-   * True shortly after the estimate has stepped back. A batch that is read late, as after an outage of the broker, looks
-   * the same as a clock that was set back. Only newer batches show which it was.
-   */
-  get mayBeBehind(): boolean {
-    return this.elapsedMs - this.#steppedBackAtMs <= catchUpMs;
-  }
-
-  get nowMs(): number {
-    return this.elapsedMs + this.#offsetMs;
-  }
-}
+import { clampTimes } from '../timers/log-clock.js';
 
 /** The append times of recent leases, for an exact sliding-window rate limit. All times come from `LogClock`. */
 export class RateWindow {
@@ -122,11 +71,7 @@ export class RateWindow {
 
   #expire(nowMs: number): void {
     const times = this.#times;
-    // If the clock was set back, some lease times are in the future. Clamp them to now. Otherwise these leases would
-    // count against the rate limit until the clock had caught up with them.
-    if ((times.at(-1) ?? 0) > nowMs + setBackMs) {
-      for (let i = times.length - 1; i >= this.#first && times[i]! > nowMs; i--) times[i] = nowMs;
-    }
+    clampTimes(times, this.#first, nowMs);
     while (this.#first < times.length && times[this.#first]! <= nowMs - this.#perMs) this.#first++;
     if (this.#first === 0 || this.#first * 2 < times.length) return;
     this.#times = times.slice(this.#first);

@@ -7,7 +7,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
 import { newSubmitFields, noBytes, readSubmit, type SubmitFields, tryDecode } from '../hot-records.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { RunMachine } from './run-machine.js';
 import { Trait } from './run-table.js';
 import { keysProblem } from './submit-rules.js';
@@ -30,13 +30,20 @@ export function overlapOf(value: Uint8Array, { policy }: SubmitFields): number {
 }
 
 /** Returns the app whose first use of `overlap` this record is. Replay must then make its lines: see `RunLines.listRivals`. */
-export function firstOverlapIn(state: ShardState, { type, value = noBytes }: StoredRecord): App | undefined {
+export function firstOverlapIn(
+  state: Tables<'runs' | 'queues' | 'lines'>,
+  { type, value = noBytes }: StoredRecord,
+): App | undefined {
   const appId = state.runs.policies.size === 0 ? undefined : overlappingAppId(state, type, value);
   const app = appId === undefined ? undefined : state.queues.apps.get(appId);
   return app === undefined || state.lines.hasRivals(app) ? undefined : app;
 }
 
-function overlappingAppId({ runs, queues }: ShardState, type: number, value: Uint8Array): number | undefined {
+function overlappingAppId(
+  { runs, queues }: Tables<'runs' | 'queues'>,
+  type: number,
+  value: Uint8Array,
+): number | undefined {
   if (type === RecordType.RUN_SUBMIT) {
     return readSubmit(value, submit) && overlapOf(value, submit) !== 0 ? submit.appId : undefined;
   }
@@ -53,7 +60,7 @@ function overlappingAppId({ runs, queues }: ShardState, type: number, value: Uin
 
 /** Returns the id of the run because of which a valid RunSubmit for `queue` is skipped, if there is one. */
 export function skippedFor(
-  state: ShardState,
+  state: Tables<'runs' | 'lines' | 'budgets' | 'relations' | 'rules'>,
   { app, processor }: ReadyQueue,
   value: Uint8Array,
   fields: SubmitFields,
@@ -70,7 +77,12 @@ export function skippedFor(
 }
 
 /** Call this when a submitted run has begun to wait. With 'cancel-previous', cancels its earlier rivals. */
-export function cancelRivals(state: ShardState, machine: RunMachine, row: number, appendMs: number): void {
+export function cancelRivals(
+  state: Tables<'runs' | 'queues' | 'lines' | 'relations' | 'rules'>,
+  machine: RunMachine,
+  row: number,
+  appendMs: number,
+): void {
   const { runs, queues, lines } = state;
   const policy = runs.policyOf(row);
   if (policy?.overlap !== Overlap.OVERLAP_CANCEL_PREVIOUS || state.rules < replayRulesBudgets) return;
@@ -85,6 +97,6 @@ export function cancelRivals(state: ShardState, machine: RunMachine, row: number
   }
 }
 
-function isCancelled({ runs, relations }: ShardState, row: number): boolean {
+function isCancelled({ runs, relations }: Tables<'runs' | 'relations'>, row: number): boolean {
   return runs.isCancelled(row) || (runs.hasTrait(row, Trait.PARENT) && relations.groups.get(row)?.isCancelled === true);
 }

@@ -3,7 +3,6 @@ import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { inEnglish } from '../../../../base/reason-sentences.js';
 import { byName, labelValue, mergedLabels } from '../../../../model/labels.js';
-import { hasParts } from '../../../../model/policy-rules.js';
 import {
   replayRulesBackfills,
   replayRulesErasure,
@@ -204,6 +203,7 @@ export class RunCreator {
     const lacked = kept.filter(({ name }) => labelValue(labels, name!) === undefined);
     if (lacked.length > 0) runs.terms.setLabels(row, [...labels, ...lacked].sort(byName));
     const isMoved = kept.some(({ name, value: before }) => (labelValue(labels, name!) ?? before) !== before);
+    if (this.#state.gates.relabelled(row)) return;
     if (!isMoved || queues.values.of(row) === undefined) return;
     queue.remove(runs, row);
     queue.push(runs, row);
@@ -369,7 +369,8 @@ export class RunCreator {
     if (correction !== undefined) this.#correct(row, relations.parts.get(dead), correction);
     runs.setFlag(row, Flag.IS_REPLAY);
     this.#state.recencies.replayed(dead, row);
-    runs.setTrait(row, runs.traits.get(dead) & (Trait.CONCURRENT | Trait.PART));
+    runs.setTrait(row, Trait.PART, runs.hasTrait(dead, Trait.PART));
+    this.#waiting.turns.inheritOverlap(row, dead);
     this.#machine.changes.replayed(row, dead);
     const caller = relations.callers.get(row);
     if (caller !== undefined) relations.setCaller(runs, row, caller);
@@ -408,7 +409,7 @@ export class RunCreator {
     if (group !== undefined) this.#resume(group, row, appendMs);
     else if (this.#state.hasTiming && part === undefined && runs.policy.get(row) !== 0) {
       // A parent can expire before it is split.
-      runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
+      this.#state.relations.expectParts(runs, row);
     }
     if (runs.job.get(row) === 0) this.#state.lines.join(row);
     this.#state.deadlines.begin(row, appendMs, 'log');
@@ -499,8 +500,7 @@ export class RunCreator {
       return true;
     }
     this.#waiting.proceed(row);
-    runs.clearTrait(row, Trait.PARENT);
-    relations.undecided.delete(row);
+    relations.stopAwaitingParts(runs, row);
     group.isProvisional = this.#state.keepsDecisions && group.failed > 0;
     this.#route(row, summary);
     this.#waiting.startSoon(row, runs.due.get(row));
@@ -640,7 +640,7 @@ export class RunCreator {
     const isBackfill = runs.hasTrait(row, Trait.BACKFILL);
     if (job.runPolicy !== 0) this.#setPolicy(row, job.runPolicy);
     if (job.inputs.length > 0) relations.inputs.set(row, latestInputs(job));
-    if (overlap === Overlap.OVERLAP_ALLOW && !isBackfill) runs.setTrait(row, Trait.CONCURRENT);
+    if (!isBackfill) this.#waiting.turns.followOverlap(row, job);
     const hasPreempted =
       overlap === Overlap.OVERLAP_CANCEL_PREVIOUS && !isBackfill && this.#cancelPrevious(job, row, appendMs);
     this.#waiting.turns.join(row, job);
@@ -708,7 +708,7 @@ export class RunCreator {
     const { runs, queues } = this.#state;
     runs.policies.retain(index);
     runs.setPolicy(row, index);
-    runs.setTrait(row, Trait.PARENT, hasParts(runs.policyOf(row)!));
+    this.#state.relations.expectParts(runs, row);
     this.#route(row, queues.of(row).processor);
   }
 
@@ -735,8 +735,7 @@ export class RunCreator {
     group.idempotencyKey = relations.keys.get(row) ?? '';
     group.isProvisional = false;
     group.repairedAt = -1;
-    relations.groups.set(row, group);
-    runs.setTrait(row, Trait.PARENT);
+    relations.adopt(runs, row, group);
     runs.started.set(row, appendMs);
   }
 
@@ -764,7 +763,7 @@ export class RunCreator {
   }
 
   #unlistReplayed(dead: number): void {
-    this.#machine.unlist(dead, Flag.REPLAYED);
+    this.#machine.unlist(dead, 'replayed');
     this.#state.deadLetters.removed();
   }
 

@@ -92,6 +92,10 @@ class Lines {
     return rows;
   }
 
+  seconds(): Iterable<number> {
+    return this.#seconds.values();
+  }
+
   #noteIfSecond(row: number): void {
     const previous = this.previous(row);
     if (previous !== 0 && this.previous(previous) === 0) this.#seconds.set(row, row);
@@ -170,6 +174,12 @@ export class RunLines {
       }
       lines.oldest = [...oldest.values()];
     }
+  }
+
+  /** Yields the second run of each line if it is due, otherwise 0. */
+  *seconds(): Generator<number> {
+    for (const lines of [this.#ordered, this.#rivals])
+      for (const row of lines.seconds()) yield this.#state.runs.hasPlace(row, Place.HELD) ? row : 0;
   }
 
   /** Yields the rows of the unfinished runs that a submission with `overlap` concerns, newest first. */

@@ -117,7 +117,7 @@ export class RunMachine {
     if (token == null) this.waiting.stopWaiting(row);
     else {
       // The worker keeps a slot for the lease until it receives the cancel.
-      observer.cancelling(row);
+      observer?.leases.cancelling(row);
       this.#endUnstartedLease(row);
     }
     this.end(row, RunState.TIMED_OUT, offset, appendMs, { isExpired: true });
@@ -182,7 +182,8 @@ export class RunMachine {
     if (row === 0 || runs.state.get(row) !== RunState.RUNNING || !runs.hasFlag(row, Flag.UNBEGUN)) return false;
     runs.clearFlag(row, Flag.UNBEGUN);
     if (message.adopter !== 0 && rules >= replayRulesGateway) notes.add(row, message, appendMs);
-    observer.begun(row);
+    runs.watches.touch(row);
+    observer?.leases.begun(row);
     return true;
   }
 
@@ -218,7 +219,7 @@ export class RunMachine {
     const { runs, queues, gates } = this.#state;
     this.waiting.startSoon(row, runs.due.get(row));
     const queue = queues.of(row);
-    queue.app.picks = Math.max(0, queue.app.picks - 1);
+    this.#state.observer?.dispatcher.handedBack(row);
     if (runs.state.get(row) !== RunState.READY) return;
     gates.handedBack(row);
     if (!runs.hasPlace(row, Place.AT_GATE)) queue.handedBack(runs, row);
@@ -340,7 +341,7 @@ export class RunMachine {
     const row = runs.find(run);
     if (hasSteps && row !== 0 && runs.isLive(row)) {
       runs.setTrait(row, Trait.FINAL_CANCEL);
-      if (runs.isCancelledByCaller(row)) this.#state.observer.cancelling(row, { isAgain: true });
+      if (runs.isCancelledByCaller(row)) this.#state.observer?.leases.cancelling(row, { isAgain: true });
     }
     this.cancelled(run, offset, appendMs);
   }
@@ -457,10 +458,8 @@ export class RunMachine {
   }
 
   #stopAttempt(row: number): void {
-    const { detached, observer } = this.#state;
     this.waiting.setState(row, RunState.CANCELLING);
-    if (detached.has(row)) detached.unplanned.add(row);
-    else observer.cancelling(row);
+    this.#state.observer?.leases.cancelling(row);
   }
 
   /**
@@ -477,6 +476,7 @@ export class RunMachine {
     if (this.#state.detached.has(row)) return false;
     this.#releaseHolder(row);
     this.#state.detached.add(row);
+    this.#state.observer?.leases.detached(row);
     this.#state.queues.of(row).tally.detached++;
     return true;
   }
@@ -572,13 +572,12 @@ export class RunMachine {
 
   #releaseHolder(row: number): void {
     const { runs, workers, detached, observer } = this.#state;
-    observer.leaseEnds(row);
+    const wasClaimed = observer?.leases.released(row);
     this.#state.notes.remove(row);
     if (detached.has(row)) {
       detached.remove(row);
       this.#state.queues.of(row).tally.detached--;
-    } else if (runs.holder.get(row) === 0) workers.at(runs.worker.get(row)).unclaimed.remove(runs, row);
-    runs.holder.set(row, 0);
+    } else if (!wasClaimed) workers.at(runs.worker.get(row)).unclaimed.remove(runs, row);
     runs.clearFlag(row, Flag.UNBEGUN);
   }
 
@@ -602,7 +601,7 @@ export class RunMachine {
     }
     if (this.#state.runs.policy.get(row) === 0) return;
     this.#state.gates.leaseEnded(row);
-    this.#state.deadlines.leaseEnded(row);
+    this.#state.observer?.lateStarts.leaseEnded(row);
   }
 
   /**
@@ -706,7 +705,7 @@ export class RunMachine {
     const { runs, queues, deadLetters, observer } = this.#state;
     this.waiting.setState(row, state);
     runs.cause.set(row, cause);
-    runs.timer.set(row, appendMs);
+    runs.endedMs.set(row, appendMs);
     runs.clearFlag(row, Flag.TIMED_OUT);
     this.#freeArguments(row);
     this.#state.relations.keys.ended(row, runs.id.get(row), this.#state.rules >= replayRulesTogether ? state : 0);
@@ -722,7 +721,8 @@ export class RunMachine {
     if (runs.policy.get(row) !== 0) this.waiting.leaveLines(row);
     this.#state.recencies.ended(row);
     this.debouncer.ended(row, appendMs);
-    observer.ended(row);
+    observer?.ended(row);
+    runs.watches.ended(row);
     this.children.runEnded(row, cause, appendMs);
     if (runs.isErased(row)) this.strip(row, cause, appendMs);
     if (state !== RunState.DEAD && state !== RunState.TIMED_OUT) {
@@ -768,16 +768,15 @@ export class RunMachine {
   /** A dead letter will never be replayed, so its children work for nobody. */
   #drop(dead: number, offset: number, appendMs: number): void {
     this.children.cancelOpen(this.#state.journals.of(dead), offset, appendMs);
-    this.unlist(dead, Flag.DROPPED);
+    this.unlist(dead, 'dropped');
   }
 
   /** Releases an ended run's permit at its gate (see gates.ts), and updates the run's parent and job. */
   #tellRelations(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
     const { runs, jobs, gates, relations } = this.#state;
     gates.release(row);
-    runs.clearTrait(row, Trait.PARENT);
+    relations.stopAwaitingParts(runs, row);
     this.#state.deadlines.remove(row);
-    relations.undecided.delete(row);
     relations.pinned.delete(row);
     if (relations.formerParts.size > 0) this.#dropFormerParts(row, cause, appendMs);
     if (relations.groups.size > 0 && relations.awaitsReplay(runs, row)) relations.undecided.add(row);
@@ -813,7 +812,7 @@ export class RunMachine {
     group.ended(part, runs.state.get(row), runs.isErased(row) ? -1 : cause);
     if (runs.isDeadLetter(row)) group.deadLetters++;
     const parent = runs.find(group.parent);
-    runs.touch(parent);
+    runs.watches.touch(parent);
     if (!group.isComplete) return;
     const isJoined = parent === 0 || !runs.hasTrait(parent, Trait.PARENT);
     // Without a summary, a parent that still has a cancelled or purged part would only die again.
@@ -840,8 +839,8 @@ export class RunMachine {
     return true;
   }
 
-  /** Removes a run from the dead letters. The parameter `why` is the flag to set on the run: REPLAYED or DROPPED. */
-  unlist(dead: number, why: number): void {
+  /** Removes a run from the dead letters. */
+  unlist(dead: number, why: 'replayed' | 'dropped'): void {
     const { runs, queues, relations } = this.#state;
     const { app } = queues.of(dead);
     const part = relations.parts.get(dead);
@@ -849,7 +848,7 @@ export class RunMachine {
     relations.undecided.delete(dead);
     app.removeDead(runs, dead);
     queues.of(dead).count(runs.state.get(dead), -1);
-    runs.setFlag(dead, why);
+    runs.setFlag(dead, why === 'replayed' ? Flag.REPLAYED : Flag.DROPPED);
     this.#state.debounces.forget(dead);
     this.#state.recencies.unlisted(dead);
     this.#rememberEnded(dead);
@@ -926,6 +925,7 @@ export class RunMachine {
     this.#state.pastAttempts.evict(row);
     this.#state.outputs.evict(row);
     this.#state.progress.evict(row);
+    this.#state.observer?.decisions.evicted(row);
     runs.remove(row);
   }
 }

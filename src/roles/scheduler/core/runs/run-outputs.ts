@@ -15,6 +15,7 @@ import { type OutputLease, OutputLedger } from '../../../../model/output-ledger.
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { outputRunBytesMax } from '../../../../model/run-output.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Observer } from '../observer.js';
 import type { Refusal } from '../steps/step-rules.js';
 import { PackedRows } from './packed-rows.js';
 import type { RunTable } from './run-table.js';
@@ -24,7 +25,7 @@ interface OutputState {
   readonly runs: RunTable;
   readonly rules: number;
   readonly ownership: { readonly epoch: number };
-  readonly observer: { warned(row: number, text: string): void };
+  readonly observer: Pick<Observer, 'warned'> | undefined;
 }
 
 /** What the owner writes for a worker's values. */
@@ -120,7 +121,7 @@ export class RunOutputs {
     const ledger = this.#byRow.edit(row) ?? this.#newLedger(row);
     if (!ledger.stored(record)) return false;
     this.#byRow.set(row, ledger);
-    runs.touch(row);
+    runs.watches.touch(row);
     return true;
   }
 
@@ -171,7 +172,7 @@ export class RunOutputs {
 
   #newLedger(row: number, saved?: taskd.SavedOutput): OutputLedger {
     return new OutputLedger(
-      { discarded: () => this.#runs.touch(row), warn: (text) => this.#state.observer.warned(row, text) },
+      { discarded: () => this.#runs.watches.touch(row), warn: (text) => this.#state.observer?.warned(row, text) },
       saved,
     );
   }

@@ -118,7 +118,7 @@ export class RunStats {
     // A part of a broadcast can die without ever starting.
     if (startedMs === 0) return;
     // Clamp to 0 in case the clock was set back.
-    stats.durations.add(Math.max(0, runs.timer.get(row) - startedMs));
+    stats.durations.add(Math.max(0, runs.endedMs.get(row) - startedMs));
     stats.delays.add(Math.max(0, startedMs - runs.due.get(row)));
   }
 

@@ -5,10 +5,14 @@ import { OffsetIndex } from './offset-index.js';
 import { PolicyTable } from './policy-table.js';
 import { RunZones } from './run-order.js';
 import { RunTerms } from './run-terms.js';
+import { RunWatches } from './run-watches.js';
 
 const { RunState } = taskd;
 
-/** Properties of a run that replay computes from the log, so that they are the same in each process. */
+/**
+ * Properties of a run that replay computes from the log, so that they are the same in each process. Each bit of `Flag`,
+ * `Trait` and `Place` has one meaning, and one file writes it: test/roles/scheduler/core/runs/flags.test.ts names them.
+ */
 export const Flag = {
   /** The run is due, but is queued behind another run of the same job. See job-turns.ts. */
   PARKED: 1,
@@ -30,7 +34,7 @@ export const Flag = {
   UNBEGUN: 128,
 } as const;
 
-/** More properties that replay computes. They need a byte of their own, because `Flag` uses all eight bits. */
+/** More properties that replay computes. Checkpoints have them in a column of their own. */
 export const Trait = {
   /** The run is a part of another run. See part-group.ts. */
   PART: 1,
@@ -40,18 +44,18 @@ export const Trait = {
   CONCURRENT: 4,
   /** The run is a backfill. */
   BACKFILL: 8,
-  /** The same bit, for a run without a job: a submission with `overlap` has cancelled it. See rivals.ts. */
-  OVERLAPPED: 8,
   /** The run's lease belongs to no worker. See detached-leases.ts. */
   DETACHED: 16,
   /** A backfill or a replay has held up the run, so the next fire doesn't cancel it. See cancel-previous.ts. */
   DELAYED: 32,
-  /** The same bit, for a run without a job: its successor has replaced it. See debounces.ts. */
-  REPLACED: 32,
   /** The run was cancelled, and is executed again to undo its steps. See steps/compensations.ts. */
   COMPENSATES: 64,
   /** The run has had a final cancel, so it doesn't compensate when its lease has ended. */
   FINAL_CANCEL: 128,
+  /** A submission with `overlap` has cancelled the run. See rivals.ts. */
+  OVERLAPPED: 256,
+  /** The run's debounced successor has replaced it. See debounces.ts. */
+  REPLACED: 512,
 } as const;
 
 /** Where a run waits. This isn't recorded in the log, so it may differ between processes. */
@@ -62,46 +66,20 @@ export const Place = {
   PERMIT: 2,
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
-  /**
-   * The run is due, but stays SCHEDULED. It waits in a line (see run-lines.ts), or is a parent that waits for its parts.
-   * Such a parent holds its job's turn (see job-turns.ts).
-   */
+  /** The run is due, but a hold keeps it SCHEDULED. See `Hold.keeps`. */
   HELD: 8,
   /** The run has kept its permit through a suspension, and has no lease. See gates.ts. */
   RESTING: 16,
   /** The run is in a ready queue, in `ValueLine.behind`. */
   BEHIND_VALUE: 32,
+  /** The run is READY, but the owner has taken it out of its queue. See `ReadyQueue.take`. */
+  TAKEN: 64,
   /** The run is in `ReadyQueue.aside`. */
   ASIDE: 128,
 } as const;
 
-/** Properties of a run that only this process knows. They are unrelated to the marks of a log (`LogMark`). */
-export const Mark = {
-  /** The owner has made a decision on the run, but has not read its record back from the log yet. */
-  PENDING: 1,
-  /** The attempt has ended, and its report is being written. Its credit is free again. */
-  REPORTED: 2,
-  /** The worker didn't stop the attempt in time. If the worker reconnects, it may not reclaim this lease. */
-  HUNG: 4,
-  /** `ShardCore.watchRun` was called for the run. */
-  WATCHED: 8,
-  /** The run is PENDING, and the owner's decision will end its lease. */
-  ENDING: 16,
-  /** The run is READY but not in its queue, because a decision on it is pending, or it waits for memory. */
-  OFF_QUEUE: 32,
-  /**
-   * The attempt counts as started, because the worker has announced its start (see starts.ts) or has claimed its lease.
-   * If the worker doesn't announce starts, the mark is set when the run is dispatched.
-   */
-  STARTED: 64,
-  /** `ShardCore.watchJournal` was called for the run. */
-  JOURNAL_WATCHED: 128,
-} as const;
-
 /** The runs, in typed columns. Each run has one reusable row of about 100 bytes. Row 0 means "no run". */
 export class RunTable {
-  /** Ids of watched runs whose state may have changed since the effects were last drained. */
-  readonly touched: number[] = [];
   readonly id: DoubleColumn = new DoubleColumn(minusOnes);
   /** Time at which the run may start, by the wall clock. */
   readonly due: DoubleColumn = new DoubleColumn();
@@ -124,13 +102,8 @@ export class RunTable {
    * - Negative: in a log record. The column holds that record's offset, encoded as `-offset - 1`.
    */
   readonly arguments: DoubleColumn = new DoubleColumn();
-  /**
-   * The meaning depends on the run's state. 0 means no timer.
-   * - Waiting: a timer handle in `ShardState.waits` if `waitsSince` is set, otherwise in `ShardState.wheel`.
-   * - Leased: a timer handle in `LeaseEnds`.
-   * - Ended: the run's end time.
-   */
-  readonly timer: DoubleColumn = new DoubleColumn();
+  /** The append time of the record that has ended the run, or 0. */
+  readonly endedMs: DoubleColumn = new DoubleColumn();
   /** The id of the run's failure group, or 0 until this process has read its latest error. See failure-groups.ts. */
   readonly failure: DoubleColumn = new DoubleColumn();
   /** Index of the run's ready queue in `ShardState.queues`. */
@@ -143,8 +116,6 @@ export class RunTable {
   readonly job: WordColumn = new WordColumn();
   /** Index of the worker that got the last lease, or 0. */
   readonly worker: WordColumn = new WordColumn();
-  /** Index of the session that holds the lease, or 0. */
-  readonly holder: WordColumn = new WordColumn();
   /** The first link to the run's terms, or 0. Only `RunTerms` uses it. */
   readonly firstLink: WordColumn = new WordColumn();
   readonly next: WordColumn = new WordColumn();
@@ -164,16 +135,14 @@ export class RunTable {
   readonly erased: ByteColumn = new ByteColumn();
   /** Bits of `Flag`. */
   readonly flags: ByteColumn = new ByteColumn();
-  /** Bits of `Mark`. */
-  readonly marks: ByteColumn = new ByteColumn();
-
   /** Bits of `Trait`. */
-  readonly traits: ByteColumn = new ByteColumn();
+  readonly traits: WordColumn = new WordColumn();
   /** Bits of `Place`. */
   readonly places: ByteColumn = new ByteColumn();
   readonly policies: PolicyTable = new PolicyTable();
   readonly terms: RunTerms = new RunTerms(this);
   readonly zones: RunZones = new RunZones(this);
+  readonly watches: RunWatches = new RunWatches(this.id);
   readonly #index: OffsetIndex = new OffsetIndex();
   #rows = 0;
   #used = 1;
@@ -210,11 +179,10 @@ export class RunTable {
     this.started.set(row, 0);
     this.cause.set(row, -1);
     this.arguments.set(row, 0);
-    this.timer.set(row, 0);
+    this.endedMs.set(row, 0);
     this.waitsSince.set(row, 0);
     this.job.set(row, 0);
     this.worker.set(row, 0);
-    this.holder.set(row, 0);
     this.next.set(row, 0);
     this.previous.set(row, 0);
     this.attempts.set(row, 0);
@@ -224,7 +192,6 @@ export class RunTable {
     this.ownDelays.set(row, 0);
     this.erased.set(row, 0);
     this.flags.set(row, 0);
-    this.marks.set(row, 0);
     this.policy.set(row, 0);
     this.traits.set(row, 0);
     this.places.set(row, 0);
@@ -317,28 +284,6 @@ export class RunTable {
     this.flags.set(row, this.flags.get(row) & ~flag);
   }
 
-  /** Call this when the state that users see of a run may have changed. */
-  touch(row: number): void {
-    if (this.hasMark(row, Mark.JOURNAL_WATCHED)) this.touched.push(this.id.get(row));
-  }
-
-  markStarted(row: number): void {
-    this.setMark(row, Mark.STARTED);
-    this.touch(row);
-  }
-
-  hasMark(row: number, mark: number): boolean {
-    return (this.marks.get(row) & mark) !== 0;
-  }
-
-  setMark(row: number, mark: number): void {
-    this.marks.set(row, this.marks.get(row) | mark);
-  }
-
-  clearMark(row: number, mark: number): void {
-    this.marks.set(row, this.marks.get(row) & ~mark);
-  }
-
   hasTrait(row: number, trait: number): boolean {
     return (this.traits.get(row) & trait) !== 0;
   }
@@ -373,6 +318,19 @@ export class RunTable {
   /** Visits the runs with `id < before`, highest id first, until the callback returns false. */
   walkDown(before: number, each: (row: number) => boolean): void {
     this.#index.walkDown(before, each);
+  }
+
+  /** Returns the rows of all runs, by ascending id. No run may be added or removed meanwhile. */
+  *rowsById(): Sliced<Uint32Array> {
+    const rows = new Uint32Array(this.size);
+    for (let count = rows.length, before = Number.POSITIVE_INFINITY; count > 0; before = this.id.get(rows[count]!)) {
+      this.walkDown(before, (row) => {
+        rows[--count] = row;
+        return count % chunkRows !== 0;
+      });
+      yield;
+    }
+    return rows;
   }
 
   /** Frees the chunks that have no runs, and makes `add` use the lowest rows first. Returns how many free rows remain. */

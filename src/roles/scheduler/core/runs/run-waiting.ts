@@ -1,17 +1,14 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stepsRouteOf } from '../dispatch/route.js';
+import type { Keeping } from '../holds/hold.js';
+import { keepDue } from '../holds/holds.js';
 import { JobTurns } from '../jobs/job-turns.js';
-import { runPayload, type ShardState } from '../shard-state.js';
-import { Flag, Mark, Place, Trait } from './run-table.js';
+import type { ShardState } from '../shard-state.js';
+import { Flag, Place } from './run-table.js';
 
 const { RunState } = taskd;
 
-/**
- * Moves a run through the stages of waiting. In order, a run waits for its due time, earlier runs with its key
- * (run-lines.ts), its turn among the runs of its job (job-turns.ts) or debounce key (debounces.ts), the cancelled
- * descendants of those runs (wind-downs.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a worker
- * (ready-queue.ts).
- */
+/** Moves a run from its due time, past the holds that keep due runs (see holds/holds.ts), to its gate or its ready queue. */
 export class RunWaiting {
   readonly turns: JobTurns;
   readonly #state: ShardState;
@@ -26,7 +23,6 @@ export class RunWaiting {
    * job-turns.ts). In that case, *parks* the run: queues it until it gets the turn. Only the owner calls this.
    */
   due(row: number): void {
-    this.#state.runs.timer.set(row, 0);
     if (this.turns.request(row)) this.#makeReady(row);
   }
 
@@ -45,11 +41,18 @@ export class RunWaiting {
     this.turns.request(queued);
   }
 
+  /** Takes a due run out of its queue, and parks it unless it gets its job's turn. */
+  requestTurn(row: number): void {
+    this.stopWaiting(row);
+    this.#state.gates.release(row);
+    this.turns.request(row);
+    this.#makeReady(row);
+  }
+
   /** Keeps a due parent run SCHEDULED until its parts have ended. */
   hold(row: number): void {
-    this.setState(row, RunState.SCHEDULED);
-    this.#state.runs.setPlace(row, Place.HELD);
     this.#state.relations.undecided.add(row);
+    this.#keep(row, 'held');
   }
 
   /** Call this when a run with a policy has ended. The runs that have waited behind it in a line proceed. */
@@ -73,10 +76,8 @@ export class RunWaiting {
    * `dueMs` in the future. A parked run, or a parent that waits for its parts, becomes SCHEDULED instead.
    */
   startSoon(row: number, dueMs: number): void {
-    const { runs } = this.#state;
-    runs.due.set(row, dueMs);
-    if (runs.hasFlag(row, Flag.PARKED)) this.setState(row, RunState.SCHEDULED);
-    else this.#makeReady(row);
+    this.#state.runs.due.set(row, dueMs);
+    this.#makeReady(row);
   }
 
   /**
@@ -84,15 +85,15 @@ export class RunWaiting {
    * replayed. If `dueMs <= appendMs`, the run is due at once.
    */
   waitUntil(row: number, dueMs: number, appendMs: number): void {
-    const { runs, wheel } = this.#state;
+    const { runs, observer } = this.#state;
     runs.due.set(row, dueMs);
     if (dueMs <= appendMs) this.#makeReady(row);
-    else runs.timer.set(row, wheel.add(dueMs, runPayload(row)));
+    else observer?.runTimers.set(row);
   }
 
-  /** Delays the run by `waitMs`, regardless of wall clock changes: see run-waits.ts. */
+  /** Delays the run by `waitMs`, regardless of wall clock changes. */
   waitFor(row: number, state: taskd.RunState, waitMs: number, appendMs: number): void {
-    const { runs, waits } = this.#state;
+    const { runs, observer } = this.#state;
     runs.due.set(row, appendMs + waitMs);
     if (waitMs === 0) {
       this.#makeReady(row);
@@ -100,25 +101,16 @@ export class RunWaiting {
     }
     this.setState(row, state);
     runs.waitsSince.set(row, appendMs);
-    waits.begin(row, waitMs);
+    observer?.runTimers.set(row);
   }
 
   #makeReady(row: number): void {
     const { runs, queues, gates } = this.#state;
-    if (runs.hasTrait(row, Trait.PARENT)) {
-      if (!this.#awaitsWindDown(row)) this.hold(row);
+    const how = keepDue(this.#state, row);
+    if (how !== undefined) {
+      this.#keep(row, how);
       return;
     }
-    if (this.#state.lines.predecessor(row) !== 0) {
-      this.setState(row, RunState.SCHEDULED);
-      runs.setPlace(row, Place.HELD);
-      return;
-    }
-    if (this.#state.debounces.predecessor(row) !== 0) {
-      this.setState(row, RunState.SCHEDULED);
-      return;
-    }
-    if (this.#awaitsWindDown(row)) return;
     this.setState(row, RunState.READY);
     const { journals } = this.#state;
     if (journals.has(row)) queues.routeSteps(row, stepsRouteOf(journals, row));
@@ -126,28 +118,18 @@ export class RunWaiting {
     else gates.enter(row);
   }
 
-  #awaitsWindDown(row: number): boolean {
-    const { runs, gates, windDowns } = this.#state;
-    if (!windDowns.hold(row)) return false;
+  #keep(row: number, how: Keeping): void {
     this.setState(row, RunState.SCHEDULED);
-    runs.setPlace(row, Place.HELD);
-    // Its delay is over, so a new owner must set no timer for it.
-    runs.waitsSince.set(row, 0);
-    gates.release(row);
-    return true;
+    if (how === 'held') this.#state.runs.setPlace(row, Place.HELD);
   }
 
   stopWaiting(row: number): void {
-    const { runs, queues, wheel, waits, bad } = this.#state;
-    const { journals } = this.#state;
+    const { runs, queues, journals, bad, observer } = this.#state;
     if (journals.isSuspended(row)) journals.ensure(row).isSuspended = false;
     if (runs.hasFlag(row, Flag.INVALID)) bad.delete(runs.id.get(row));
-    const timer = runs.timer.get(row);
-    if (timer !== 0) (runs.waitsSince.get(row) === 0 ? wheel : waits).cancel(timer);
-    runs.timer.set(row, 0);
+    observer?.runTimers.cancel(row);
     runs.waitsSince.set(row, 0);
-    if (runs.hasMark(row, Mark.OFF_QUEUE)) runs.clearMark(row, Mark.OFF_QUEUE);
-    else if (runs.hasPlace(row, Place.HELD)) {
+    if (runs.hasPlace(row, Place.HELD)) {
       runs.clearPlace(row, Place.HELD);
       this.#state.windDowns.stopHolding(row);
     } else if (runs.hasPlace(row, Place.AT_GATE)) this.#state.gates.leave(row);
@@ -160,6 +142,6 @@ export class RunWaiting {
     queue.count(runs.state.get(row), -1);
     queue.count(state, 1);
     runs.state.set(row, state);
-    runs.touch(row);
+    runs.watches.touch(row);
   }
 }

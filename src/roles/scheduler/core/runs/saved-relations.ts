@@ -3,10 +3,12 @@ import { eachOf, isBreak } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { Section } from '../checkpoints/section.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { type Part, PartGroup } from './part-group.js';
 
-export function inputSection(state: ShardState): Section<taskd.SavedInputs.$Properties> {
+export function inputSection(
+  state: Tables<'runs' | 'queues' | 'relations' | 'mayRun'>,
+): Section<taskd.SavedInputs.$Properties> {
   const { runs, queues, relations } = state;
   return {
     *saved() {
@@ -20,7 +22,10 @@ export function inputSection(state: ShardState): Section<taskd.SavedInputs.$Prop
   };
 }
 
-export function originalSection({ runs, relations }: ShardState): Section<taskd.SavedOriginals.$Properties> {
+export function originalSection({
+  runs,
+  relations,
+}: Tables<'runs' | 'relations'>): Section<taskd.SavedOriginals.$Properties> {
   return {
     *saved() {
       for (const [row, originals] of relations.originals)
@@ -33,7 +38,11 @@ export function originalSection({ runs, relations }: ShardState): Section<taskd.
   };
 }
 
-export function runKeySection({ runs, queues, relations: { keys } }: ShardState): Section<taskd.SavedText.$Properties> {
+export function runKeySection({
+  runs,
+  queues,
+  relations: { keys },
+}: Tables<'runs' | 'queues' | 'relations'>): Section<taskd.SavedText.$Properties> {
   return {
     *saved(rows) {
       if (keys.table.size === 0) return;
@@ -51,7 +60,9 @@ export function runKeySection({ runs, queues, relations: { keys } }: ShardState)
   };
 }
 
-export function groupSection(state: ShardState): Section<taskd.SavedGroup.$Properties> {
+export function groupSection(
+  state: Tables<'runs' | 'journals' | 'relations' | 'mayRun'>,
+): Section<taskd.SavedGroup.$Properties> {
   return {
     saved: () => savedGroups(state),
     restore: (saved: taskd.SavedGroup) => restoreGroup(state, saved),
@@ -69,7 +80,10 @@ export function groupSection(state: ShardState): Section<taskd.SavedGroup.$Prope
   };
 }
 
-function* savedGroups({ runs, relations }: ShardState): Generator<taskd.SavedGroup.$Properties | undefined> {
+function* savedGroups({
+  runs,
+  relations,
+}: Tables<'runs' | 'relations'>): Generator<taskd.SavedGroup.$Properties | undefined> {
   const found = new Map<PartGroup, { parents: number[]; members: number[] }>();
   const of = (group: PartGroup): { parents: number[]; members: number[] } =>
     found.get(group) ?? found.set(group, { parents: [], members: [] }).get(group)!;
@@ -95,7 +109,10 @@ function* savedGroups({ runs, relations }: ShardState): Generator<taskd.SavedGro
   }
 }
 
-function restoreGroup({ runs, relations, journals }: ShardState, saved: taskd.SavedGroup): void {
+function restoreGroup(
+  { runs, relations, journals }: Tables<'runs' | 'journals' | 'relations'>,
+  saved: taskd.SavedGroup,
+): void {
   const group = new PartGroup(saved.parent, saved.total, saved.processor, saved.workers);
   group.isCancelled = saved.isCancelled;
   group.idempotencyKey = saved.idempotencyKey;

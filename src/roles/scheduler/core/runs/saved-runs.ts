@@ -9,9 +9,9 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { IndexColumn, Loading, Section } from '../checkpoints/section.js';
 import { linkJob } from '../jobs/saved-jobs.js';
-import { runPayload, type ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { PolicyTable } from './policy-table.js';
-import { Flag, Mark, Place, type RunTable, Trait } from './run-table.js';
+import { Flag, Place, type RunTable, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
 const { RunState } = taskd;
@@ -56,7 +56,23 @@ export function tableSection<T>(
   };
 }
 
-export function runSection(state: ShardState): Section<Uint8Array[]> {
+export function runSection(
+  state: Tables<
+    | 'runs'
+    | 'queues'
+    | 'jobs'
+    | 'specs'
+    | 'workers'
+    | 'detached'
+    | 'erasures'
+    | 'journals'
+    | 'debounces'
+    | 'compensations'
+    | 'gates'
+    | 'budgets'
+    | 'relations'
+  >,
+): Section<Uint8Array[]> {
   const { runs } = state;
   return {
     *saved(rows) {
@@ -68,7 +84,12 @@ export function runSection(state: ShardState): Section<Uint8Array[]> {
   };
 }
 
-export function orderSection(state: ShardState, waiting: RunWaiting): Section<taskd.SavedOrder.$Properties> {
+export function orderSection(
+  state: Tables<
+    'runs' | 'queues' | 'ended' | 'deadLetters' | 'journals' | 'gates' | 'lines' | 'relations' | 'rules' | 'appendMs'
+  >,
+  waiting: RunWaiting,
+): Section<taskd.SavedOrder.$Properties> {
   const orders: taskd.SavedOrder[] = [];
   return {
     saved: (rows) => savedOrder(state, rows),
@@ -77,22 +98,9 @@ export function orderSection(state: ShardState, waiting: RunWaiting): Section<ta
   };
 }
 
-/** Returns the rows of all runs, by ascending id. */
-export function* rowsById(runs: RunTable): Sliced<Uint32Array> {
-  const rows = new Uint32Array(runs.size);
-  for (let count = rows.length, before = Number.POSITIVE_INFINITY; count > 0; before = runs.id.get(rows[count]!)) {
-    runs.walkDown(before, (row) => {
-      rows[--count] = row;
-      return count % partRunsMax !== 0;
-    });
-    yield;
-  }
-  return rows;
-}
-
 /** Returns the ids of the chosen runs, highest first. */
 export function* newestFirst(runs: RunTable, isChosen: (row: number) => boolean): Sliced<NumberList> {
-  const rows = yield* rowsById(runs);
+  const rows = yield* runs.rowsById();
   const ids = new NumberList();
   yield* eachBelow(rows.length, (i) => {
     const row = rows[rows.length - 1 - i]!;
@@ -101,11 +109,21 @@ export function* newestFirst(runs: RunTable, isChosen: (row: number) => boolean)
   return ids;
 }
 
-function savedRuns({ runs, relations }: ShardState, rows: Uint32Array): Uint8Array[] {
+/** A checkpoint has one byte for traits. Two that only runs without a job have share their bits with two of jobs' runs. */
+function savedTraits(traits: number): number {
+  return (traits & 255) | (traits & Trait.OVERLAPPED && Trait.BACKFILL) | (traits & Trait.REPLACED && Trait.DELAYED);
+}
+
+function traitsWithoutJob(saved: number): number {
+  const others = saved & ~(Trait.BACKFILL | Trait.DELAYED);
+  return others | (saved & Trait.BACKFILL && Trait.OVERLAPPED) | (saved & Trait.DELAYED && Trait.REPLACED);
+}
+
+function savedRuns({ runs, relations }: Tables<'runs' | 'relations'>, rows: Uint32Array): Uint8Array[] {
   const values = new Float64Array(rows.length);
   const derived: Partial<Record<Column, (row: number) => number>> = {
     argumentsAt: (row) => (runs.arguments.get(row) === 0 ? -1 : runs.argumentsAt(row)),
-    endedMs: (row) => (runs.isLive(row) ? 0 : runs.timer.get(row)),
+    traits: (row) => savedTraits(runs.traits.get(row)),
     fireMs: (row) => (runs.job.get(row) === 0 ? -1 : (relations.fireMs.get(row) ?? -1)),
   };
   return savedColumns.map((name) => {
@@ -120,7 +138,23 @@ function savedRuns({ runs, relations }: ShardState, rows: Uint32Array): Uint8Arr
  * Restores the runs that `savedRuns` packed, and rebuilds derived state such as reference counts. Due runs aren't
  * queued until `restoreOrder` is called.
  */
-function restoreRuns(state: ShardState, packed: readonly Uint8Array[], { indexes }: Loading): void {
+function restoreRuns(
+  state: Tables<
+    | 'runs'
+    | 'queues'
+    | 'jobs'
+    | 'specs'
+    | 'workers'
+    | 'detached'
+    | 'erasures'
+    | 'compensations'
+    | 'gates'
+    | 'budgets'
+    | 'relations'
+  >,
+  packed: readonly Uint8Array[],
+  { indexes }: Loading,
+): void {
   const { runs, relations } = state;
   const column = (name: Column): Float64Array => unpackNumbers(packed[savedColumns.indexOf(name)]!);
   const rows = Uint32Array.from(column('id'), (id) => runs.add(id));
@@ -134,15 +168,31 @@ function restoreRuns(state: ShardState, packed: readonly Uint8Array[], { indexes
   }
   const positions = column('argumentsAt').map((offset) => -1 - offset);
   runs.arguments.scatter(rows, positions);
-  runs.timer.scatter(rows, column('endedMs'));
+  runs.endedMs.scatter(rows, column('endedMs'));
   const firesMs = column('fireMs');
   rows.forEach((row, i) => {
     if (firesMs[i]! >= 0) relations.fireMs.set(row, firesMs[i]!);
+    if (runs.job.get(row) === 0) runs.traits.set(row, traitsWithoutJob(runs.traits.get(row)));
     link(state, row);
   });
 }
 
-function link(state: ShardState, row: number): void {
+function link(
+  state: Tables<
+    | 'runs'
+    | 'queues'
+    | 'jobs'
+    | 'specs'
+    | 'workers'
+    | 'detached'
+    | 'erasures'
+    | 'compensations'
+    | 'gates'
+    | 'budgets'
+    | 'relations'
+  >,
+  row: number,
+): void {
   const { runs, queues, specs, workers, jobs } = state;
   const worker = runs.worker.get(row);
   queues.retain(runs.queue.get(row));
@@ -176,16 +226,21 @@ const laterPlaces = [Place.BEHIND_VALUE, Place.BEHIND_KEY, Place.AT_GATE];
  * A run with a concurrency or rate limit needs a permit (see gates.ts). Runs that hold a permit are listed before runs
  * that wait for one, so that the same runs get the permits after a restore.
  */
-function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.SavedOrder.$Properties | undefined> {
-  const { runs, deadLetters, ended, journals } = state;
-  const heads = Array.from({ length: 5 }, () => new NumberList());
+function* savedOrder(
+  state: Tables<'runs' | 'ended' | 'deadLetters' | 'journals' | 'gates' | 'rules'>,
+  rows: Uint32Array,
+): Generator<taskd.SavedOrder.$Properties | undefined> {
+  const { runs, deadLetters, ended, journals, gates } = state;
+  const heads = Array.from({ length: 6 }, () => new NumberList());
   yield* eachBelow(rows.length, (i) => {
     const head = rows[i]!;
     if (runs.previous.get(head) !== 0) return;
     const isDue = runs.state.get(head) === RunState.READY || runs.hasPlace(head, Place.HELD);
     if (!isDue && !runs.hasFlag(head, Flag.PARKED)) return;
     const stage = 2 + laterPlaces.findIndex((place) => runs.hasPlace(head, place));
-    heads[runs.hasMark(head, Mark.OFF_QUEUE) ? 0 : stage]!.push(head);
+    // A gate's own line comes after its tenant lines.
+    const isLast = runs.hasPlace(head, Place.AT_GATE) && gates.tenants.of(head) === undefined;
+    heads[runs.hasPlace(head, Place.TAKEN) ? 0 : stage + Number(isLast)]!.push(head);
   });
   const due: number[] = [];
   const endedIds: number[] = [];
@@ -222,12 +277,16 @@ function* savedOrder(state: ShardState, rows: Uint32Array): Generator<taskd.Save
   };
 }
 
-function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly taskd.SavedOrder[]): Sliced {
-  const { runs, queues, relations, wheel } = state;
+function* restoreOrder(
+  state: Tables<'runs' | 'queues' | 'ended' | 'deadLetters' | 'journals' | 'lines' | 'relations' | 'appendMs'>,
+  waiting: RunWaiting,
+  orders: readonly taskd.SavedOrder[],
+): Sliced {
+  const { runs, queues, relations } = state;
   const eachIn = (ids: Uint8Array, visit: (row: number) => void): Sliced =>
     eachOf(unpackNumbers(ids), (id) => visit(runs.find(id)));
   queues.tallies.sinceMs = state.appendMs;
-  if (runs.policies.size > 0) yield* state.lines.restore(yield* rowsById(runs));
+  if (runs.policies.size > 0) yield* state.lines.restore(yield* runs.rowsById());
   for (const order of orders) {
     yield* eachIn(order.due, (row) => {
       if (runs.hasFlag(row, Flag.PARKED)) waiting.turns.park(row);
@@ -246,18 +305,14 @@ function* restoreOrder(state: ShardState, waiting: RunWaiting, orders: readonly 
   yield* eachOf(relations.groups.keys(), (row) => {
     if (runs.hasTrait(row, Trait.PARENT) || relations.awaitsReplay(runs, row)) relations.undecided.add(row);
   });
-  // Set the timers of runs that wait for a wall-clock time. Skip runs that wait for a submit delay or a retry backoff:
-  // they get their timers from `RunWaits.activate`.
-  yield* runs.eachRow((row) => {
-    if (runs.state.get(row) !== RunState.SCHEDULED || runs.waitsSince.get(row) !== 0) return;
-    if (runs.hasFlag(row, Flag.PARKED | Flag.INVALID) || runs.hasPlace(row, Place.HELD)) return;
-    if (state.journals.isSuspended(row)) return;
-    runs.timer.set(row, wheel.add(runs.due.get(row), runPayload(row)));
-  });
 }
 
 /** Adds the offsets of the records that a run refers to. */
-function addRecords(state: ShardState, row: number, offsets: NumberList): void {
+function addRecords(
+  state: Tables<'runs' | 'queues' | 'erasures' | 'journals' | 'debounces' | 'relations'>,
+  row: number,
+  offsets: NumberList,
+): void {
   const { runs, journals } = state;
   if (runs.hasFlag(row, Flag.IS_REPLAY) && !(runs.isErased(row) && state.relations.mayHaveOwnValues(runs, row))) {
     offsets.push(runs.id.get(row));
@@ -269,7 +324,10 @@ function addRecords(state: ShardState, row: number, offsets: NumberList): void {
 }
 
 /** True if the record that has cancelled the run has the arguments of a newer run, which is erased. */
-function isReplacedByErased({ runs, queues, debounces, erasures }: ShardState, row: number): boolean {
+function isReplacedByErased(
+  { runs, queues, debounces, erasures }: Tables<'runs' | 'queues' | 'erasures' | 'debounces'>,
+  row: number,
+): boolean {
   if (runs.state.get(row) !== RunState.CANCELLED || erasures.unsweptRuns === 0) return false;
   const cause = runs.cause.get(row);
   return erasures.covers(queues.of(row).app.id, debounces.updates.find(cause) ?? cause);
@@ -289,7 +347,10 @@ export interface Forgettable {
 }
 
 /** See `Checkpoints.forgettable`. */
-export function* forgettable(state: ShardState, endedBefore: number): Sliced<Forgettable> {
+export function* forgettable(
+  state: Tables<'runs' | 'queues' | 'erasures' | 'ended' | 'journals' | 'debounces' | 'relations' | 'isDeleted'>,
+  endedBefore: number,
+): Sliced<Forgettable> {
   const { runs, ended, relations } = state;
   const deleted: number[] = [];
   const others: number[] = [];
@@ -308,7 +369,7 @@ export function* forgettable(state: ShardState, endedBefore: number): Sliced<For
 }
 
 /** The invalid runs that the owner has yet to refuse. */
-export function problemSection({ bad }: ShardState): Section<taskd.SavedText.$Properties> {
+export function problemSection({ bad }: Tables<'bad'>): Section<taskd.SavedText.$Properties> {
   return {
     saved: () => Array.from(bad, ([offset, { code, message }]) => ({ offset, code, text: message })),
     restore: ({ offset, code, text }: taskd.SavedText) =>

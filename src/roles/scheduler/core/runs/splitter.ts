@@ -1,10 +1,10 @@
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Shortage } from '../shortage.js';
 import { Orphans } from './orphans.js';
-import { Mark, Place } from './run-table.js';
+import { Place } from './run-table.js';
 
 const { RecordType } = taskd;
 /**
@@ -15,13 +15,15 @@ const unbornMax = 10_000;
 /** While memory is low, a parent isn't split while this many runs of its processor are ready: the workers have enough. */
 const readyMax = 5_000;
 
+type State = Tables<'runs' | 'queues' | 'relations' | 'windDowns' | 'ownership' | 'hasResumptions' | 'keepsDecisions'>;
+
 /** Decides when to split a parent run into parts, when to join the parts, and when to replay the parent. See part-group.ts. */
 export class Splitter {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #owner: Owner;
   readonly #orphans: Orphans;
 
-  constructor(state: ShardState, owner: Owner) {
+  constructor(state: State, owner: Owner) {
     this.#state = state;
     this.#owner = owner;
     this.#orphans = new Orphans(state, owner);
@@ -38,7 +40,7 @@ export class Splitter {
       if (decisions.room <= 0) return;
       const group = relations.groups.get(row);
       if (group !== undefined && !group.isCancelled) unborn += group.unborn.size;
-      if (runs.hasMark(row, Mark.PENDING)) {
+      if (decisions.isPending(row)) {
         if (group === undefined) unborn += runs.policyOf(row)?.parts ?? 0;
         continue;
       }
@@ -67,11 +69,6 @@ export class Splitter {
       } else relations.undecided.delete(row);
     }
     this.#orphans.decide(monoMs);
-  }
-
-  /** Call this when this process no longer owns the shard. */
-  drop(): void {
-    this.#orphans.drop();
   }
 
   /** Returns the number of parts, or 0 if the parent must wait. */

@@ -6,18 +6,17 @@
  *    instead. This covers prefetched runs, and needs nothing new of a worker.
  * 3. The dispatch has the deadline, so that the worker can check it again just before it calls the processor.
  *
- * Replay records each deadline, but never reads a clock. Only the owner has timers. Like the wait before it, a deadline
+ * Replay records each deadline, but never reads a clock. The owner's part is in late-starts.ts. Like the wait before it, a deadline
  * after a fixed time follows the owner's wall clock, and any other follows `LogClock.elapsedMs`.
  */
 
 import { LargeMap } from '../../../../base/large-map.js';
-import { isBreak, type Sliced } from '../../../../base/sliced.js';
+import { isBreak } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Observer } from '../observer.js';
 import type { Journals } from '../steps/journals.js';
 import { OptionalColumn } from './columns.js';
-import { DeadlineTimers, Follows } from './deadline-timers.js';
 import type { RunRelations } from './part-group.js';
-import type { LogClock } from './rate-window.js';
 import { type RunTable, Trait } from './run-table.js';
 
 /** How much of the last attempt's error is kept for the RunExpired. */
@@ -29,9 +28,8 @@ interface DeadlineState {
   readonly runs: RunTable;
   readonly journals: Journals;
   readonly relations: RunRelations;
-  readonly logClock: LogClock;
   readonly appendMs: number;
-  readonly hasTiming: boolean;
+  readonly observer: Pick<Observer, 'lateStarts'> | undefined;
 }
 
 /** See `SavedDeadline` in proto/checkpoint.proto. */
@@ -46,15 +44,14 @@ export class StartDeadlines {
   readonly #isFixed = new OptionalColumn();
   readonly #errors = new LargeMap<number, string>();
   #size = 0;
-  #timers: DeadlineTimers | undefined;
-  /** The broker's time at the last `advance`. */
-  #logMs = 0;
 
   constructor(state: DeadlineState) {
     this.#state = state;
   }
 
-  // Replay.
+  get size(): number {
+    return this.#size;
+  }
 
   /** Sets the run's deadline, if its policy asks for one. `clock` is the one that decides when the run is due. */
   begin(row: number, dueMs: number, clock: 'wall' | 'log'): void {
@@ -65,13 +62,13 @@ export class StartDeadlines {
 
   /** Counts the run's time from `sinceMs`, if that makes its deadline later. */
   postpone(row: number, sinceMs: number): void {
-    const deadline = this.#of(row);
+    const deadline = this.of(row);
     if (deadline !== undefined && sinceMs + deadline.withinMs > deadline.untilMs) this.begin(row, sinceMs, 'log');
   }
 
   /** Gives a part the deadline of its parent. */
   inherit(row: number, parent: number): void {
-    const deadline = this.#of(parent);
+    const deadline = this.of(parent);
     if (deadline !== undefined) this.#set(row, deadline);
   }
 
@@ -86,23 +83,19 @@ export class StartDeadlines {
       );
   }
 
-  leaseEnded(row: number): void {
-    if (this.#has(row) && this.#timers?.hasFired(row)) this.#timers.overdue.add(row);
-  }
-
   remove(row: number): void {
     if (!this.#has(row)) return;
     this.#size--;
     this.#withinMs.delete(row);
     this.#isFixed.delete(row);
     this.#errors.delete(row);
-    this.#timers?.remove(row);
+    this.#state.observer?.lateStarts.removed(row);
   }
 
   *saved(rows: Uint32Array): Generator<taskd.SavedDeadline.$Properties | undefined> {
     for (let i = 0; i < rows.length && this.#size > 0; i++) {
       const row = rows[i]!;
-      if (this.#has(row)) yield { run: this.#state.runs.id.get(row), ...this.#of(row), error: this.reason(row).error };
+      if (this.#has(row)) yield { run: this.#state.runs.id.get(row), ...this.of(row), error: this.reason(row).error };
       if (isBreak(i)) yield;
     }
   }
@@ -117,7 +110,7 @@ export class StartDeadlines {
     return this.#withinMs.get(row) !== undefined;
   }
 
-  #of(row: number): Terms | undefined {
+  of(row: number): Terms | undefined {
     const withinMs = this.#withinMs.get(row);
     if (withinMs === undefined) return undefined;
     const isFixed = this.#isFixed.get(row) === 1;
@@ -131,107 +124,17 @@ export class StartDeadlines {
     this.#untilMs.set(row, untilMs);
     this.#sinceMs.set(row, sinceMs);
     if (isFixed) this.#isFixed.set(row, 1);
-    this.#timers?.setLater(row);
-  }
-
-  // The owner.
-
-  /** Call this when this process acquires the shard. */
-  *activate(): Sliced {
-    const { runs, hasTiming, appendMs } = this.#state;
-    const timers = (this.#timers = hasTiming ? new DeadlineTimers() : undefined);
-    if (timers === undefined || this.#size === 0) return;
-    yield* runs.eachRow((row) => {
-      if (!this.#has(row)) return;
-      const { isFixed, untilMs, sinceMs } = this.#of(row)!;
-      // If the broker's clock was set back since the deadline began, the run gets its full time again.
-      if (isFixed) timers.set(row, Follows.WALL, untilMs);
-      else timers.set(row, Follows.LOG, untilMs - Math.max(0, sinceMs - appendMs));
-    });
-  }
-
-  /** Call this when this process loses the shard. */
-  drop(): void {
-    this.#timers = undefined;
+    this.#state.observer?.lateStarts.added(row);
   }
 
   /**
    * True if the run's next lease, or the one that it has, is a start that must keep a deadline. It isn't if the run goes
    * on after a suspension, compensates, or is a parent that has been split: then only its parts have the deadline.
    */
-  applies(row: number): boolean {
-    return this.#timers !== undefined && this.binds(row);
-  }
-
-  /** Like `applies`, but also in a process that doesn't own the shard. */
   binds(row: number): boolean {
     if (!this.#has(row)) return false;
     const { runs, journals, relations } = this.#state;
     return !journals.isResumed(row) && !runs.hasTrait(row, Trait.COMPENSATES) && !relations.groups.has(row);
-  }
-
-  /** The run's deadline on the monotonic clock. Null if none applies, or its timer isn't set yet. */
-  startByMs(row: number): number | null {
-    const dueMs = this.applies(row) ? this.#timers!.dueMs(row) : undefined;
-    return dueMs === undefined ? null : dueMs - this.#state.logClock.suspendedMs;
-  }
-
-  /** True if it is too late for a lease, whether or not the run's timer has fired. Call `advance` first. */
-  hasPassed(row: number): boolean {
-    return this.applies(row) && this.#isDue(row);
-  }
-
-  /** Sets the run's timer, unless it is set. */
-  readonly #isDue = (row: number): boolean => {
-    const timers = this.#timers!;
-    const { elapsedMs } = this.#state.logClock;
-    if (timers.dueMs(row) === undefined) {
-      const { isFixed, untilMs, sinceMs } = this.#of(row)!;
-      if (isFixed) timers.set(row, Follows.WALL, untilMs);
-      else timers.set(row, Follows.ELAPSED, elapsedMs + untilMs - Math.max(sinceMs, this.#logMs));
-      if (!isFixed && this.#state.logClock.mayBeBehind) timers.isTentative.set(row, 1);
-    }
-    this.#correct(row);
-    return timers.dueMs(row)! <= elapsedMs;
-  };
-
-  /** Brings a tentative due time forward, if the latest batch shows that less time is left. */
-  #correct(row: number): void {
-    const timers = this.#timers;
-    if (timers?.isTentative.get(row) === undefined || timers.hasFired(row)) return;
-    const { logClock, appendMs } = this.#state;
-    const dueMs = logClock.elapsedMs + this.#untilMs.get(row)! - Math.max(appendMs, this.#logMs);
-    if (dueMs < timers.dueMs(row)!) timers.set(row, Follows.ELAPSED, dueMs);
-  }
-
-  /** Call this when a LeaseBegun has been read back. If it is too late, notes that and returns true. */
-  withholds(row: number): boolean {
-    const { runs, logClock } = this.#state;
-    this.#correct(row);
-    if (logClock.monoMs < (this.startByMs(row) ?? Number.POSITIVE_INFINITY)) return false;
-    this.#timers!.withheld.set(row, runs.lease.get(row));
-    return true;
-  }
-
-  /** True if the worker must not learn that the start of the run's lease is on disk. */
-  isWithheld(row: number): boolean {
-    return this.#timers?.withheld.get(row) === this.#state.runs.lease.get(row);
-  }
-
-  /** Returns the rows of some runs whose deadline has passed. The caller deletes those that needn't end now. */
-  advance(wallMs: number, elapsedMs: number): Set<number> | undefined {
-    const timers = this.#timers;
-    if (timers === undefined || this.#size === 0) return undefined;
-    // The broker's time. Each of the two estimates can be ahead, which would end runs early.
-    this.#logMs = Math.max(this.#state.appendMs, Math.min(this.#state.logClock.nowMs, wallMs));
-    timers.observe(wallMs, elapsedMs, this.#logMs);
-    timers.advance(this.#isDue);
-    return timers.overdue;
-  }
-
-  /** How long until `advance` must be called again. */
-  nextWakeMs(wallMs: number, elapsedMs: number): number {
-    return this.#timers?.nextWakeMs(wallMs, elapsedMs) ?? Number.POSITIVE_INFINITY;
   }
 
   /** The fields of the run's RunExpired that explain it. */

@@ -10,8 +10,9 @@ import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
 import { missingLabel } from '../budgets/budget-ledger.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { leasedRow } from '../steps/step-requests.js';
+import type { ThrottleTimers } from './throttle-timers.js';
 
 /** The slack is this part of the delay, and at most `slackMsMax`. */
 const slackShare = 1 / 16;
@@ -31,7 +32,7 @@ export type BudgetLookup = (name: string) => string | undefined;
  * can't find the run's value. There, the record has the name of the value's throttle.
  */
 export function throttledBudget(
-  { queues, budgets }: ShardState,
+  { queues, budgets }: Tables<'queues' | 'budgets'>,
   row: number,
   name: string,
   lookUp: BudgetLookup,
@@ -46,7 +47,8 @@ export function throttledBudget(
 }
 
 export function checkThrottles(
-  state: ShardState,
+  state: Tables<'runs' | 'queues' | 'budgets' | 'rules'>,
+  timers: ThrottleTimers,
   app: { readonly id: number; readonly lookUp: BudgetLookup },
   throttles: readonly taskd.RunThrottle[],
   elapsedMs: number,
@@ -59,7 +61,7 @@ export function checkThrottles(
     const checked = given === '' ? { name: '' } : throttledBudget(state, row, given, app.lookUp);
     if ('problem' in checked) return { code: ErrorCode.INVALID, message: checked.problem };
     const budget = checked.name;
-    const { id, dueMs } = state.throttles.lookUp(row, budget);
+    const { id, dueMs } = timers.lookUp(row, budget);
     const leftMs = Math.max(0, dueMs - elapsedMs);
     if (delayMs <= Math.max(leftMs, longest.get(id)?.delayMs ?? 0)) return {};
     const slackMs = leftMs === 0 ? 0 : Math.min(Math.floor(delayMs * slackShare), slackMsMax);

@@ -3,8 +3,8 @@
  * `per`, it holds only those of one value, and has the `throttleName` of that account.
  *
  * Only records change throttles: a RunReport, a RunThrottle or a ThrottleCopy begins or prolongs one, and a ThrottleEnded
- * or a RunHurry ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires. That timer
- * follows `LogClock.elapsedMs`, so setting a wall clock neither shortens nor prolongs a throttle.
+ * or a RunHurry ends it. So replay reads no clock. The owner writes ThrottleEnded when its timer fires: see
+ * throttle-timers.ts.
  *
  * A held run is READY, and keeps its due time and its permit. To begin or end a throttle costs the same whatever the
  * backlog: the queues of a processor or a budget are skipped, and the line of a key or a value stays out of its queue.
@@ -13,7 +13,6 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
 import type { LabelList } from '../../../../model/labels.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { DueHeap } from '../../../../runtime/due-heap.js';
 import type { Charge } from '../budgets/budget.js';
 import type { BudgetLedger } from '../budgets/budget-ledger.js';
 import type { App, KeyLine, ReadyQueue, ReadyQueues } from '../dispatch/ready-queue.js';
@@ -21,7 +20,8 @@ import { heldBy } from '../dispatch/route.js';
 import { AppThrottles, Throttle, type ThrottleScope } from '../dispatch/throttle.js';
 import type { ValueLine } from '../dispatch/value-lines.js';
 import { keyHash } from '../erasure/key-hash.js';
-import type { LogClock } from './rate-window.js';
+import type { Observer } from '../observer.js';
+import type { LogClock } from '../timers/log-clock.js';
 import type { RunList } from './run-list.js';
 import type { RunTable } from './run-table.js';
 
@@ -35,7 +35,7 @@ interface ThrottleState {
   readonly budgets: BudgetLedger;
   readonly logClock: LogClock;
   readonly appendMs: number;
-  readonly observer: { throttled(throttle: Throttle): void };
+  readonly observer: Pick<Observer, 'throttleTimers' | 'recalls'> | undefined;
 }
 
 /** A RunHurry has ended the throttle of a processor or a budget. */
@@ -56,8 +56,6 @@ export class Throttles {
   /** The same for the throttles of values. */
   readonly #valueLines = new Map<Throttle, Map<ValueLine, ReadyQueue>>();
   readonly #hashes = new WeakMap<taskd.RunPolicy, string>();
-  /** Undefined unless this process owns the shard. */
-  #timers: DueHeap<Throttle> | undefined;
 
   constructor(state: ThrottleState) {
     this.#state = state;
@@ -69,7 +67,7 @@ export class Throttles {
   reported(row: number, budget: string, delayMs: number, offset: number): boolean {
     const { app } = this.#state.queues.of(row);
     if (app.isDeleted) return false;
-    this.#prolong(app, this.#targetOf(row, budget), delayMs, offset).cause = offset;
+    this.#prolong(app, this.targetOf(row, budget), delayMs, offset).cause = offset;
     return true;
   }
 
@@ -80,7 +78,8 @@ export class Throttles {
     return isLeased && this.reported(row, budget, delayMs, offset);
   }
 
-  #targetOf(row: number, budget: string): Pick<Throttle, 'scope' | 'name'> {
+  /** Names the throttle that `reported` would begin. */
+  targetOf(row: number, budget: string): Pick<Throttle, 'scope' | 'name'> {
     // The owner refuses the name of a budget whose label the run lacks, but a worker may write its report itself.
     const name = budget === '' ? undefined : this.#state.budgets.throttleName(row, budget);
     if (name !== undefined) return { scope: 'budget', name };
@@ -138,8 +137,8 @@ export class Throttles {
     throttle.sinceMs = appendMs;
     this.#byVersion.delete(throttle.version);
     this.#byVersion.set((throttle.version = offset), throttle);
-    this.#setTimer(throttle, Math.max(throttle.dueMs, this.#state.logClock.elapsedMs + lastsMs));
-    if (existing === undefined) observer.throttled(throttle);
+    observer?.throttleTimers.prolonged(throttle, lastsMs);
+    if (existing === undefined) observer?.recalls.throttled(throttle);
     return throttle;
   }
 
@@ -153,7 +152,7 @@ export class Throttles {
     const { appId, scope, name, version } = throttle;
     const app = this.#state.queues.app(appId);
     this.#byVersion.delete(version);
-    this.#timers?.remove(throttle);
+    this.#state.observer?.throttleTimers.ended(throttle);
     app.throttles![scope].delete(name);
     if (app.throttles!.size === 0) app.throttles = undefined;
     for (const [line, queue] of this.#lines.get(throttle) ?? []) queue.releaseLine(this.#state.runs, line);
@@ -163,6 +162,10 @@ export class Throttles {
   }
 
   // Queries.
+
+  all(): Iterable<Throttle> {
+    return this.#byVersion.values();
+  }
 
   holds(row: number): boolean {
     return this.#byVersion.size > 0 && this.#of(row) !== undefined;
@@ -272,27 +275,6 @@ export class Throttles {
 
   // The owner.
 
-  /** Call this when this process acquires the shard. `logMs` is the append time of its Acquire. */
-  activate(elapsedMs: number, logMs: number): void {
-    this.#timers = new DueHeap();
-    for (const throttle of this.#byVersion.values()) {
-      throttle.index = -1;
-      this.#setTimer(throttle, elapsedMs + throttle.leftMs(logMs));
-    }
-  }
-
-  /** Identifies the throttle that `reported` would begin, and says when it ends, by `elapsedMs`: 0 if there is none. */
-  lookUp(row: number, budget: string): { readonly id: string; readonly dueMs: number } {
-    const { scope, name } = this.#targetOf(row, budget);
-    const dueMs = this.#state.queues.of(row).app.throttles?.[scope].get(name)?.dueMs ?? 0;
-    return { id: `${scope} ${name}`, dueMs };
-  }
-
-  /** Call this when this process loses the shard. */
-  drop(): void {
-    this.#timers = undefined;
-  }
-
   /** Checks a queued run just before its lease. If its key or its value is throttled, holds that line and returns false. */
   mayLease(row: number): boolean {
     if (this.#byVersion.size === 0) return true;
@@ -316,29 +298,6 @@ export class Throttles {
     queues.of(row).holdValue(runs, line);
     this.#valueLines.set(throttle, lines.set(line, queues.of(row)));
     return true;
-  }
-
-  /** The elapsed time at which `takeDue` must be called next. */
-  get nextDueMs(): number {
-    return this.#timers?.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
-  }
-
-  /** Returns the `version` of the next throttle whose time is over. */
-  takeDue(): number {
-    return this.#timers!.pop()!.version;
-  }
-
-  /** Makes a throttle due now, because an operator has ended it in another shard. */
-  expire({ appId, scope, name, appendMs }: Hurried): void {
-    const throttle = this.ofApp(appId)?.[scope].get(name);
-    if (throttle !== undefined && throttle.sinceMs <= appendMs) this.#setTimer(throttle, 0);
-  }
-
-  #setTimer(throttle: Throttle, dueMs: number): void {
-    if (this.#timers === undefined) return;
-    this.#timers.remove(throttle);
-    throttle.dueMs = dueMs;
-    this.#timers.push(throttle);
   }
 }
 

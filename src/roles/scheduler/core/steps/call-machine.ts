@@ -6,23 +6,37 @@ import { correctionOf } from '../runs/corrections.js';
 import type { RunCreator } from '../runs/run-creator.js';
 import { callerConflict } from '../runs/run-lines.js';
 import type { RunMachine } from '../runs/run-machine.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { type CallId, callKey, type Guest, heldKeyForms } from './calls.js';
 
 const superseded =
   'the earlier child of this call is superseded by a newer run with its key: if its arguments are still right, replay from this step';
 const heldUp = 'the earlier child of this call is held up by another run: replay again when that has ended';
 
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'erasures'
+  | 'journals'
+  | 'recencies'
+  | 'budgets'
+  | 'relations'
+  | 'calls'
+  | 'windDowns'
+  | 'rules'
+  | 'continueTrace'
+>;
+
 /**
  * Applies the records that create children, and those of calls.proto. A child that can't be created as it was asked for
  * is created as an invalid run. The owner refuses it, and that closes its call with the reason.
  */
 export class CallMachine {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #runs: RunMachine;
   readonly #creator: RunCreator;
 
-  constructor(state: ShardState, runs: RunMachine, creator: RunCreator) {
+  constructor(state: State, runs: RunMachine, creator: RunCreator) {
     this.#state = state;
     this.#runs = runs;
     this.#creator = creator;

@@ -1,5 +1,5 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { ReadonlyJournal } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { WindDownMachine } from './wind-down-machine.js';
@@ -7,6 +7,8 @@ import type { Holder } from './wind-downs.js';
 
 /** Cancels the run with this id, as `RunMachine.cancelled` does. */
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
+
+type State = Tables<'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 'hasResumptions'>;
 
 /**
  * Passes a child's end on to its caller, and a caller's end on to its children.
@@ -16,12 +18,12 @@ type CancelRun = (run: number, offset: number, appendMs: number) => void;
  * The runs behind the caller do wait for that: see wind-downs.ts.
  */
 export class Children {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #steps: StepMachine;
   readonly #windDowns: WindDownMachine;
   readonly #cancelRun: CancelRun;
 
-  constructor(state: ShardState, steps: StepMachine, windDowns: WindDownMachine, cancelRun: CancelRun) {
+  constructor(state: State, steps: StepMachine, windDowns: WindDownMachine, cancelRun: CancelRun) {
     this.#state = state;
     this.#steps = steps;
     this.#windDowns = windDowns;

@@ -4,28 +4,30 @@
  *
  * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: a client's second cancel, or the
  * deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
- * A pause postpones that limit.
+ * The owner keeps that limit: see undo-limits.ts.
  */
-import { eachOf, type Sliced } from '../../../../base/sliced.js';
-import { Trait } from '../runs/run-table.js';
+
+import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import type { Observer } from '../observer.js';
+import { type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from './journals.js';
-import { type LimitState, UndoLimits } from './undo-limits.js';
 
 /** What `Compensations` uses of `ShardState`. */
-interface CompensationState extends LimitState {
+interface CompensationState {
+  readonly runs: RunTable;
+  readonly queues: ReadyQueues;
+  readonly observer: Pick<Observer, 'undoLimits'> | undefined;
   readonly journals: Journals;
 }
 
-/** The unfinished runs of a shard that compensate, and their time limits. */
+/** The unfinished runs of a shard that compensate. */
 export class Compensations {
   readonly #state: CompensationState;
   /** Their rows, by the app's id. */
   readonly #byApp = new Map<number, Set<number>>();
-  readonly limits: UndoLimits;
 
   constructor(state: CompensationState) {
     this.#state = state;
-    this.limits = new UndoLimits(state);
   }
 
   /** The rows of the app's runs that compensate, or undefined if there are none. */
@@ -45,7 +47,7 @@ export class Compensations {
     const journal = this.#state.journals.ensure(row);
     if (journal.compensatesSinceMs !== 0) return;
     journal.compensatesSinceMs = appendMs;
-    this.limits.begin(row);
+    this.#state.observer?.undoLimits.compensates(row);
   }
 
   /** The run keeps its trait, so that the replay of a dead letter goes on compensating. */
@@ -54,20 +56,9 @@ export class Compensations {
     const rows = this.#byApp.get(appId)!;
     rows.delete(row);
     if (rows.size === 0) this.#byApp.delete(appId);
-    this.limits.cancel(row);
   }
 
-  /** Call this when this process acquires the shard. */
-  activate(monoMs: number, logMs: number): Sliced {
-    return this.limits.activate(monoMs, logMs, (add) => this.#findBegun(add));
-  }
-
-  *#findBegun(add: (row: number, sinceMs: number) => void): Sliced {
-    for (const rows of this.#byApp.values()) {
-      yield* eachOf(rows, (row) => {
-        const sinceMs = this.#state.journals.of(row)?.compensatesSinceMs ?? 0;
-        if (sinceMs !== 0) add(row, sinceMs);
-      });
-    }
+  *rows(): Generator<number> {
+    for (const rows of this.#byApp.values()) yield* rows;
   }
 }

@@ -1,5 +1,5 @@
 import { Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Children } from './children.js';
 import { dropSteps, stepsToRedo } from './rewind.js';
 
@@ -10,8 +10,14 @@ import { dropSteps, stepsToRedo } from './rewind.js';
  *
  * `fromStep` is the id of a step (see rewind.ts). The replay then does that step and the later ones again, and is the origin.
  */
-export function handOver(state: ShardState, children: Children, dead: number, row: number, fromStep?: number): void {
-  const { runs, journals, calls, waitTimers, compensations, appendMs } = state;
+export function handOver(
+  state: Tables<'runs' | 'journals' | 'compensations' | 'calls' | 'observer' | 'appendMs'>,
+  children: Children,
+  dead: number,
+  row: number,
+  fromStep?: number,
+): void {
+  const { runs, journals, calls, observer, compensations, appendMs } = state;
   const journal = journals.move(dead, row);
   for (const id of journal.waits?.keys() ?? []) {
     const call = calls.open.get(id);
@@ -29,5 +35,5 @@ export function handOver(state: ShardState, children: Children, dead: number, ro
   journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
   if (runs.hasTrait(dead, Trait.COMPENSATES)) compensations.add(row);
-  waitTimers.armAll(row, appendMs);
+  observer?.waitTimers.armAll(row);
 }

@@ -1,5 +1,5 @@
 import type { FailedAttempt } from '../runs/past-attempts.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Entry, Signal } from './journal.js';
 
 /** What ReadSteps needs to know about a run. A run without a journal looks as if its journal were empty. */
@@ -22,7 +22,12 @@ export interface JournalView {
 }
 
 /** Returns a view with up to `max` entries from the index `from` on, or undefined if the run is unknown. */
-export function journalView(state: ShardState, id: number, from: number, max: number): JournalView | undefined {
+export function journalView(
+  state: Tables<'runs' | 'queues' | 'journals' | 'pastAttempts' | 'uncommittedFrom'>,
+  id: number,
+  from: number,
+  max: number,
+): JournalView | undefined {
   const { runs, queues, journals, pastAttempts } = state;
   const row = journals.rowFor(id);
   if (row === 0 || id >= state.uncommittedFrom) return undefined;

@@ -1,9 +1,9 @@
 /** Journals in checkpoints. */
 import type { Section } from '../checkpoints/section.js';
 import { Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 
-export function journalSection(state: ShardState): Section<Uint8Array> {
+export function journalSection(state: Tables<'runs' | 'jobs' | 'journals' | 'gates'>): Section<Uint8Array> {
   const { runs, journals } = state;
   return {
     saved: (rows) => journals.saved(rows),
@@ -17,7 +17,7 @@ export function journalSection(state: ShardState): Section<Uint8Array> {
 }
 
 /** A run between two leases of one attempt holds up the others of its key and its job, as a leased run does. */
-function keepPlaces({ runs, jobs, gates }: ShardState, row: number): void {
+function keepPlaces({ runs, jobs, gates }: Tables<'runs' | 'jobs' | 'gates'>, row: number): void {
   gates.rest(row);
   if (runs.job.get(row) === 0 || runs.hasTrait(row, Trait.PART | Trait.CONCURRENT)) return;
   const job = jobs.at(runs.job.get(row));

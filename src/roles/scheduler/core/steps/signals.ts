@@ -8,7 +8,7 @@ import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { runKeyBytesMax } from '../../../../model/policy-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { ReadonlyJournal, Wait } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { Refusal } from './step-rules.js';
@@ -36,7 +36,7 @@ export function signalRefusal({ name, value, valueArtifact, idempotencyKey }: ta
 
 /** Returns why the signal is refused. Otherwise returns true if it took effect, and false if it is a repetition. */
 export function applySignal(
-  state: ShardState,
+  state: Tables<'runs' | 'journals'>,
   steps: StepMachine,
   signal: taskd.RunSignal,
   offset: number,

@@ -3,7 +3,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
 import { Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Entry, Journal, Wait } from './journal.js';
 import { SmallMap } from './small-map.js';
 import { opensWait, stepRefusal, usageOf } from './step-rules.js';
@@ -14,12 +14,25 @@ const { RunState, StepKind } = taskd;
 const payAgainMsMin = 250;
 const payAgainMsMax = 60_000;
 
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'journals'
+  | 'outputs'
+  | 'gates'
+  | 'payments'
+  | 'rules'
+  | 'observer'
+  | 'continueTrace'
+  | 'hasResumptions'
+>;
+
 /** Applies the records that add entries to journals. `RunMachine` applies the report that suspends a run. */
 export class StepMachine {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #waiting: RunWaiting;
 
-  constructor(state: ShardState, waiting: RunWaiting) {
+  constructor(state: State, waiting: RunWaiting) {
     this.#state = state;
     this.#waiting = waiting;
   }
@@ -113,15 +126,15 @@ export class StepMachine {
     return true;
   }
 
-  /** Every entry is added here. Closes the entry's wait, wakes the run if it is suspended, and tells the observer. */
+  /** Every entry is added here. Closes the entry's wait, wakes the run if it is suspended, and tells who watches it. */
   add(row: number, entry: Entry): void {
-    const { journals, waitTimers, observer } = this.#state;
+    const { runs, journals, observer } = this.#state;
     const journal = journals.ensure(row);
     const wait = journal.waits?.get(entry.closes);
-    if (wait !== undefined) waitTimers.disarm(row, wait);
+    if (wait !== undefined) observer?.waitTimers.disarm(row, wait);
     journal.add(entry);
     this.wake(row, entry.appendMs);
-    observer.stepped(row);
+    runs.watches.stepped(row);
   }
 
   /** Like `add`, for the end of a child. */
@@ -203,7 +216,7 @@ export class StepMachine {
   runEnded(row: number): void {
     this.attemptEnded(row);
     const waits = this.#state.journals.of(row)?.waits;
-    if (waits !== undefined) for (const wait of waits.values()) this.#state.waitTimers.disarm(row, wait);
+    if (waits !== undefined) for (const wait of waits.values()) this.#state.observer?.waitTimers.disarm(row, wait);
   }
 
   #open(row: number, journal: Journal, wait: Wait, appendMs: number): void {
@@ -214,7 +227,7 @@ export class StepMachine {
       return;
     }
     (journal.waits ??= new SmallMap()).set(wait.id, wait);
-    this.#state.waitTimers.arm(row, wait, appendMs);
+    this.#state.observer?.waitTimers.arm(row, wait);
   }
 }
 

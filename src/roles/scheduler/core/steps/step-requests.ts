@@ -6,7 +6,7 @@ import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
 import { errorLengthMax } from '../hot-records.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import { opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
 
 export interface CheckedSteps {
@@ -24,7 +24,11 @@ const oldRules: Refusal = {
   message: 'steps need a newer release on every scheduler: finish the upgrade of the servers',
 };
 
-export function checkSteps(state: ShardState, appId: number, lease: taskd.LeaseSteps): CheckedSteps {
+export function checkSteps(
+  state: Tables<'runs' | 'queues' | 'journals' | 'hasSteps'>,
+  appId: number,
+  lease: taskd.LeaseSteps,
+): CheckedSteps {
   const { run, token, sequence: first } = lease;
   const records: NewRecord[] = [];
   const row = leasedRow(state, appId, lease);
@@ -60,7 +64,11 @@ export function checkSteps(state: ShardState, appId: number, lease: taskd.LeaseS
 const staleBusyMsMax = 60_000;
 
 /** Like `checkSteps`, for a request with `busy_ms`. A worker can wake only the runs of its own app. */
-export function checkWake(state: ShardState, appId: number, { run, token, busyMs }: taskd.LeaseSteps): CheckedSteps {
+export function checkWake(
+  state: Tables<'runs' | 'queues' | 'hasResumptions'>,
+  appId: number,
+  { run, token, busyMs }: taskd.LeaseSteps,
+): CheckedSteps {
   const { runs, queues, hasResumptions } = state;
   const row = runs.find(run);
   const records: NewRecord[] = [];
@@ -73,7 +81,7 @@ export function checkWake(state: ShardState, appId: number, { run, token, busyMs
 }
 
 export function storedSteps(
-  state: ShardState,
+  state: Tables<'runs' | 'queues' | 'journals' | 'hasResumptions'>,
   appId: number,
   lease: taskd.LeaseSteps,
   refusal: Refusal | undefined,
@@ -96,7 +104,7 @@ export function storedSteps(
 
 /** The row of the lease's run, or 0 if the lease has ended or the run is erased. */
 export function leasedRow(
-  { runs, queues }: ShardState,
+  { runs, queues }: Tables<'runs' | 'queues'>,
   appId: number,
   { run, token }: Pick<taskd.LeaseSteps, 'run' | 'token'>,
 ): number {

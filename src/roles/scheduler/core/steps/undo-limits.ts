@@ -1,74 +1,89 @@
-import { NumberList } from '../../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { compensationMsMax } from '../../../../model/steps.js';
-import type { ReadyQueues } from '../dispatch/ready-queue.js';
-import type { LogClock } from '../runs/rate-window.js';
-import type { RunTable } from '../runs/run-table.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Decisions } from '../decisions.js';
+import type { Tables } from '../shard-state.js';
+import type { IndexedTimers } from '../timers/timer-sets.js';
+import { Follows, type Timers } from '../timers/timers.js';
 
-/** What `UndoLimits` uses of `ShardState`. */
-export interface LimitState {
-  readonly runs: RunTable;
-  readonly queues: ReadyQueues;
-  readonly logClock: LogClock;
-}
+const { RecordType } = taskd;
 
-/** For sorting, a run's remaining time and its row make one number. */
-const rowRange = Math.floor(Number.MAX_SAFE_INTEGER / (compensationMsMax + 1));
+type State = Tables<'runs' | 'queues' | 'journals' | 'compensations' | 'logClock' | 'windDowns' | 'ownership'>;
 
-/** Timers of `compensationMsMax` for unfinished runs. A pause postpones them. Only the owner of the shard has timers. */
+/** The owner's timers of `compensationMsMax`: see compensations.ts and wind-downs.ts. A pause postpones them. */
 export class UndoLimits {
-  readonly #state: LimitState;
-  /** When each run's time is up, by its row, earliest first. Monotonic clock. */
-  #dueMs: Map<number, number> | undefined;
+  readonly #state: State;
+  readonly #timers: Timers;
+  readonly #decisions: Decisions;
+  readonly #compensations: IndexedTimers;
+  /** By the rows of the unfinished children. */
+  readonly #windDowns: IndexedTimers;
 
-  constructor(state: LimitState) {
+  constructor(state: State, timers: Timers, decisions: Decisions) {
     this.#state = state;
+    this.#timers = timers;
+    this.#decisions = decisions;
+    this.#compensations = timers.indexed(Follows.MONO);
+    this.#windDowns = timers.indexed(Follows.MONO);
   }
 
-  /**
-   * Call this when this process acquires the shard. `findBegun` calls `add` for each run whose time has begun. Treats a
-   * clock that was set back as run-waits.ts does.
-   */
-  *activate(monoMs: number, logMs: number, findBegun: (add: (row: number, sinceMs: number) => void) => Sliced): Sliced {
-    const dueMs = (this.#dueMs = new Map<number, number>());
-    const keys = new NumberList();
-    yield* findBegun((row, sinceMs) => {
-      const leftMs = Math.max(0, compensationMsMax - Math.max(0, logMs - sinceMs));
-      keys.push(Math.ceil(leftMs) * rowRange + row);
-    });
-    yield* eachOf(yield* keys.takeSortedSet(), (key) => dueMs.set(key % rowRange, monoMs + Math.floor(key / rowRange)));
+  *activate(): Sliced {
+    const { compensations, windDowns } = this.#state;
+    yield* eachOf(compensations.rows(), (row) => this.compensates(row));
+    yield* eachOf(windDowns.byId.values(), ({ id, appendMs }) => this.windsDown(id, appendMs));
   }
 
-  /** Call this when this process loses the shard. */
-  drop(): void {
-    this.#dueMs = undefined;
+  compensates(row: number): void {
+    const sinceMs = this.#state.journals.of(row)?.compensatesSinceMs ?? 0;
+    if (sinceMs !== 0) this.#begin(this.#compensations, row, sinceMs);
   }
 
-  begin(row: number): void {
-    this.#dueMs?.set(row, this.#state.logClock.monoMs + compensationMsMax);
+  windsDown(child: number, sinceMs: number): void {
+    const { runs } = this.#state;
+    const row = runs.find(child);
+    if (row !== 0 && runs.isLive(row)) this.#begin(this.#windDowns, row, sinceMs);
   }
 
-  cancel(row: number): void {
-    this.#dueMs?.delete(row);
+  woundDown(child: number): void {
+    this.#windDowns.cancel(this.#state.runs.find(child));
   }
 
-  /** The monotonic time at which the next run's time is up. Infinite if there is none. */
-  get nextDueMs(): number {
-    return this.#dueMs?.size ? this.#dueMs.values().next().value! : Number.POSITIVE_INFINITY;
+  ended(row: number): void {
+    this.#compensations.cancel(row);
+    this.#windDowns.cancel(row);
   }
 
-  /**
-   * Returns the id of the run that `nextDueMs` is about. If the run was paused for any of its time, gives it the whole
-   * time again, which keeps the timers in order, and returns undefined.
-   */
-  takeNext(): number | undefined {
-    const { runs, queues, logClock } = this.#state;
-    const row = this.#dueMs!.keys().next().value!;
-    this.cancel(row);
+  decide(): void {
+    this.#compensations.fire(this.#expireCompensation, this.#decisions.room);
+    this.#windDowns.fire(this.#expireWindDown, this.#decisions.room);
+  }
+
+  readonly #expireCompensation = (row: number): void => {
+    if (this.#postpone(this.#compensations, row)) return;
+    const { runs, ownership } = this.#state;
+    const message = { epoch: ownership.epoch, run: runs.id.get(row) };
+    this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
+  };
+
+  readonly #expireWindDown = (row: number): void => {
+    const { runs, journals, ownership } = this.#state;
+    // A child that has begun to undo ends by its own limit.
+    if (this.#postpone(this.#windDowns, row) || journals.of(row)?.compensatesSinceMs) return;
+    const message = { epoch: ownership.epoch, id: runs.id.get(row) };
+    this.#decisions.add(RecordType.WIND_DOWN_CHANGED, taskd.WindDownChanged.encode(message).finish());
+  };
+
+  #begin(timers: IndexedTimers, row: number, sinceMs: number): void {
+    timers.set(row, this.#timers.endOf(Follows.MONO, sinceMs, sinceMs + compensationMsMax));
+  }
+
+  /** If the run was paused for any of its time, gives it the whole time again, and returns true. */
+  #postpone(timers: IndexedTimers, row: number): boolean {
+    const { queues, logClock } = this.#state;
     const { app, processor } = queues.of(row);
     const openSinceMs = app.pauses?.openSinceMs(processor) ?? 0;
-    if (openSinceMs === 0 || logClock.nowMs - openSinceMs >= compensationMsMax) return runs.id.get(row);
-    this.begin(row);
-    return undefined;
+    if (openSinceMs === 0 || logClock.nowMs - openSinceMs >= compensationMsMax) return false;
+    timers.set(row, logClock.monoMs + compensationMsMax);
+    return true;
   }
 }

@@ -1,19 +1,17 @@
 import type { Sliced } from '../../../../base/sliced.js';
-import { TimingWheel, timerStepsMax } from '../../../../timer/timing-wheel.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { timerStepsMax } from '../../../../timer/timing-wheel.js';
+import type { Decisions } from '../decisions.js';
 import { chunkRows, DoubleColumn, WordColumn } from '../runs/columns.js';
-import type { RunTable } from '../runs/run-table.js';
+import type { Tables } from '../shard-state.js';
+import type { IndexedTimers } from '../timers/timer-sets.js';
+import { Follows, type Timers } from '../timers/timers.js';
 import type { WaitTimes } from './journal.js';
-import type { Journals } from './journals.js';
-
-/** The handle of a timer that has fired, until `takeDue` takes it. */
-const fired = -1;
 
 /** A *slot* for each open wait that has a time. The slots of a run form a ring, oldest first. Slot 0 means none. */
 class Slots {
   readonly row = new WordColumn();
   readonly wait = new DoubleColumn();
-  /** The handle of the slot's timer, `fired`, or 0. */
-  readonly handle = new DoubleColumn();
   /** Also links the free slots. */
   readonly #next = new WordColumn();
   /** The newest slot of each row. */
@@ -27,7 +25,7 @@ class Slots {
     for (; this.#rows <= row; this.#rows += chunkRows) this.#last.grow();
     const slot = this.#free || ++this.#used;
     for (; this.#capacity <= slot; this.#capacity += chunkRows) {
-      for (const column of [this.row, this.wait, this.handle, this.#next]) column.grow();
+      for (const column of [this.row, this.wait, this.#next]) column.grow();
     }
     this.#free = this.#next.get(slot);
     const last = this.#last.get(row) || slot;
@@ -39,7 +37,7 @@ class Slots {
     return slot;
   }
 
-  /** Returns the handle that the wait's slot had, or 0. */
+  /** Returns the slot that the wait had, or 0. */
   remove(row: number, wait: number): number {
     const last = row < this.#rows ? this.#last.get(row) : 0;
     if (last === 0) return 0;
@@ -50,109 +48,60 @@ class Slots {
     this.#next.set(before, this.#next.get(slot));
     this.#next.set(slot, this.#free);
     this.#free = slot;
-    const handle = this.handle.get(slot);
-    this.handle.set(slot, 0);
-    return handle;
+    return slot;
   }
 }
 
-/**
- * The timers of open waits. Only the owner of the shard has them. A wait until a time follows the wall clock. A wait with
- * a delay follows the elapsed time, like the delay of a retry: see run-waits.ts.
- */
+type State = Tables<'runs' | 'journals' | 'ownership'>;
+
+/** The owner's timers for the open waits of steps. */
 export class WaitTimers {
-  readonly #runs: RunTable;
-  readonly #journals: Journals;
-  /** A timer's payload is its slot. */
-  #wheels: { readonly wall: TimingWheel; readonly elapsed: TimingWheel } | undefined;
-  #slots = new Slots();
-  /** The slots whose timer has fired. Those before `#first` were taken. */
-  #due: number[] = [];
-  #first = 0;
-  #elapsedMs = 0;
-  readonly #fired = (slot: number): void => {
-    this.#slots.handle.set(slot, fired);
-    this.#due.push(slot);
-  };
+  readonly #state: State;
+  readonly #timers: Timers;
+  readonly #decisions: Decisions;
+  readonly #slots = new Slots();
+  /** Both by slot. */
+  readonly #times: IndexedTimers;
+  readonly #delays: IndexedTimers;
 
-  constructor(runs: RunTable, journals: Journals) {
-    this.#runs = runs;
-    this.#journals = journals;
+  constructor(state: State, timers: Timers, decisions: Decisions) {
+    this.#state = state;
+    this.#timers = timers;
+    this.#decisions = decisions;
+    this.#times = timers.indexed(Follows.WALL);
+    this.#delays = timers.indexed(Follows.ELAPSED);
   }
 
-  /** Call this when this process acquires the shard. The shard must neither replay nor decide meanwhile. */
-  *activate(elapsedMs: number, logMs: number): Sliced {
-    this.#elapsedMs = elapsedMs;
-    const wheels = (this.#wheels = { wall: new TimingWheel(logMs), elapsed: new TimingWheel(elapsedMs) });
-    if (this.#journals.size === 0) return;
-    yield* this.#runs.eachRow((row) => {
-      if (this.#wheels === wheels && this.#runs.isLive(row)) this.armAll(row, logMs);
-    });
+  *activate(): Sliced {
+    const { runs, journals } = this.#state;
+    if (journals.size > 0) yield* runs.eachRow((row) => runs.isLive(row) && this.armAll(row));
   }
 
-  /** Drops all timers when this process loses the shard. */
-  drop(): void {
-    this.#wheels = undefined;
-    this.#slots = new Slots();
-    this.#due = [];
-    this.#first = 0;
+  armAll(row: number): void {
+    this.#state.journals.eachWait(row, (wait) => this.arm(row, wait));
   }
 
-  /** Updates the current time, from which `arm` measures delays. */
-  observeTime(elapsedMs: number): void {
-    this.#elapsedMs = elapsedMs;
-  }
-
-  armAll(row: number, logMs: number): void {
-    this.#journals.eachWait(row, (wait) => this.arm(row, wait, logMs));
-  }
-
-  /** `logMs` is the append time of the record that is being replayed. If the wait began later, the clock was set back. */
-  arm(row: number, { id, dueMs, sinceMs }: WaitTimes, logMs: number): void {
-    if (this.#wheels === undefined || dueMs < 0) return;
+  arm(row: number, { id, dueMs, sinceMs }: WaitTimes): void {
+    if (dueMs < 0) return;
     const slot = this.#slots.add(row, id);
-    const handle =
-      sinceMs === 0
-        ? this.#wheels.wall.add(dueMs, slot)
-        : this.#wheels.elapsed.add(this.#elapsedMs + Math.max(0, dueMs - Math.max(sinceMs, logMs)), slot);
-    this.#slots.handle.set(slot, handle);
+    if (sinceMs === 0) this.#times.set(slot, dueMs);
+    else this.#delays.set(slot, this.#timers.endOf(Follows.ELAPSED, sinceMs, dueMs));
   }
 
   disarm(row: number, { id, dueMs, sinceMs }: WaitTimes): void {
-    const handle = dueMs < 0 ? 0 : this.#slots.remove(row, id);
-    if (handle > 0) this.#wheels![sinceMs === 0 ? 'wall' : 'elapsed'].cancel(handle);
+    if (dueMs >= 0) (sinceMs === 0 ? this.#times : this.#delays).cancel(this.#slots.remove(row, id));
   }
 
-  /** Fires no further timers until those that have fired are taken. */
-  advance(wallMs: number, elapsedMs: number): void {
-    this.#elapsedMs = elapsedMs;
-    if (this.hasDue) return;
-    this.#wheels?.wall.advance(wallMs, this.#fired, timerStepsMax);
-    this.#wheels?.elapsed.advance(elapsedMs, this.#fired, timerStepsMax);
+  /** Writes a StepDue for each wait whose time has come. */
+  decide(): void {
+    this.#times.fire(this.#close, Math.min(timerStepsMax, this.#decisions.room));
+    this.#delays.fire(this.#close, Math.min(timerStepsMax, this.#decisions.room));
   }
 
-  /** True if a wait is due and still open. */
-  get hasDue(): boolean {
-    for (; this.#first < this.#due.length; this.#first++) {
-      if (this.#slots.handle.get(this.#due[this.#first]!) === fired) return true;
-    }
-    if (this.#first > 0) this.#due = [];
-    this.#first = 0;
-    return false;
-  }
-
-  /** Call this only if `hasDue` is true. The caller must write the wait's StepDue. */
-  takeDue(): { run: number; wait: number } {
-    const slot = this.#due[this.#first++]!;
-    this.#slots.handle.set(slot, 0);
-    return { run: this.#runs.id.get(this.#slots.row.get(slot)), wait: this.#slots.wait.get(slot) };
-  }
-
-  /** The milliseconds after which `advance` must be called. Infinite if no timer is armed. */
-  nextWakeMs(wallMs: number, elapsedMs: number): number {
-    return Math.min(
-      (this.#wheels?.wall.nextDueMs() ?? Number.POSITIVE_INFINITY) - wallMs,
-      (this.#wheels?.elapsed.nextDueMs() ?? Number.POSITIVE_INFINITY) - elapsedMs,
-    );
-  }
+  readonly #close = (slot: number): void => {
+    const { runs, ownership } = this.#state;
+    const { row, wait } = this.#slots;
+    const message = { epoch: ownership.epoch, run: runs.id.get(row.get(slot)), wait: wait.get(slot) };
+    this.#decisions.add(taskd.RecordType.STEP_DUE, taskd.StepDue.encode(message).finish());
+  };
 }

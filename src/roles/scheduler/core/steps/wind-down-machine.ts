@@ -1,18 +1,20 @@
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { Mark } from '../runs/run-table.js';
+import { Place } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
-import type { ShardState } from '../shard-state.js';
+import type { Tables } from '../shard-state.js';
 import type { Call } from './calls.js';
 import type { ReadonlyJournal } from './journal.js';
 import { descendantOf, type Holder, type WindDown } from './wind-downs.js';
 
+type State = Tables<'runs' | 'calls' | 'windDowns' | 'rules'>;
+
 /** Begins and ends wind-downs, and moves the runs that wait for them. See wind-downs.ts. */
 export class WindDownMachine {
-  readonly #state: ShardState;
+  readonly #state: State;
   readonly #waiting: RunWaiting;
 
-  constructor(state: ShardState, waiting: RunWaiting) {
+  constructor(state: State, waiting: RunWaiting) {
     this.#state = state;
     this.#waiting = waiting;
   }
@@ -49,8 +51,7 @@ export class WindDownMachine {
     }
     // A dead letter has freed its places, and takes them again when it is purged.
     for (const next of windDowns.nextAfter(row)) {
-      const isQueued =
-        next !== 0 && runs.state.get(next) === taskd.RunState.READY && !runs.hasMark(next, Mark.OFF_QUEUE);
+      const isQueued = next !== 0 && runs.state.get(next) === taskd.RunState.READY && !runs.hasPlace(next, Place.TAKEN);
       if (isQueued && !windDowns.ahead(next).next().done) this.#waiting.reconsider(next);
     }
   }
@@ -65,7 +66,6 @@ export class WindDownMachine {
   runEnded(row: number): void {
     const { runs, windDowns } = this.#state;
     if (windDowns.byId.size === 0) return;
-    windDowns.limits.cancel(row);
     this.#passUp(runs.id.get(row));
   }
 

@@ -11,18 +11,17 @@
  * A remote call has a wind-down in each shard. That of the guest has the time limit, and shard/call-relay.ts makes that
  * of the caller follow it. `WindDownMachine` applies the changes.
  */
-import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
+import type { Observer } from '../observer.js';
 import type { Debounces } from '../runs/debounces.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
-import { Trait } from '../runs/run-table.js';
+import { type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from './journals.js';
 import { SetMap } from './set-map.js';
-import { type LimitState, UndoLimits } from './undo-limits.js';
 
 /** An unfinished descendant. `shard` is -1 for this shard, and `run` is null until the other shard has answered. */
 export interface Descendant {
@@ -41,7 +40,9 @@ export interface WindDown {
 }
 
 /** What `WindDowns` uses of `ShardState`. */
-interface WindDownState extends LimitState {
+interface WindDownState {
+  readonly runs: RunTable;
+  readonly observer: Pick<Observer, 'undoLimits'> | undefined;
   readonly jobs: JobTable;
   readonly relations: RunRelations;
   readonly journals: Journals;
@@ -69,12 +70,9 @@ export class WindDowns {
   /** The due runs that wait for a wind-down, by their rows. */
   readonly held: Map<number, WindDown> = new Map<number, WindDown>();
   readonly #heldRows = new SetMap<WindDown, number>();
-  /** By the rows of the unfinished children. */
-  readonly limits: UndoLimits;
 
   constructor(state: WindDownState) {
     this.#state = state;
-    this.limits = new UndoLimits(state);
   }
 
   /** True if the run with this id has ended, and none of its calls winds down. */
@@ -93,8 +91,7 @@ export class WindDowns {
   beginLocal(child: number, holder: Holder = noHolder): void {
     if (this.#state.rules < replayRulesTogether || this.byId.has(child) || this.isOver(child)) return;
     this.#add({ id: child, appendMs: this.#state.appendMs, shard: -1, ...holder });
-    const row = this.#liveRow(child);
-    if (row !== 0) this.limits.begin(row);
+    this.#state.observer?.undoLimits.windsDown(child, this.#state.appendMs);
   }
 
   beginRemote({ id, appendMs, shard }: Pick<WindDown, 'id' | 'appendMs' | 'shard'>, run: number, holder: Holder): void {
@@ -106,7 +103,7 @@ export class WindDowns {
     this.byId.delete(windDown.id);
     this.byCaller.delete(windDown.caller, windDown);
     for (const place of windDown.places) this.#byPlace.delete(place, windDown);
-    this.limits.cancel(this.#liveRow(windDown.id));
+    this.#state.observer?.undoLimits.woundDown(windDown.id);
     return [...this.#heldRows.get(windDown)];
   }
 
@@ -154,25 +151,6 @@ export class WindDowns {
     if (remote !== undefined) return remote;
     const [below] = this.#liveRow(id) === 0 ? this.byCaller.get(id) : [];
     return below === undefined ? { shard: -1, run: id } : this.awaited(below);
-  }
-
-  /** Call this when this process acquires the shard. */
-  activate(monoMs: number, logMs: number): Sliced {
-    return this.limits.activate(monoMs, logMs, (add) =>
-      eachOf(this.byId.values(), ({ id, appendMs }) => {
-        const row = this.#liveRow(id);
-        if (row !== 0) add(row, appendMs);
-      }),
-    );
-  }
-
-  /**
-   * Takes the next timer of `limits`. Returns the id of its wind-down if the owner must end that. A child that has begun
-   * to undo ends by its own limit: see compensations.ts.
-   */
-  takeExpired(): number | undefined {
-    const id = this.limits.takeNext();
-    return id === undefined || this.#state.journals.of(this.#liveRow(id))?.compensatesSinceMs ? undefined : id;
   }
 
   *saved(): Generator<taskd.SavedWindDown.$Properties> {

@@ -14,8 +14,7 @@ t.test('a TokenMap agrees with a Map, also if tokens collide or exceed 32 bits',
     if (choice < 50) {
       model.set(token, { token });
       map.set(model.get(token));
-    } else if (choice < 99) for (const each of [map, model]) each.delete(token);
-    else for (const each of [map, model]) each.clear();
+    } else for (const each of [map, model]) each.delete(token);
     if (tokens.some((each) => map.get(each) !== model.get(each))) wrongSteps.push(step);
   }
   t.same(wrongSteps.slice(0, 5), []);

@@ -91,10 +91,11 @@ t.test('a dead letter takes signals until its inbox is full, and a refusal is ne
 t.test("a signal needs the right to submit to the run's app", (t) => {
   const { h, run } = running();
   const check = (right: string) => () =>
-    new CommandCheck(new Principal('c', [right], () => undefined), { nameOf: () => 'shop' }, h.core).record(
-      stored(signal(run, 'a'), 0),
-      BatchClass.CLIENT,
-    );
+    new CommandCheck(
+      new Principal('c', [right], () => undefined),
+      { isUnread: () => false, nameOf: () => 'shop' },
+      h.core,
+    ).record(stored(signal(run, 'a'), 0), BatchClass.CLIENT);
   t.doesNotThrow(check('submit:shop'));
   t.throws(check('submit:mail'), { code: ErrorCode.FORBIDDEN, message: /submit:shop/ });
   t.end();

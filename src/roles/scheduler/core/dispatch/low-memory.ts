@@ -16,8 +16,9 @@ import { atOnce, eachOf, type Sliced } from '../../../../base/sliced.js';
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { beginsWait } from '../../../../model/step-kinds.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { Mark, Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Decisions } from '../decisions.js';
+import { Place, Trait } from '../runs/run-table.js';
+import type { Tables } from '../shard-state.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 
 const { ENOUGH, CRITICAL, FULL } = MemoryLevel;
@@ -48,8 +49,11 @@ interface Processor {
   leaders: number[];
 }
 
-export class HeldRuns {
-  readonly #state: ShardState;
+type State = Tables<'runs' | 'queues' | 'journals' | 'outputs' | 'relations'>;
+
+export class LowMemory {
+  readonly #state: State;
+  readonly #decisions: Decisions;
   readonly #processors = new Map<App, Map<string, Processor>>();
   /** The rows of the leased runs whose latest waits were refused. */
   readonly #refused = new Set<number>();
@@ -59,7 +63,8 @@ export class HeldRuns {
   #countMs = Number.NEGATIVE_INFINITY;
   #counting: Sliced | undefined;
 
-  constructor(state: ShardState) {
+  constructor(state: State, decisions: Decisions) {
+    this.#decisions = decisions;
     this.#state = state;
   }
 
@@ -138,7 +143,6 @@ export class HeldRuns {
     if (this.isEmpty || !this.#mustStay(row)) return true;
     const { runs, queues } = this.#state;
     queues.of(row).take(runs, row);
-    runs.setMark(row, Mark.OFF_QUEUE);
     return false;
   }
 
@@ -153,12 +157,17 @@ export class HeldRuns {
 
   #requeue(row: number): void {
     const { runs, queues } = this.#state;
-    if (row === 0 || !runs.hasMark(row, Mark.OFF_QUEUE) || runs.hasMark(row, Mark.PENDING)) return;
-    runs.clearMark(row, Mark.OFF_QUEUE);
-    queues.of(row).push(runs, row);
+    if (row === 0 || !runs.hasPlace(row, Place.TAKEN) || this.#decisions.isPending(row)) return;
+    queues.of(row).putBack(runs, row);
   }
 
-  /** Call this before granting leases, and with ENOUGH when this process no longer owns the shard. */
+  /** Returns all held runs to their queues. */
+  giveBack(): void {
+    this.releaseForApps(true);
+    this.review(ENOUGH, 0);
+  }
+
+  /** Call this before granting leases. */
   review(level: MemoryLevel, monoMs: number): void {
     this.#level = level;
     if (level === ENOUGH) {

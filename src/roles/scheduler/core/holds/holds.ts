@@ -1,0 +1,138 @@
+/** The list of what can hold a run back, and the questions that are put to it. hold.ts says what an entry answers. */
+
+import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { ReadyQueue } from '../dispatch/ready-queue.js';
+import type { Owner } from '../owner.js';
+import { Place, Trait } from '../runs/run-table.js';
+import type { ShardState, Tables } from '../shard-state.js';
+import { type Blockers, endsByItself, type Search } from './blockers.js';
+import { batchPaymentHold, budgetHold, misfitHold, paymentHold } from './budget-holds.js';
+import { type Hold, type Keeping, Stage, type VisitDue } from './hold.js';
+import { keyHold, tenantHold } from './key-holds.js';
+import { appLimitHold } from './limits.js';
+import { debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
+import { attemptHold, timeHold } from './own-waits.js';
+import { memoryHold, pauseHold, stepMemoryHold, throttleHold } from './stops.js';
+import { leaseWriteHold, noWorkerHold, slotHold } from './worker-holds.js';
+
+const { RunState } = taskd;
+
+/**
+ * The first hold that has an answer gives it: as the run's `waitsFor`, as its blockers, and just before its lease. The list
+ * has room for 31.
+ */
+// biome-ignore format: one hold in each line
+export const holds: readonly Hold[] = [
+  pauseHold,
+  stepMemoryHold,
+  paymentHold,
+  attemptHold,
+  batchPaymentHold,
+  orderHold,
+  debounceHold,
+  jobTurnHold,
+  windDownHold,
+  partsHold,
+  timeHold,
+  throttleHold,
+  leaseWriteHold,
+  misfitHold,
+  noWorkerHold,
+  budgetHold,
+  tenantHold,
+  keyHold,
+  memoryHold,
+  appLimitHold,
+  slotHold,
+];
+
+const keepers = holds.filter(({ keeps }) => keeps !== undefined);
+const closers = holds.filter(({ closes }) => closes !== undefined);
+const checkers = holds.filter(({ concerns }) => concerns !== undefined);
+const labelled = holds.filter(({ label }) => label !== undefined);
+
+export const holdLabels: readonly string[] = [...new Set(labelled.map(({ label }) => label!))];
+
+/** Asks `Hold.keeps`. Only a run with a policy, a job or a debounce key has other runs to wait for. */
+export function keepDue(state: ShardState, row: number): Keeping | undefined {
+  const { runs, debounces } = state;
+  if ((runs.policy.get(row) | runs.job.get(row) | debounces.size) === 0) return undefined;
+  for (const hold of keepers) {
+    const how = hold.keeps!(state, row);
+    if (how !== undefined) return how;
+  }
+  return undefined;
+}
+
+// Leases.
+
+/** Returns a mask with a bit for each hold that concerns the queue. */
+export function maskOf(state: ShardState, owner: Owner, queue: ReadyQueue): number {
+  let mask = 0;
+  for (let i = 0; i < checkers.length; i++) if (checkers[i]!.concerns!(state, owner, queue)) mask |= 1 << i;
+  return mask;
+}
+
+const byMask = new Map<number, readonly Hold[]>();
+
+/** The holds of a mask, in their order. */
+export function holdsIn(mask: number): readonly Hold[] {
+  let chosen = byMask.get(mask);
+  if (chosen === undefined) byMask.set(mask, (chosen = checkers.filter((_, i) => (mask & (1 << i)) !== 0)));
+  return chosen;
+}
+
+export function isClosed(state: ShardState, owner: Owner, queue: ReadyQueue): boolean {
+  return closers.some((hold) => hold.concerns!(state, owner, queue) && hold.closes!(state, owner, queue));
+}
+
+// Queries.
+
+function stageOf({ runs }: Tables<'runs'>, { starts }: Owner, row: number): number {
+  const state = runs.state.get(row);
+  if (runs.isLeased(row)) return starts.isWaiting(row) ? Stage.PREFETCHED : Stage.STARTED;
+  if (state !== RunState.READY) return Stage.EARLY;
+  if (runs.hasPlace(row, Place.TAKEN)) return Stage.TAKEN;
+  return runs.hasPlace(row, Place.AT_GATE) ? Stage.UNQUEUED : Stage.QUEUED;
+}
+
+/** What an unfinished run waits for. Undefined while its processor executes, and none of its steps is held. */
+export function waitReason(state: ShardState, owner: Owner, row: number): OwnReason | undefined {
+  const stage = stageOf(state, owner, row);
+  let next = 0;
+  const later = (): OwnReason | undefined => {
+    while (next < holds.length) {
+      const hold = holds[next++]!;
+      const reason = hold.stages & stage ? hold.reason(state, owner, row, later) : undefined;
+      if (reason !== undefined) return reason;
+    }
+    return undefined;
+  };
+  const first = later();
+  if (!state.runs.hasTrait(row, Trait.COMPENSATES) || state.runs.isCancelledByCaller(row)) return first;
+  return { code: 'compensation', first };
+}
+
+/** The first hold with a label that holds the run. */
+export function labelledHoldOf(state: ShardState, owner: Owner, row: number): Hold | undefined {
+  const stage = stageOf(state, owner, row);
+  return labelled.find((hold) => hold.stages & stage && hold.reason(state, owner, row, () => undefined));
+}
+
+/** Undefined, or no `runs`, if the run has ended or no run blocks it. */
+export function blockersOf(state: ShardState, owner: Owner, run: number, search: Search): Blockers | undefined {
+  const row = run < 0 ? 0 : state.runs.find(run);
+  if (row === 0 || !state.runs.isLive(row) || endsByItself(state, row)) return undefined;
+  for (const hold of holds) {
+    const blockers = hold.blockers?.(state, owner, row, search);
+    if (blockers !== undefined) return blockers;
+  }
+  return undefined;
+}
+
+/** Calls `Hold.eachDue` for one app, or for all. */
+export function eachDue(state: ShardState, owner: Owner, appId: number | undefined, visit: VisitDue): void {
+  const visitOwn: VisitDue = (row, count) => state.queues.of(row).app.id === appId && visit(row, count);
+  for (const hold of holds) hold.eachDue?.(state, owner, appId === undefined ? visit : visitOwn, appId);
+}

@@ -1,0 +1,49 @@
+/** The concurrency and the rate of keys and jobs. */
+
+import { Place } from '../runs/run-table.js';
+import type { TenantLine } from '../runs/tenant-lines.js';
+import type { Tables } from '../shard-state.js';
+import { addressesOf } from './blockers.js';
+import { type Hold, Stage } from './hold.js';
+
+/** The earlier runs of the same key and tenant, which have yielded their permits: see runs/tenant-lines.ts. */
+export const tenantHold: Hold = {
+  stages: Stage.UNQUEUED,
+  reason(state, owner, row) {
+    const [earlier] = blockedLine(state, row)?.yielded.keys() ?? [];
+    if (earlier === undefined) return undefined;
+    const run = state.runs.id.get(earlier);
+    return owner.budgetTurns.waitReason(row) ?? { code: 'tenantTurn', run, first: owner.waitReason(earlier)! };
+  },
+  blockers(state, _owner, row, { shard }) {
+    const line = blockedLine(state, row);
+    return line && { runs: addressesOf(state, shard, line.yielded.keys()), shared: line };
+  },
+};
+
+/** See runs/gates.ts and budgets/key-places.ts. */
+export const keyHold: Hold = {
+  label: 'key',
+  firstRuns: ({ gates }) => gates.firstRuns(),
+  stages: Stage.UNQUEUED | Stage.QUEUED,
+  beforeLeases: (_state, { keyPlaces }) => keyPlaces.endOldClaims(),
+  concerns: (_state, _owner, queue) => queue.hasPolicies,
+  check: (_state, { keyPlaces }, row) => (keyPlaces.mayLease(row) ? 'start' : 'moved'),
+  granted: (_state, { keyPlaces }, row) => keyPlaces.forget(row),
+  afterLeases: (_state, { keyPlaces }) => keyPlaces.yieldPermits(),
+  reason({ runs, gates }, { keyPlaces }, row) {
+    const waiting = runs.hasPlace(row, Place.AT_GATE) ? row : keyPlaces.claimant(row);
+    return waiting === undefined ? undefined : gates.waitReason(waiting);
+  },
+  blockers(state, _owner, row, { shard }) {
+    const holders = state.gates.blockingRows(row);
+    if (typeof holders === 'number') return { runs: addressesOf(state, shard, [holders]) };
+    return holders && { runs: addressesOf(state, shard, holders.values()), shared: holders };
+  },
+  giveBack: ({ keyPlaces }) => keyPlaces.giveBack(),
+};
+
+function blockedLine({ runs, gates: { tenants } }: Tables<'runs' | 'gates'>, row: number): TenantLine | undefined {
+  const line = runs.hasPlace(row, Place.AT_GATE) ? tenants.of(row) : undefined;
+  return line !== undefined && tenants.isBlocked(line) ? line : undefined;
+}

@@ -1,0 +1,130 @@
+/** The holds that keep a due run SCHEDULED until other runs have ended. Replay applies them in every process. */
+
+import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { PartGroup } from '../runs/part-group.js';
+import { Flag, Place, Trait } from '../runs/run-table.js';
+import type { Tables } from '../shard-state.js';
+import { type Blockers, noBlockers, type RunAddress } from './blockers.js';
+import { type Hold, Stage } from './hold.js';
+import { needsOf } from './worker-holds.js';
+
+const one = (shard: number, run: number): Blockers | undefined => (run < 0 ? undefined : { runs: [{ shard, run }] });
+
+/** The earlier runs of an ordered key, or those that `overlap` concerns: see runs/run-lines.ts. */
+export const orderHold: Hold = {
+  label: 'order',
+  firstRuns: ({ lines }) => lines.seconds(),
+  stages: Stage.EARLY,
+  keeps: ({ runs, lines }, row) =>
+    lines.predecessor(row) === 0 || runs.hasTrait(row, Trait.PARENT) ? undefined : 'held',
+  reason: ({ runs, lines }, _owner, row) => (runs.hasPlace(row, Place.HELD) ? lines.waitReason(row) : undefined),
+  blockers: ({ lines }, _owner, row, { shard }) => one(shard, lines.waitReason(row)?.run ?? -1),
+  eachDue: ({ lines }, _owner, visit) => lines.eachNext((row) => visit(row, 1)),
+};
+
+/** See runs/debounces.ts. */
+export const debounceHold: Hold = {
+  label: 'order',
+  firstRuns: ({ debounces }) => debounces.seconds(),
+  stages: Stage.EARLY,
+  keeps: ({ runs, debounces }, row) =>
+    debounces.predecessor(row) === 0 || runs.hasTrait(row, Trait.PARENT) ? undefined : 'set aside',
+  reason({ runs, debounces }, _owner, row) {
+    const key = debounces.keyOf(row);
+    if (key === undefined || runs.state.get(row) !== taskd.RunState.SCHEDULED || runs.hasPlace(row, Place.HELD))
+      return undefined;
+    const earlier = debounces.predecessor(row);
+    return earlier === 0 ? { code: 'debounceQuiet', key } : { code: 'debounceTurn', run: runs.id.get(earlier), key };
+  },
+  blockers({ runs, debounces }, _owner, row, { shard }) {
+    const earlier = debounces.predecessor(row);
+    return earlier === 0 ? undefined : one(shard, runs.id.get(earlier));
+  },
+};
+
+/** See jobs/job-turns.ts. */
+export const jobTurnHold: Hold = {
+  label: 'job',
+  *firstRuns({ jobs }) {
+    for (const job of jobs.all()) yield job.parked?.head ?? 0;
+  },
+  stages: Stage.EARLY,
+  keeps: ({ runs }, row) => (runs.hasFlag(row, Flag.PARKED) ? 'set aside' : undefined),
+  reason: ({ runs, jobs }, _owner, row) =>
+    runs.hasFlag(row, Flag.PARKED) ? { code: 'jobTurn', run: jobs.at(runs.job.get(row)).turn } : undefined,
+  blockers({ runs, jobs }, _owner, row, { shard }) {
+    if (runs.job.get(row) === 0 || runs.hasTrait(row, Trait.PART | Trait.CONCURRENT)) return undefined;
+    const { turn } = jobs.at(runs.job.get(row));
+    return turn === runs.id.get(row) ? undefined : one(shard, turn);
+  },
+};
+
+/** The cancelled descendants of the runs for which the three holds above wait: see steps/wind-downs.ts. */
+export const windDownHold: Hold = {
+  label: 'order',
+  firstRuns: ({ windDowns }) => windDowns.held.keys(),
+  stages: Stage.EARLY,
+  keeps({ runs, gates, windDowns }, row) {
+    if (!windDowns.hold(row)) return undefined;
+    // Its delay is over, so a new owner must set no timer for it.
+    runs.waitsSince.set(row, 0);
+    gates.release(row);
+    return 'held';
+  },
+  reason({ windDowns }, _owner, row) {
+    const windDown = windDowns.held.get(row);
+    if (windDown === undefined) return undefined;
+    const { shard, run } = windDowns.awaited(windDown);
+    if (run === null) return { code: 'descendantCancel', shard };
+    return { code: 'descendantEnd', run, ...(shard >= 0 && { shard }) };
+  },
+  blockers({ windDowns }, _owner, row, { shard }) {
+    const windDown = windDowns.byId.size === 0 ? undefined : windDowns.ahead(row).next().value;
+    const awaited = windDown && windDowns.awaited(windDown);
+    return awaited && { runs: [{ shard: awaited.shard < 0 ? shard : awaited.shard, run: awaited.run ?? -1 }] };
+  },
+  eachDue({ windDowns }, _owner, visit) {
+    for (const row of windDowns.held.keys()) visit(row, 1);
+  },
+};
+
+/** See runs/part-group.ts. */
+export const partsHold: Hold = {
+  stages: Stage.EARLY,
+  keeps({ runs, relations }, row) {
+    if (!runs.hasTrait(row, Trait.PARENT)) return undefined;
+    relations.undecided.add(row);
+    return 'held';
+  },
+  reason: (state, _owner, row) =>
+    state.runs.hasTrait(row, Trait.PARENT) && state.runs.hasPlace(row, Place.HELD)
+      ? partsReason(state, row)
+      : undefined,
+  blockers({ runs, relations }, _owner, row, { shard }) {
+    if (!runs.hasTrait(row, Trait.PARENT)) return undefined;
+    const group = relations.groups.get(row);
+    return group === undefined ? noBlockers : { runs: unfinishedParts(shard, group) };
+  },
+  /** A broadcast gets its parts only when a worker has connected. */
+  eachDue({ runs, relations }, _owner, visit) {
+    for (const row of relations.undecided)
+      if (runs.hasPlace(row, Place.HELD) && !relations.groups.has(row)) visit(row, 1);
+  },
+};
+
+function partsReason({ runs, queues, relations }: Tables<'runs' | 'queues' | 'relations'>, row: number): OwnReason {
+  const group = relations.groups.get(row);
+  if (group === undefined) {
+    const needs = needsOf(queues.of(row));
+    return runs.policyOf(row)!.broadcast ? { code: 'noBroadcastWorker', needs } : { code: 'partsCreated' };
+  }
+  const { total, created, succeeded, failed, isCancelled, missing } = group;
+  if (isCancelled) return { code: 'partsStop', count: created - succeeded - failed };
+  return { code: 'parts', total, succeeded, failed, missing: missing || undefined };
+}
+
+/** Begins with the last part, because the first ones end first. */
+function* unfinishedParts(shard: number, { parts }: PartGroup): Generator<RunAddress> {
+  for (let i = parts.length - 1; i >= 0; i--) if (parts[i]?.state === 0) yield { shard, run: parts[i]!.run };
+}

@@ -1,0 +1,45 @@
+import type { Holding } from './budgets/holding.js';
+import type { Control } from './dispatch/control.js';
+import type { Throttle } from './dispatch/throttle.js';
+import type { Job } from './jobs/job-table.js';
+import type { WaitTimes } from './steps/journal.js';
+import type { NamedTimers } from './timers/timer-sets.js';
+
+/**
+ * What replay tells the parts of an `Ownership`. No answer may change what a record means, because other processes
+ * replay the same records without an observer.
+ */
+export interface Observer {
+  readonly leases: {
+    /** The run's lease, whose token it still has, is about to end or be detached. Returns true if a session held it. */
+    released(row: number): boolean;
+    detached(row: number): void;
+    /** The run's attempt must be stopped. `isAgain`: it is being stopped already, and its cancel has become final. */
+    cancelling(row: number, how?: { isAgain: boolean }): void;
+    /** The run's LeaseBegun is on disk, so its worker may call the processor. */
+    begun(row: number): void;
+  };
+  readonly decisions: { isPending(row: number): boolean; evicted(row: number): void };
+  readonly dispatcher: { handedBack(row: number): void };
+  readonly recalls: { recall(control: Control): void; throttled(throttle: Throttle): void };
+  readonly grants: { has(run: number): boolean; leased(row: number, holding: Holding): void };
+  readonly jobs: { planned(job: Job): void };
+  readonly runTimers: { set(row: number): void; cancel(row: number): void };
+  readonly waitTimers: {
+    arm(row: number, wait: WaitTimes): void;
+    armAll(row: number): void;
+    disarm(row: number, wait: WaitTimes): void;
+  };
+  readonly throttleTimers: { prolonged(throttle: Throttle, lastsMs: number): void; ended(throttle: Throttle): void };
+  /** The names for `Gates.wake`. */
+  readonly gateTimers: NamedTimers<string, string>;
+  readonly lateStarts: { added(row: number): void; removed(row: number): void; leaseEnded(row: number): void };
+  readonly undoLimits: {
+    compensates(row: number): void;
+    windsDown(child: number, sinceMs: number): void;
+    woundDown(child: number): void;
+  };
+  ended(row: number): void;
+  /** The run's code has broken a rule, which its log should say. */
+  warned(row: number, text: string): void;
+}

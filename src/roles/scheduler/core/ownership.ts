@@ -1,0 +1,264 @@
+/**
+ * Everything that only the owner of a shard knows: timers, sessions, and decisions that aren't read back. It lasts for one
+ * epoch, and is then discarded whole. So no part needs a way to be reset.
+ *
+ * ```
+ * new ──its Acquire is read back: activate──▶ active ──end──▶ discarded
+ * ```
+ *
+ * A process that only follows the shard has a new one, in which queries find nothing.
+ */
+
+import type { OwnReason } from '../../../base/reason-sentences.js';
+import type { Sliced } from '../../../base/sliced.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { BatchClass } from '../../../storage/batch/header.js';
+import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
+import { timerStepsMax } from '../../../timer/timing-wheel.js';
+import { BudgetTurns } from './budgets/budget-turns.js';
+import { Grants } from './budgets/grants.js';
+import { KeyPlaces } from './budgets/key-places.js';
+import { type ForeignLeases, PaymentDesk } from './budgets/payment-desk.js';
+import { StartNotes } from './budgets/start-notes.js';
+import { Decisions } from './decisions.js';
+import { AppLimits } from './dispatch/app-limits.js';
+import { Avoidance } from './dispatch/avoidance.js';
+import type { Allowance } from './dispatch/control.js';
+import { Dispatcher } from './dispatch/dispatcher.js';
+import { LeaseEnds } from './dispatch/lease-ends.js';
+import { cutOffMs } from './dispatch/lease-times.js';
+import { Leases } from './dispatch/leases.js';
+import { LowMemory } from './dispatch/low-memory.js';
+import { PendingReports } from './dispatch/pending-reports.js';
+import type { ReadyQueue } from './dispatch/ready-queue.js';
+import { Recalls } from './dispatch/recalls.js';
+import { type PickerSource, Router } from './dispatch/router.js';
+import { SessionTable } from './dispatch/session-table.js';
+import { Starts } from './dispatch/starts.js';
+import { WorkerHeartbeats } from './dispatch/worker-heartbeats.js';
+import type { EffectQueue } from './effects.js';
+import { holds, isClosed, waitReason } from './holds/holds.js';
+import { JobDecider, type JobServices } from './jobs/job-decider.js';
+import { noteTrouble } from './notices.js';
+import type { Observer } from './observer.js';
+import type { Owner } from './owner.js';
+import type { Replayer } from './replayer.js';
+import { LateStarts } from './runs/late-starts.js';
+import { RunTimers } from './runs/run-timers.js';
+import type { RunWaiting } from './runs/run-waiting.js';
+import { Splitter } from './runs/splitter.js';
+import { ThrottleTimers } from './runs/throttle-timers.js';
+import type { ShardState } from './shard-state.js';
+import type { Shortage } from './shortage.js';
+import { UndoLimits } from './steps/undo-limits.js';
+import { WaitTimers } from './steps/wait-timers.js';
+import type { NamedTimers } from './timers/timer-sets.js';
+import { Timers } from './timers/timers.js';
+
+/** The time that workers need to reconnect after a takeover or an outage. */
+const reconnectMs = 3_000;
+
+/** What outlasts an ownership. */
+export interface OwnerServices extends JobServices {
+  readonly effects: EffectQueue;
+  readonly pickers: PickerSource;
+  readonly allowance: Allowance;
+  readonly foreignLeases: ForeignLeases;
+}
+
+export class Ownership implements Owner, Observer {
+  isActive = false;
+  monoMs: number;
+  activeSinceMs = 0;
+  readonly effects: EffectQueue;
+  readonly timers: Timers;
+  readonly decisions: Decisions;
+  readonly sessions: SessionTable;
+  readonly reports: PendingReports;
+  readonly heartbeats: WorkerHeartbeats;
+  readonly lateStarts: LateStarts;
+  readonly starts: Starts;
+  readonly recalls: Recalls;
+  readonly router: Router;
+  readonly avoidance: Avoidance;
+  readonly appLimits: AppLimits;
+  readonly lowMemory: LowMemory;
+  readonly grants: Grants;
+  readonly keyPlaces: KeyPlaces;
+  readonly budgetTurns: BudgetTurns;
+  readonly payments: PaymentDesk;
+  readonly startNotes: StartNotes;
+  readonly leaseEnds: LeaseEnds;
+  readonly leases: Leases;
+  readonly dispatcher: Dispatcher;
+  readonly jobs: JobDecider;
+  readonly runTimers: RunTimers;
+  readonly waitTimers: WaitTimers;
+  readonly gateTimers: NamedTimers<string, string>;
+  readonly throttleTimers: ThrottleTimers;
+  readonly undoLimits: UndoLimits;
+  readonly #splitter: Splitter;
+  readonly #state: ShardState;
+  readonly #waiting: RunWaiting;
+  #logReadMs: number;
+
+  /** Each part may use those above it in its constructor. */
+  constructor(state: ShardState, services: OwnerServices, monoMs: number) {
+    const effects = (this.effects = services.effects);
+    const timers = (this.timers = new Timers(state));
+    const decisions = (this.decisions = new Decisions(state));
+    const sessions = (this.sessions = new SessionTable(state, (session) => this.leaseEnds.forgetSession(session)));
+    this.#state = state;
+    this.#waiting = services.waiting;
+    this.monoMs = this.#logReadMs = monoMs;
+    this.reports = new PendingReports(state, sessions, effects);
+    this.heartbeats = new WorkerHeartbeats(state, sessions);
+    this.lateStarts = new LateStarts(state, timers, decisions, this.reports);
+    this.starts = new Starts(state, sessions, decisions, this.lateStarts, effects);
+    this.recalls = new Recalls(state, this, services.allowance);
+    this.router = new Router(state, sessions, services.pickers);
+    this.avoidance = new Avoidance(state, sessions, this.router, effects);
+    this.appLimits = new AppLimits(state.logClock, sessions, services.allowance);
+    this.lowMemory = new LowMemory(state, decisions);
+    this.grants = new Grants(state);
+    this.keyPlaces = new KeyPlaces(state, timers, decisions);
+    this.budgetTurns = new BudgetTurns(state, this);
+    this.payments = new PaymentDesk(state, this, effects, services.foreignLeases);
+    this.startNotes = new StartNotes(state, this);
+    this.leaseEnds = new LeaseEnds(state, this);
+    this.leases = new Leases(state, this, this.leaseEnds);
+    this.dispatcher = new Dispatcher(state, this);
+    this.jobs = new JobDecider(state, this, services);
+    this.#splitter = new Splitter(state, this);
+    this.runTimers = new RunTimers(state, timers);
+    this.waitTimers = new WaitTimers(state, timers, decisions);
+    this.gateTimers = timers.named();
+    this.throttleTimers = new ThrottleTimers(state, timers, decisions);
+    this.undoLimits = new UndoLimits(state, timers, decisions);
+  }
+
+  /** Sets the timers for what the log has begun. The shard must neither replay nor decide meanwhile. */
+  *activate(): Sliced {
+    const { leaseEnds, jobs, runTimers, undoLimits, lateStarts, throttleTimers, waitTimers } = this;
+    this.#state.observer = this;
+    this.#resume(this.monoMs);
+    yield* this.#state.gates.admitAll();
+    for (const part of [leaseEnds, jobs, runTimers, undoLimits, lateStarts, throttleTimers, waitTimers])
+      yield* part.activate();
+    this.isActive = true;
+  }
+
+  /** Ends all sessions, and gives back what was borrowed from the state: leases, queued runs, and shares of budgets. */
+  end(): void {
+    this.#state.observer = undefined;
+    for (const { info, isClosed } of this.sessions.all()) {
+      if (!isClosed) this.effects.add({ kind: 'notOwner', sessionId: info.sessionId });
+    }
+    this.sessions.giveBack();
+    this.decisions.each((run) => this.decisions.settled(run));
+    for (const hold of holds) hold.giveBack?.(this);
+  }
+
+  // Time.
+
+  get isCutOff(): boolean {
+    return this.monoMs - this.#logReadMs > cutOffMs;
+  }
+
+  /** Call this when records were read, or when the end of the log was checked. */
+  logRead(monoMs: number): void {
+    if (monoMs - this.#logReadMs > cutOffMs) this.#resume(monoMs);
+    this.#logReadMs = this.monoMs = monoMs;
+  }
+
+  #resume(monoMs: number): void {
+    this.activeSinceMs = monoMs;
+    this.router.settleAt(monoMs + reconnectMs);
+  }
+
+  /** A test server has skipped this much time. Neither the log nor a worker has been silent for it. */
+  skipped(ms: number): void {
+    this.#logReadMs += ms;
+    this.monoMs += ms;
+    for (const session of this.sessions.all()) {
+      session.lastPongMs += ms;
+      session.renewedMs += ms;
+    }
+  }
+
+  // Decisions.
+
+  /** One *round of decisions*. It handles a bounded number of timers and runs. If it leaves work, `nextWakeMs` is 0. */
+  decide(wallMs: number, monoMs: number, shortage: Shortage | undefined): NewRecord[] {
+    this.monoMs = monoMs;
+    if (!this.isActive) return [];
+    const records = this.decisions.begin();
+    this.timers.observe(wallMs, monoMs);
+    this.runTimers.fire((row) => this.#waiting.due(row));
+    this.#wakeGates();
+    this.lateStarts.decide();
+    this.leaseEnds.decide();
+    this.starts.decide();
+    this.#refuseInvalidRuns();
+    this.waitTimers.decide();
+    this.undoLimits.decide();
+    this.throttleTimers.decide();
+    this.jobs.decide(wallMs, monoMs, shortage);
+    this.#splitter.decide(monoMs, shortage);
+    this.dispatcher.decide(shortage);
+    return records;
+  }
+
+  nextWakeMs(wallMs: number, monoMs: number): number | undefined {
+    if (!this.isActive) return undefined;
+    return this.decisions.hasMore ? 0 : this.timers.nextWakeMs(wallMs, monoMs);
+  }
+
+  isClosed(queue: ReadyQueue): boolean {
+    return isClosed(this.#state, this, queue);
+  }
+
+  waitReason(row: number): OwnReason | undefined {
+    return waitReason(this.#state, this, row);
+  }
+
+  #wakeGates(): void {
+    for (let steps = 0, name: string | undefined; steps < timerStepsMax && (name = this.gateTimers.takeDue()); ) {
+      steps += 1 + this.#state.gates.wake(name);
+    }
+  }
+
+  #refuseInvalidRuns(): void {
+    const { runs, bad, ownership } = this.#state;
+    for (const [run, { code, message }] of bad) {
+      if (this.decisions.room === 0) return;
+      const row = runs.find(run);
+      if (this.decisions.isPending(row)) continue;
+      const refusal = { epoch: ownership.epoch, run, code, message };
+      this.decisions.addOnRun(row, taskd.RecordType.RUN_REFUSED, taskd.RunRefused.encode(refusal).finish());
+    }
+  }
+
+  // Replay.
+
+  /** Call this after `replayer` has applied a record. */
+  replayed(record: StoredRecord, writer: BatchClass, tookEffect: boolean, replayer: Replayer): void {
+    const { decidedJob, isPayment } = replayer.target;
+    if (isPayment) this.payments.settled(tookEffect);
+    if (decidedJob !== undefined) this.decisions.jobSettled(decidedJob);
+    this.leases.replayed(record, writer, tookEffect, replayer);
+    if (tookEffect) noteTrouble(record, this.#state, replayer, this.effects);
+  }
+
+  ended(row: number): void {
+    this.avoidance.ended(row);
+    this.keyPlaces.forget(row);
+    this.undoLimits.ended(row);
+  }
+
+  warned(row: number, text: string): void {
+    const { runs } = this.#state;
+    if (!runs.isErased(row))
+      this.effects.add({ kind: 'warning', run: runs.id.get(row), attempt: runs.attempts.get(row) + 1, text });
+  }
+}

@@ -1,0 +1,46 @@
+import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
+import { waitReason } from '../holds/holds.js';
+import { needsOf } from '../holds/worker-holds.js';
+import { isRevisable, revisedQueue } from '../jobs/job-changes.js';
+import type { Job } from '../jobs/job-table.js';
+import type { Owner } from '../owner.js';
+import { Trait } from '../runs/run-table.js';
+import type { ShardState } from '../shard-state.js';
+
+const { RunState } = taskd;
+
+/**
+ * Explains why a job makes no progress. Detects two causes: its schedule and calendars allow no fire, or one of its
+ * runs is stuck because it still has the job's former settings. Returns undefined if neither applies.
+ */
+export function jobProblem(state: ShardState, owner: Owner, job: Job): OwnReason | undefined {
+  const { runs, queues, relations } = state;
+  const { calendars, everyMs, endMs } = job.policy;
+  if ((everyMs > 0 || job.put!.cron !== '') && !job.paused && job.nextFireMs === undefined) {
+    if (endMs === 0 && calendars.length > 0) return { code: 'allExcluded' };
+    if (job.fires + job.skipped === 0) return { code: 'neverFires' };
+  }
+  // A run keeps its processor and choice of worker until a worker for the job's new ones appears (see stranded-runs.ts).
+  // So check whether the job's current run is stuck with other settings. Runs that may overlap take no turns.
+  const id = job.turn < 0 ? job.oldestLive : job.turn;
+  const current = id < 0 ? 0 : runs.find(id);
+  if (current === 0) return undefined;
+  const parts = runs.hasTrait(current, Trait.PARENT) ? relations.groups.get(current)?.parts : undefined;
+  const part = parts?.find((each) => each?.state === 0);
+  const row = part === undefined ? current : runs.find(part.run);
+  if (row === 0 || !runs.isWaiting(row)) return undefined;
+  if (job.turn < 0 && runs.state.get(row) !== RunState.READY) return undefined;
+  const queue = queues.of(row);
+  const isUnserved = !owner.router.isServed(queue) || owner.router.problem(queue) !== '';
+  if (!isUnserved || !isRevisable(state, row)) return undefined;
+  const revised = revisedQueue(state, row, job);
+  const needs = needsOf(queues.at(revised));
+  queues.release(revised);
+  if (revised === queue.index) return undefined;
+  const wait = waitReason(state, owner, row)!;
+  return state.rules >= replayRulesJobChanges
+    ? { code: 'formerSettings', wait, needs }
+    : { code: 'formerSettingsKept', wait };
+}

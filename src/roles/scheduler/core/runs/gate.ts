@@ -1,0 +1,94 @@
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { SmallMap } from '../steps/small-map.js';
+import type { LogClock } from '../timers/log-clock.js';
+import { RateWindow } from './rate-window.js';
+import { RunList } from './run-list.js';
+
+const none: readonly never[] = [];
+
+const haveSameLimits = (a: taskd.RunPolicy, b: taskd.RunPolicy): boolean =>
+  a.concurrency === b.concurrency && a.rate?.count === b.rate?.count && a.rate?.perMs === b.rate?.perMs;
+
+/** The permits, the recent starts and the waiting runs of one key or job. See gates.ts. */
+export class Gate {
+  name: string;
+  /** The app and key for which `Gates.#recent` may return this gate. `appId` is -1 if it must not. */
+  appId = -1;
+  key = '';
+  readonly waiting: RunList = new RunList();
+  /** The recent starts, in one window for each period. */
+  windows: readonly RateWindow[] = none;
+  /** The runs that got a permit and still wait for their lease, grouped by their limits. */
+  admitted: readonly { readonly limits: taskd.RunPolicy; readonly rows: SmallMap<number> }[] = none;
+  /** Number of runs that hold a permit. */
+  permits = 0;
+  /** Number of permit holders that are leased. */
+  leased = 0;
+  /** Number of permit holders that rest. */
+  resting = 0;
+  /** The rows of the permit holders that are leased, each by itself. */
+  leasedRows: SmallMap<number> | undefined;
+  /** These two are the answers of `Gates.blockingRows`. */
+  underway: Pick<SmallMap<number>, 'values'> | undefined;
+  holders: Pick<SmallMap<number>, 'values'> | undefined;
+  /** True if the first waiting run waits only because of `admitsMax`. */
+  isBehind = false;
+  /** The run that got a permit last, or 0 if that run is leased or has lost its permit. */
+  newest = 0;
+  /** The runs that have kept their permits while they waited for their tenants' budgets, because no other run wanted one. */
+  spare: SmallMap<number> | undefined;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  addAdmitted(row: number, limits: taskd.RunPolicy): void {
+    let group = this.admitted.find((each) => haveSameLimits(each.limits, limits));
+    if (group === undefined) {
+      group = { limits, rows: new SmallMap<number>() };
+      this.admitted = this.admitted.concat(group);
+    }
+    group.rows.set(row, row);
+    this.newest = row;
+  }
+
+  removeAdmitted(row: number): void {
+    if (this.newest === row) this.newest = 0;
+    this.spare?.delete(row);
+    for (const { rows } of this.admitted) {
+      if (rows.delete(row) && rows.size === 0) this.admitted = this.admitted.filter((each) => each.rows !== rows);
+    }
+  }
+
+  admittedRows(): number[] {
+    return this.admitted.flatMap(({ rows }) => [...rows.values()]);
+  }
+
+  windowOf({ perMs }: taskd.Rate): RateWindow | undefined {
+    return this.windows.find((each) => each.perMs === perMs);
+  }
+
+  countStart(rate: taskd.Rate, atMs: number): void {
+    const window = this.windowOf(rate) ?? new RateWindow();
+    if (window.perMs === 0)
+      this.windows = this.windows.filter((each) => each.waitMs(atMs) !== undefined).concat(window);
+    window.add(rate, atMs);
+  }
+
+  /**
+   * True if these limits allow a run while `permits` other runs hold a permit. A run that holds a permit but has no
+   * lease yet already counts against the rate, because it is about to be leased.
+   */
+  allows({ concurrency, rate }: taskd.RunPolicy, permits: number, clock: LogClock): boolean {
+    if (concurrency > 0 && permits >= concurrency) return false;
+    if (rate == null) return true;
+    let room = rate.count!;
+    for (const window of this.windows) room -= window.countWithin(rate.perMs!, clock.nowMs);
+    return room > permits - this.leased - this.resting;
+  }
+
+  /** Time until fewer starts count for this period. Infinite if none does. */
+  waitMs(nowMs: number, perMs: number = Number.POSITIVE_INFINITY): number {
+    return this.windows.reduce((ms, each) => Math.min(ms, each.waitMs(nowMs, perMs) ?? ms), Number.POSITIVE_INFINITY);
+  }
+}

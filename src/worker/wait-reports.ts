@@ -1,0 +1,63 @@
+/** Tells the schedulers which runs the worker's processors await: see model/endless-waits.ts. */
+import { type EndlessWait, endlessWaitsOf } from '../model/endless-waits.js';
+import type { taskd } from '../net/wire/generated/messages.js';
+import { reportWaits } from '../net/wire/methods.js';
+import type { Attempt } from './attempts/attempt.js';
+import type { OwnerSession } from './owner-session.js';
+
+const reportMs = 1_000;
+/** Limits the size of a report. A call that is left out counts as working. */
+const waitsMax = 20_000;
+
+export class WaitReports {
+  readonly #running: () => Attempt[];
+  readonly #sessions: () => OwnerSession[];
+  #nextMs = 0;
+  #wasEmpty = true;
+
+  constructor(running: () => Attempt[], sessions: () => OwnerSession[]) {
+    this.#running = running;
+    this.#sessions = sessions;
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + reportMs;
+    const waiting = this.#waiting();
+    if (waiting.size === 0 && this.#wasEmpty) return;
+    this.#wasEmpty = waiting.size === 0;
+    for (const { connection, location } of this.#sessions()) {
+      if (connection === undefined || location === undefined) continue;
+      const calls = [...waiting].flatMap(([waits, leases]) => callOf([...waits], leases, location.jobsTopicId) ?? []);
+      // An older scheduler doesn't know the method. After other errors, the next report has the same calls.
+      connection.call(reportWaits, { shard: location.shard, calls }).catch(() => {});
+    }
+  }
+
+  /** The attempts of each call that waits. */
+  #waiting(): Map<ReadonlySet<EndlessWait>, Attempt[]> {
+    const waiting = new Map<ReadonlySet<EndlessWait>, Attempt[]>();
+    let room = waitsMax;
+    for (const attempt of this.#running()) {
+      const waits = endlessWaitsOf(attempt);
+      if (!waits?.size) continue;
+      if (waiting.has(waits)) waiting.get(waits)!.push(attempt);
+      else if (waits.size <= room) {
+        room -= waits.size;
+        waiting.set(waits, [attempt]);
+      }
+    }
+    return waiting;
+  }
+}
+
+/** Undefined if the call awaits a run of another cluster. */
+function callOf(waits: EndlessWait[], attempts: Attempt[], topicId: number): taskd.IAwaitingCall | undefined {
+  if (waits.some(({ jobsTopicId }) => jobsTopicId !== 0 && jobsTopicId !== topicId)) return undefined;
+  const { batch, processorName } = attempts[0]!;
+  return {
+    leases: attempts.map(({ shard, run, token }) => ({ shard, run, token })),
+    runs: waits.map(({ run }) => run),
+    payments: batch ? [processorName] : [...new Set(waits.flatMap(({ steps }) => steps))],
+  };
+}
