@@ -8,7 +8,7 @@ function started(): { apps: AppDirectory; reader: LogReader } {
   let reader!: LogReader;
   const read: TaskLog['read'] = (_offset, given) => {
     reader = given;
-    return { hold() {}, poke() {}, close() {} };
+    return { hold() {}, poke() {}, close() {}, isAtEnd: () => true };
   };
   const apps = new AppDirectory(new ManualClock(), { read } as TaskLog, 2);
   apps.start();

@@ -1,7 +1,7 @@
+import { SetMap } from '../../../../base/set-map.js';
 import type { Tables } from '../shard-state.js';
 import type { ReadyQueue } from './ready-queue.js';
 import type { Session } from './session.js';
-import { SetMap } from './set-map.js';
 import { type Availability, Tier } from './tier.js';
 
 /** There is a sweep this often, and after `newPoolsMax` new pools, or as many as have a queue if that is more. */
@@ -35,8 +35,8 @@ export class Pools {
   readonly #availability: Availability;
   readonly #byKey = new Map<string, Pool>();
   readonly #byQueue = new WeakMap<ReadyQueue, Pool>();
-  readonly #byTrait = new SetMap<Pool>();
-  readonly #sessionsByTrait = new SetMap<Session>();
+  readonly #byTrait = new SetMap<string, Pool>();
+  readonly #sessionsByTrait = new SetMap<string, Session>();
   #sweptMs = 0;
   #sweepSize = newPoolsMax;
 

@@ -1,4 +1,5 @@
 import { Heap } from '../../../../base/heap.js';
+import { SetMap } from '../../../../base/set-map.js';
 import { chunkRows, WordColumn } from '../runs/columns.js';
 import type { Tables } from '../shard-state.js';
 import { BlockedWorkers } from './blocked-workers.js';
@@ -6,7 +7,6 @@ import { leaseMs } from './lease-times.js';
 import { Pools } from './pools.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 import { Fleet, type Offer, reservationMsMin, Session, type SessionFilter, type SessionInfo } from './session.js';
-import { SetMap } from './set-map.js';
 
 /**
  * A session gets new leases only if the owner has answered one of its pings within this time. Without a recent answer,
@@ -43,7 +43,7 @@ export class SessionTable {
   readonly #anyByApp: Map<number, number> = new Map<number, number>();
   readonly #free: number[] = [];
   readonly #current: Map<string, Session> = new Map<string, Session>();
-  readonly #byWorker = new SetMap<Session>();
+  readonly #byWorker = new SetMap<string, Session>();
   readonly #heaps = new WeakMap<ReadyQueue, Offers>();
   readonly #fleets = new Map<number, Fleet>();
   /** The index of the session that holds each lease, by row. */

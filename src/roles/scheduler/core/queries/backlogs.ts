@@ -33,7 +33,7 @@ export interface Backlog {
 }
 
 /** A backlog hasn't moved since `sinceMs`. Of the runs in its way, `run` has started first. */
-export interface Standstill {
+export interface Blockage {
   readonly run: number;
   readonly sinceMs: number;
 }
@@ -82,9 +82,9 @@ export class Backlogs {
   }
 
   /** Undefined if the backlog waits for a time, or for a run that is about to start. */
-  standstill(owner: Owner, { hold, row, sinceMs }: Omit<Backlog, 'queue'>, search: Search): Standstill | undefined {
+  blockage(owner: Owner, { hold, row, sinceMs }: Omit<Backlog, 'queue'>, search: Search): Blockage | undefined {
     const { runs, journals } = this.#state;
-    let first: Standstill | undefined;
+    let first: Blockage | undefined;
     let [movedMs, count] = [sinceMs, 0];
     for (const { shard, run } of hold.blockers?.(this.#state, owner, row, search)?.runs ?? []) {
       const other = shard === here && run >= 0 ? runs.find(run) : 0;
@@ -130,7 +130,7 @@ export class Backlogs {
       if (hold === undefined) return;
       byQueue.set(runs.queue.get(row), best);
       if (sinceMs < runs.due.get(best.oldest)) best.oldest = row;
-      const movedMs = this.standstill(owner, { hold, row, sinceMs }, search)?.sinceMs ?? best.movedMs;
+      const movedMs = this.blockage(owner, { hold, row, sinceMs }, search)?.sinceMs ?? best.movedMs;
       if (movedMs < best.movedMs) Object.assign(best, { stillest: row, movedMs });
     };
     const isWhole = source.cursor === undefined;

@@ -6,7 +6,7 @@ import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import type { Tally } from '../runs/processor-tallies.js';
 import type { Tables } from '../shard-state.js';
-import type { Backlogs, Standstill } from './backlogs.js';
+import type { Backlogs, Blockage } from './backlogs.js';
 import { processorDemand, unsplitRuns } from './demand.js';
 import { errorOffsetOf } from './failure-groups.js';
 
@@ -55,7 +55,7 @@ interface Found {
   prefetched: number;
   waitingSinceMs: number;
   heldSinceMs?: number;
-  standstill?: Standstill;
+  blockage?: Blockage;
   workers: number;
 }
 
@@ -89,14 +89,14 @@ export function processorPage(
     if (backlog.sinceMs > nowMs) continue;
     const own = found.get(backlog.queue.tally)!;
     own.heldSinceMs = Math.min(own.heldSinceMs ?? nowMs, backlog.sinceMs);
-    const standstill = backlogs.standstill(owner, backlog, search);
-    if (standstill && standstill.sinceMs <= (own.standstill?.sinceMs ?? nowMs)) own.standstill = standstill;
+    const blockage = backlogs.blockage(owner, backlog, search);
+    if (blockage && blockage.sinceMs <= (own.blockage?.sinceMs ?? nowMs)) own.blockage = blockage;
   }
   const ageOf = (sinceMs: number): number => Math.max(0, Math.round(nowMs - sinceMs));
   const unsplit = unsplitRuns(state, (queue) => queue.tally);
   const processors = chosen.map((tally): ProcessorSnapshot => {
     const { appId, name, counts, activity } = tally;
-    const { queues: own, prefetched, waitingSinceMs, heldSinceMs, standstill, workers: naming } = found.get(tally)!;
+    const { queues: own, prefetched, waitingSinceMs, heldSinceMs, blockage, workers: naming } = found.get(tally)!;
     const app = queues.apps.get(appId)!;
     const mayHave = ({ lacks }: Session): boolean => !lacks?.names(owner.monoMs).includes(name);
     const workers = naming || (standIns.get(appId)?.filter(mayHave).length ?? 0);
@@ -112,7 +112,7 @@ export function processorPage(
       dead: counts[RunState.DEAD]! + counts[RunState.TIMED_OUT]!,
       oldestReadyMs: Number.isFinite(waitingSinceMs) ? ageOf(waitingSinceMs) : null,
       oldestHeldMs: heldSinceMs === undefined ? null : ageOf(heldSinceMs),
-      blocker: standstill ? { run: standstill.run, forMs: ageOf(standstill.sinceMs) } : null,
+      blocker: blockage ? { run: blockage.run, forMs: ageOf(blockage.sinceMs) } : null,
       demand: processorDemand(state, app, tally, own, broadcasts),
       workers,
       isPaused: app.pauses?.covers(name) === true,

@@ -124,12 +124,12 @@ export class Debounces {
     return at === 0 && line.length > 0 && this.isOpen(line[0]!) ? line[0]! : 0;
   }
 
-  /** Call this when a run stops being a dead letter. */
   /** Yields the second run of each line, or 0. */
   *seconds(): Generator<number> {
     for (const line of this.#lines.values()) yield line[1] ?? 0;
   }
 
+  /** Call this when a run stops being a dead letter. */
   forget(row: number): void {
     this.#byRow.delete(row);
   }

@@ -19,13 +19,13 @@
  */
 
 import { flatText } from '../../../../base/flat-text.js';
+import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { Journals } from '../steps/journals.js';
-import { SetMap } from '../steps/set-map.js';
 import type { Debounces } from './debounces.js';
 import type { RunRelations } from './part-group.js';
 import type { RunLines } from './run-lines.js';

@@ -6,6 +6,7 @@
 
 import { digestOf } from '../../../../base/digest.js';
 import { NumberList } from '../../../../base/number-list.js';
+import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesBudgets, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -19,7 +20,6 @@ import type { RunLines } from '../runs/run-lines.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import type { Journals, Loan } from './journals.js';
 import { OffsetMap } from './offset-map.js';
-import { SetMap } from './set-map.js';
 import type { WindDown, WindDowns } from './wind-downs.js';
 
 /** A call whose child's end will close it. */

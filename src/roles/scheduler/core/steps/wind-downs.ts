@@ -11,6 +11,8 @@
  * A remote call has a wind-down in each shard. That of the guest has the time limit, and shard/call-relay.ts makes that
  * of the caller follow it. `WindDownMachine` applies the changes.
  */
+
+import { SetMap } from '../../../../base/set-map.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
@@ -21,7 +23,6 @@ import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from './journals.js';
-import { SetMap } from './set-map.js';
 
 /** An unfinished descendant. `shard` is -1 for this shard, and `run` is null until the other shard has answered. */
 export interface Descendant {

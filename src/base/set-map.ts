@@ -1,3 +1,5 @@
+const none: ReadonlySet<never> = new Set();
+
 /** A map with several values for each key, in the order in which they were added. */
 export class SetMap<K, V> {
   readonly #sets = new Map<K, Set<V>>();
@@ -11,8 +13,8 @@ export class SetMap<K, V> {
     return this.#sets.has(key);
   }
 
-  get(key: K): Iterable<V> {
-    return this.#sets.get(key) ?? [];
+  get(key: K): ReadonlySet<V> {
+    return this.#sets.get(key) ?? none;
   }
 
   add(key: K, value: V): void {
