@@ -212,6 +212,14 @@ export class OutputLedger {
     this.#resting = undefined;
   }
 
+  /** The run's code begins again with other arguments, so it repeats none of its values. They stay. */
+  restarted(): void {
+    this.#discardSteps();
+    this.#takeOutside();
+    this.#resting = undefined;
+    this.#outside = this.#digest = this.#outsideAtSuspension = this.#digestAtSuspension = 0;
+  }
+
   /** Call this before the run ends, with the token of its last lease. */
   succeeded(token: number): void {
     this.#discardSteps();

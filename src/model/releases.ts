@@ -5,7 +5,7 @@
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { settingName } from '../base/setting-names.js';
-import { replayRulesBudgets, replayRulesNewest } from './replay-rules.js';
+import { replayRulesBudgets, replayRulesNewest, replayRulesTasks } from './replay-rules.js';
 
 export interface Release {
   /** Such as `0.3.0`. Empty if the data doesn't name its release. */
@@ -17,15 +17,18 @@ export interface Release {
 /** The last release that doesn't check the rules of its data. Data and servers that name no rules count as this one. */
 export const uncheckedRelease: Release = { name: '0.3.0', rules: replayRulesBudgets };
 /** The release that this code is, or will become. */
-export const ownRelease: Release = { name: '0.4.0', rules: replayRulesNewest };
+export const ownRelease: Release = { name: '0.5.0', rules: replayRulesNewest };
 /** The releases with which a server can stay compatible, oldest first. */
-const releases: readonly Release[] = [uncheckedRelease, ownRelease];
+const releases: readonly Release[] = [uncheckedRelease, { name: '0.4.0', rules: replayRulesTasks }, ownRelease];
 
 /** Reads the value of `--compatible-with`. Returns what is wrong with it if it names no such release. */
 export function parseRelease(text: string): Release | string {
   const wanted = text.trim().replace(/^v/i, '');
   const found = releases.find(({ name }) => name === wanted || name === `${wanted}.0`);
-  const names = releases.map(({ name }) => name).join(' or ');
+  const names = `${releases
+    .slice(0, -1)
+    .map(({ name }) => name)
+    .join(', ')} or ${ownRelease.name}`;
   return found ?? `must be ${names}; the only way back to an older release is a backup from before the upgrade`;
 }
 

@@ -66,6 +66,8 @@ export const replayRulesTogether = 23;
 export const replayRulesPayments = 24;
 /** A lease may give its run the retry and timeout of the worker's task. A job may belong to a set. */
 export const replayRulesTasks = 25;
+/** Orders a run's signals and timers, and passes unread signals on. Adds restarts, statuses and replies. */
+export const replayRulesMailbox = 26;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesTasks;
+export const replayRulesNewest: number = replayRulesMailbox;

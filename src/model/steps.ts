@@ -10,6 +10,14 @@ export const openWaitsMax = 10_000;
 export const callDepthMax = 100;
 /** Maximum number of signals in a run's inbox. */
 export const inboxSignalsMax = 10_000;
+/** Maximum number of names in one wait for signals. */
+export const waitNamesMax = 100;
+/** See `RunReport.left_artifacts`. */
+export const leftArtifactsMax = 1_000;
+/** Maximum size of a run's status. */
+export const statusBytesMax: number = 64 * 1024;
+/** How long a signal's idempotency key, and its reply, hold across restarts and next runs. */
+export const signalKeyMs = 86_400_000;
 /** How long a cancelled run may compensate, counted from when a worker first gets it for that. */
 export const compensationMsMax = 3_600_000;
 /** Signals reach a replay by this many earlier ids: that of the first run, and those of the latest replays. */

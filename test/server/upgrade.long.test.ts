@@ -104,7 +104,7 @@ await t.test('a server keeps the way back until it starts without --compatible-w
   await cluster.start(0, newest).pass();
   t.same([cluster.shardRules(0), await cluster.needs(0)], [newest.rules, [newest]]);
   await cluster.start(0, older).pass();
-  t.match(cluster.refusals[0], /\/data needs taskd 0.4.0 or later .*remove --compatible-with/);
+  t.match(cluster.refusals[0], /\/data needs taskd 0.5.0 or later .*remove --compatible-with/);
 });
 
 await t.test('a server and a repair refuse the folder of a later release, and name that release', async (t) => {
@@ -138,13 +138,13 @@ await t.test('one broker of three holds the upgrade back, also while it is down'
   cluster.stop(2);
   await cluster.pass(5 * upgradeMs);
   t.same([cluster.shardRules(0), await cluster.needs(0, 1, 2)], [older.rules, [older, older, older]]);
-  t.match(cluster.lines.join('\n'), /upgrade to 0.4.0 is not complete.*broker 3 is down/);
+  t.match(cluster.lines.join('\n'), /upgrade to 0.5.0 is not complete.*broker 3 is down/);
   await cluster.start(2, newest, replicated).pass(upgradeMs);
   t.same([cluster.shardRules(0), await cluster.needs(0, 1, 2)], [newest.rules, [newest, newest, newest]]);
 
   const emptied = { ...replicated, dataFolder: '/empty' };
   await cluster.start(2, older, emptied).pass();
-  t.match(cluster.refusals[2], /needs taskd 0.4.0 or later .*start broker 3 with that release/, 'no way around');
+  t.match(cluster.refusals[2], /needs taskd 0.5.0 or later .*start broker 3 with that release/, 'no way around');
   await cluster.start(2, newest, emptied).pass();
   t.same((await cluster.meta(2, '/empty')).needs, newest, 'a folder that joins gets the mark');
 });
@@ -165,7 +165,7 @@ for (const [last, role] of roleNames.entries()) {
     await cluster.start(last, newest, { roles: [role] }).pass(upgradeMs);
     t.same([cluster.shardRules(2), await cluster.needs(1)], [newest.rules, [newest]]);
     await cluster.start(2, older, { roles: ['scheduler'] }).pass();
-    t.match(cluster.refusals[2], /needs taskd 0.4.0 or later .*start the scheduler server2 with that release/);
+    t.match(cluster.refusals[2], /needs taskd 0.5.0 or later .*start the scheduler server2 with that release/);
   });
 }
 
@@ -205,7 +205,7 @@ const acquire = (release: string): NewRecord => ({
 const unknown = { type: 125, value: Uint8Array.of(8, 1) };
 for (const [what, topic, record, reason] of [
   ['newer rules', 'taskd.jobs', acquire('7.1.0'), /shard 0 needs taskd 7.1.0 or later/],
-  ['newer rules without a release', 'taskd.jobs', acquire(''), /shard 0 needs a newer release than 0.4.0/],
+  ['newer rules without a release', 'taskd.jobs', acquire(''), /shard 0 needs a newer release than 0.5.0/],
   ['an unknown record of a shard', 'taskd.jobs', unknown, /shard 0 has a record of the unknown type 125/],
   ['an unknown record about apps', 'taskd.apps', unknown, /list of apps has a record of the unknown type 125/],
 ] as const) {
@@ -228,6 +228,7 @@ await t.test('no record of a client stops a server', async (t) => {
 });
 
 await t.test('a release is read as people type it', async (t) => {
-  t.same(['0.3.0', 'v0.3.0', '0.3', ' 0.3.0 ', '0.4.0'].map(parseRelease), [older, older, older, older, newest]);
-  for (const text of ['0.2.0', '9.0.0', '21', '']) t.match(parseRelease(text), /must be 0.3.0 or 0.4.0/);
+  t.same(['0.3.0', 'v0.3.0', '0.3', ' 0.3.0 ', '0.5.0'].map(parseRelease), [older, older, older, older, newest]);
+  t.same(parseRelease('0.4'), { name: '0.4.0', rules: 25 });
+  for (const text of ['0.2.0', '9.0.0', '21', '']) t.match(parseRelease(text), /must be 0.3.0, 0.4.0 or 0.5.0/);
 });

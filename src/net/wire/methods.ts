@@ -614,6 +614,13 @@ export const awaitErasure: MethodOf<typeof taskd.AwaitErasureRequest, typeof tas
   taskd.Empty,
   { role: 'observer', idempotent: true, deadlineMs: 60_000 },
 );
+export const awaitSignal: MethodOf<typeof taskd.AwaitSignalRequest, typeof taskd.AwaitSignalResponse> = method(
+  0x0485,
+  'scheduler.awaitSignal',
+  taskd.AwaitSignalRequest,
+  taskd.AwaitSignalResponse,
+  { role: 'observer', idempotent: true },
+);
 export const wipeShard: MethodOf<typeof taskd.WipeShardRequest, typeof taskd.Empty> = method(
   0x0482,
   'scheduler.wipeShard',

@@ -4,6 +4,8 @@
  */
 
 import { ErrorCode, notReady, TaskdError } from '../../base/errors.js';
+import { completeUpgrade } from '../../model/releases.js';
+import { replayRulesMailbox } from '../../model/replay-rules.js';
 import type { Principal, Verb } from '../../net/rpc/access.js';
 import type { Peer } from '../../net/rpc/service.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -131,6 +133,9 @@ export class CommandCheck {
     }
     const about = tryDecode(rule.codec, value);
     if (about === undefined) throw malformed(`a record of type ${type} can't be decoded`);
+    // Older rules would ignore the app, and give the signal to `run`.
+    if (type === RecordType.RUN_SIGNAL && about.appId != null && this.#core.rules < replayRulesMailbox)
+      throw notReady(`signals by key need a newer release on every server: ${completeUpgrade}`, 1_000);
     const appId = about.appId ?? this.#appOf(about.run ?? 0);
     if (appId === undefined) this.#demandAnyApp(rule.verb);
     else this.#demand(rule.verb, appId);

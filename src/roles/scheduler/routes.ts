@@ -1,4 +1,5 @@
 /** Routes each method of the scheduler to the shard and the service that answer it. */
+
 import { ErrorCode, notReady, Retry, TaskdError } from '../../base/errors.js';
 import { settingName } from '../../base/setting-names.js';
 import { dataReplaced } from '../../link/log-mark.js';
@@ -17,6 +18,7 @@ import { checkMayResolve, checkMayWork, mayCreateApp, mayViewApp } from './right
 import type { ProduceCall, SchedulerDeps } from './scheduler-deps.js';
 import type { ShardDriver } from './shard/shard-driver.js';
 import type { ShardSet } from './shard-set.js';
+import { answerAwaitSignal } from './steps/await-signal.js';
 import { childShard } from './steps/child-shards.js';
 
 const noAlarms = `this scheduler has no alarm receivers: start it with ${settingName('--alarms')} FILE`;
@@ -163,6 +165,7 @@ function addShardRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler: 
   on(methods.jobFires, ({ queries }, driver, request, call) => queries.jobFires(driver, request, call));
   on(methods.getRun, ({ queries }, driver, request, call) => queries.getRun(driver, request, call));
   on(methods.awaitRuns, answerAwaitRuns);
+  on(methods.awaitSignal, answerAwaitSignal);
   on(methods.findRun, ({ queries }, driver, request, call) => queries.findRun(driver, request, call));
   on(methods.outboxRows, ({ queries }, driver, request, call) => queries.outboxRows(driver, request, call));
   on(methods.listRuns, ({ queries }, driver, request, call) => queries.listRuns(driver, request, call));

@@ -102,10 +102,13 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   t.strictSame(notRead('RunLeased', read('RunLeased', readLeased, leased), leased), []);
   t.strictSame(
     notRead('RunReport', read('RunReport', readReport, report), { ...report, resultArtifact: report.artifact }),
-    ['unfit', 'delayByRule', 'errorCopy', 'awaitedStep', 'progress'],
-    'replay ignores these, but for the last two, which it decodes',
+    ['unfit', 'delayByRule', 'errorCopy', 'awaitedStep', 'progress', 'signalsRead', 'leftArtifacts'],
+    'replay decodes the three messages, and ignores the others',
   );
-  t.match([report.awaitedStep, report.progress], [sample('AwaitedStep'), sample('RunProgress')]);
+  t.match(
+    [report.awaitedStep, report.progress, report.signalsRead],
+    [sample('AwaitedStep'), sample('RunProgress'), sample('SignalsRead')],
+  );
 });
 
 t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {
@@ -167,8 +170,13 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
 
   const digests = `sha256:${'a'.repeat(64)}`;
   const long = Buffer.from(`"${digests}"`.padEnd(historyPayloadBytesMax + 1));
-  const cut = { argumentsBytes: long.length, resultBytes: long.length, digests: digests + digests };
-  const entry = entryOf({ ...view, arguments: long, result: long });
+  const cut = {
+    argumentsBytes: long.length,
+    resultBytes: long.length,
+    digests: digests + digests,
+    statusBytes: long.length,
+  };
+  const entry = entryOf({ ...view, arguments: long, result: long, status: long });
   t.strictSame(notWritten('EndedRun', entry, { ...ended, ...cut }), ['run'], 'its payloads are cut');
 });
 
@@ -181,12 +189,14 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'argumentsBytes',
     'resultBytes',
     'digests',
+    'statusBytes',
   ]);
   // biome-ignore format: one line for each field would hide the test
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey', 'idempotencyMs', 'progress',
+    'status', 'unreadSignals', 'restarts',
   ]);
 });
 

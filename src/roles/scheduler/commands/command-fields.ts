@@ -14,7 +14,7 @@ import { newSubmitFields, noBytes, readSubmit } from '../core/hot-records.js';
 import type { JobSnapshot } from '../core/queries/snapshots.js';
 import { runSpec } from '../core/runs/retry-policy.js';
 import { keysProblem, submitProblem } from '../core/runs/submit-rules.js';
-import { signalRefusal } from '../core/steps/signals.js';
+import { keyRefusal, signalRefusal } from '../core/steps/signals.js';
 
 const { CronDialect } = taskd;
 const idempotencyMsDefault = 86_400_000;
@@ -88,10 +88,12 @@ export function checkedStart<T extends taskd.JobRun.$Properties | taskd.RunRepla
 /** Throws INVALID or TOO_LARGE. */
 export function checkedSignal(given: taskd.RunSignal.$Properties): taskd.RunSignal.$Properties {
   checkedTraceparent(given.traceparent ?? '');
-  const refusal = signalRefusal(given as taskd.RunSignal);
+  const signal = given as taskd.RunSignal;
+  const refusal = signalRefusal(signal) ?? (signal.runKey || signal.start ? keyRefusal(signal) : undefined);
   if (refusal !== undefined) throw new TaskdError(refusal.code, refusal.message);
-  if (!given.valueArtifact) return given;
-  return { ...given, valueArtifact: formatDigest(parseDigest(given.valueArtifact, 'value_artifact')) };
+  const start = signal.start && checkedSubmit(new taskd.RunSubmit({ ...signal.start, idempotencyKey: signal.runKey }));
+  const valueArtifact = signal.valueArtifact && formatDigest(parseDigest(signal.valueArtifact, 'value_artifact'));
+  return { ...given, valueArtifact, start: start ?? null };
 }
 
 /** Checks both forms of the arguments. Returns the artifact's digest, or ''. */

@@ -12,6 +12,7 @@ import { completeUpgrade } from '../../../model/releases.js';
 import {
   replayRulesArtifacts,
   replayRulesBackfills,
+  replayRulesMailbox,
   replayRulesPolicies,
   replayRulesRequests,
   replayRulesSteps,
@@ -116,6 +117,8 @@ export class CommandService {
     if (request.runJob?.labels?.length) checkRules(driver, replayRulesTasks, "labels for one of a job's runs");
     if (request.replay != null) checkRules(driver, replayRulesTasks, 'replays with options');
     if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
+    if (request.signal?.runKey || request.signal?.wantsReply)
+      checkRules(driver, replayRulesMailbox, 'signals by key, and replies');
     // This append may pass no broker's admission.
     this.checkRoom(driver, [record]);
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
@@ -132,7 +135,8 @@ export class CommandService {
     const first = driver.core.views.original((key === '' ? undefined : driver.core.views.requestOffset(key)) ?? offset);
     if (request.command === 'signal') {
       checkAccepted(driver, first);
-      call.reply({ run: request.signalledRun });
+      const run = request.signal!.runKey ? driver.core.views.signal(first)?.run : undefined;
+      call.reply({ run: run === undefined ? request.signalledRun : formatRunId(shard, run), signalAt: first });
       return;
     }
     if (job === undefined) {
@@ -218,8 +222,13 @@ export class CommandService {
       }
       case 'signal': {
         const signal = checkedSignal(request.signal!);
+        if (signal.runKey) {
+          return this.#forApp(request, call, signal.start != null, RecordType.RUN_SIGNAL, (appId) =>
+            taskd.RunSignal.encode({ ...signal, appId }).finish(),
+          );
+        }
         return forRun(request.signalledRun, RecordType.RUN_SIGNAL, (run) =>
-          taskd.RunSignal.encode({ ...signal, run }).finish(),
+          taskd.RunSignal.encode({ ...signal, run, appId: null }).finish(),
         );
       }
       default:
@@ -235,7 +244,8 @@ export class CommandService {
     encode: (appId: number, shard: number) => Uint8Array,
   ): Promise<Prepared> {
     const { principal } = call.peer;
-    const verb = type === RecordType.RUN_SUBMIT || type === RecordType.JOB_RUN ? 'submit' : 'manage';
+    const isSubmit = type === RecordType.RUN_SUBMIT || type === RecordType.JOB_RUN || type === RecordType.RUN_SIGNAL;
+    const verb = isSubmit ? 'submit' : 'manage';
     // Check the token before `resolve`, which may create the app.
     principal?.demand(verb, app);
     const { appId, shard } = await this.#apps.resolve(app, create);

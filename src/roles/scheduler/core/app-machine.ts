@@ -12,7 +12,17 @@ import { newestFirst } from './runs/saved-runs.js';
 import type { Tables } from './shard-state.js';
 
 type State = Tables<
-  'runs' | 'queues' | 'jobs' | 'payments' | 'throttles' | 'relations' | 'rules' | 'observer' | 'accept' | 'refuse'
+  | 'runs'
+  | 'queues'
+  | 'jobs'
+  | 'payments'
+  | 'throttles'
+  | 'relations'
+  | 'receipts'
+  | 'rules'
+  | 'observer'
+  | 'accept'
+  | 'refuse'
 >;
 
 /** Applies the records that concern a whole app: AppLimits, AppPause, PauseCopy, CalendarPut and AppDelete. */
@@ -128,6 +138,7 @@ export class AppMachine {
       if (queues.of(row).app === app) group.isProvisional = false;
     });
     if (app.idempotencyKeys) yield* app.idempotencyKeys.clear();
+    yield* this.#state.receipts.freeKeys(appId);
     app.limits = app.idempotencyKeys = undefined;
     app.limitedAt = 0;
     app.pauses = undefined;

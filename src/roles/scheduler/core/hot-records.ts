@@ -7,7 +7,7 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { errorCopyLengthMax, nameLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
 import { traceparentLength } from '../../../base/traceparent.js';
-import { stepsMax } from '../../../model/steps.js';
+import { leftArtifactsMax, stepsMax } from '../../../model/steps.js';
 import {
   clear,
   FieldReader,
@@ -84,6 +84,7 @@ export interface ReportFields {
   throttle: string | undefined;
   awaitedStep: taskd.AwaitedStep | undefined;
   progress: taskd.RunProgress | undefined;
+  signalsRead: taskd.SignalsRead | undefined;
 }
 
 export const newSubmitFields = (): SubmitFields => ({
@@ -138,6 +139,7 @@ export const newReportFields = (): ReportFields => ({
   throttle: undefined,
   awaitedStep: undefined,
   progress: undefined,
+  signalsRead: undefined,
 });
 
 const reader = new FieldReader();
@@ -209,6 +211,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.nonRetryable = into.workerStops = into.isReady = into.unstarted = false;
   into.retryAfterMs = -1;
   into.redoSteps = into.redoIfFailed = into.throttle = into.awaitedStep = into.progress = undefined;
+  into.signalsRead = undefined;
   clear(into.result);
   clear(into.error);
   clear(into.traceparent);
@@ -235,6 +238,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x1e8) into.unstarted = reader.number() !== 0;
     else if (tag === 0x1f2) into.awaitedStep = tryDecode(taskd.AwaitedStep, readBytes(bytes));
     else if (tag === 0x1fa) into.progress = tryDecode(taskd.RunProgress, readBytes(bytes));
+    else if (tag === 0x202) into.signalsRead = tryDecode(taskd.SignalsRead, readBytes(bytes));
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -351,8 +355,13 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
-    const { throttle, awaitedStep, progress } = report;
-    if ((throttle ?? awaitedStep ?? progress) == null && report.unstarted !== true && !report.redoIfFailed?.length)
+    const { throttle, awaitedStep, progress, signalsRead, leftArtifacts } = report;
+    if (
+      (throttle ?? awaitedStep ?? progress ?? signalsRead) == null &&
+      !leftArtifacts?.length &&
+      report.unstarted !== true &&
+      !report.redoIfFailed?.length
+    )
       return value;
     const rare = {
       redoIfFailed: report.redoIfFailed?.slice(0, stepsMax) ?? null,
@@ -360,6 +369,10 @@ export class HotWriter {
       awaitedStep: awaitedStep != null && isAwaitable(awaitedStep) ? awaitedStep : null,
       unstarted: report.unstarted || null,
       progress: progress ?? null,
+      leftArtifacts:
+        leftArtifacts?.slice(0, leftArtifactsMax).map((digest) => digest.slice(0, digestTextLength)) ?? null,
+      signalsRead:
+        signalsRead == null ? null : { ...signalsRead, lostWaits: signalsRead.lostWaits?.slice(0, stepsMax) ?? null },
     };
     return Buffer.concat([value, taskd.RunReport.encode(rare).finish()]);
   }

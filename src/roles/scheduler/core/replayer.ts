@@ -37,7 +37,7 @@ import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
 import { CallMachine } from './steps/call-machine.js';
-import { applySignal } from './steps/signals.js';
+import { SignalMachine, type Submit } from './steps/signals.js';
 
 const { RecordType } = taskd;
 const byClient = 1 << BatchClass.CLIENT;
@@ -132,6 +132,9 @@ const longTypes = [
 const isLong: Uint8Array = new Uint8Array(128);
 for (const type of longTypes) isLong[type] = 1;
 
+/** Each new receipt makes a few old ones expire. A checkpoint does that for a shard that gets no more signals. */
+const sweptReceiptsMax = 20_000;
+
 type Codec<T> = { decode(value: Uint8Array): T };
 
 /**
@@ -163,11 +166,14 @@ export class Replayer {
   readonly #apps: AppMachine;
   readonly #calls: CallMachine;
   readonly #eraser: Eraser;
+  readonly #signals: SignalMachine;
   readonly target: DecisionTarget = { decidedRun: -1, decidedJob: undefined, isPayment: false };
 
   constructor(state: ShardState) {
     this.#state = state;
-    this.runs = new RunMachine(state);
+    const submit: Submit = (offset, value, appendMs) => void this.#creator.submitted({ offset, value }, appendMs);
+    this.runs = new RunMachine(state, submit);
+    this.#signals = new SignalMachine(state, this.runs.steps, submit);
     this.#creator = new RunCreator(state, this.runs);
     this.#jobs = new JobMachine(state, this.runs, this.#creator);
     this.#apps = new AppMachine(state, this.runs, this.#jobs);
@@ -309,7 +315,7 @@ export class Replayer {
       }
       case RecordType.RUN_SIGNAL: {
         const signal = this.#command(taskd.RunSignal, value, offset);
-        const outcome = signal !== undefined && applySignal(state, this.runs.steps, signal, offset, appendMs);
+        const outcome = signal !== undefined && this.#signals.apply(signal, offset, appendMs);
         return typeof outcome === 'boolean' ? outcome : state.refuse(offset, outcome.code, outcome.message);
       }
       // Runs.
@@ -484,8 +490,10 @@ export class Replayer {
         return true;
       case RecordType.CHECKPOINT: {
         const message = this.#decision(taskd.Checkpoint, value);
-        if (message !== undefined) state.space.checkpoint = message;
-        return message !== undefined;
+        if (message === undefined) return false;
+        state.space.checkpoint = message;
+        state.receipts.sweep(appendMs, sweptReceiptsMax);
+        return true;
       }
       case RecordType.CARRY: {
         const message = this.#decision(taskd.Carry, value);

@@ -146,6 +146,7 @@ export class ShardCore {
     } = options;
     const effects = this.#effects;
     this.#state.runs.watches.onEvent = (event) => effects.add(event);
+    this.#state.receipts.onChange = (offset) => effects.add({ kind: 'decided', offset });
     this.#homeBudget = options.homeBudget;
     this.#replayer = new Replayer(this.#state);
     const planner = new JobPlanner(options.planner, this.#state);
@@ -692,6 +693,11 @@ export class ShardCore {
     const decided = (): void => this.#effects.add({ kind: 'decided', offset });
     if (this.#state.jobs.isProposed(offset)) this.#state.verdicts.watch(offset, decided);
     else decided();
+  }
+
+  /** Asks for the effect `decided` when the open receipt of the signal at `offset` changes. */
+  watchReceipt(offset: number): void {
+    this.#state.receipts.watch(offset);
   }
 
   #afterRecord(record: StoredRecord, tookEffect: boolean, batch: CommittedBatch): void {

@@ -2,7 +2,7 @@ import type { TypedRecord } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import type { Tables } from './shard-state.js';
-import { oldestWaitFor } from './steps/signals.js';
+import { awaitsSignal, keyHolder } from './steps/signals.js';
 
 const { RecordType, RunState } = taskd;
 const liveStates = [RunState.SCHEDULED, RunState.READY, RunState.RETRY_WAIT, RunState.RUNNING, RunState.CANCELLING];
@@ -101,7 +101,9 @@ export class ShardMemory {
     switch (type) {
       case RecordType.RUN_SIGNAL: {
         const signal = tryDecode(taskd.RunSignal, value);
-        return !signal || oldestWaitFor(journals.of(journals.rowFor(signal.run)), signal.name) !== undefined;
+        if (!signal) return true;
+        const run = signal.appId == null ? signal.run : keyHolder(this.#state, signal, Number.POSITIVE_INFINITY);
+        return run !== undefined && awaitsSignal(journals.of(journals.rowFor(run)), signal.name);
       }
       case RecordType.JOB_PUT: {
         const put = tryDecode(taskd.JobPut, value);

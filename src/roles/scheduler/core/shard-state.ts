@@ -50,6 +50,7 @@ import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
 import { Journals } from './steps/journals.js';
+import { Receipts } from './steps/receipts.js';
 import { timelineOf } from './steps/timeline.js';
 import { WindDowns } from './steps/wind-downs.js';
 import { LogClock } from './timers/log-clock.js';
@@ -82,6 +83,8 @@ interface WorkerIdentity {
 const fromUtf8 = new TextDecoder();
 
 const verdictsMax = 10_000;
+/** A sender asks for the outcome of its signal at once, so few are kept. */
+const recentSignalsMin = 20_000;
 const acceptance: Verdict = { accepted: true, code: 0, message: '' };
 const erasedRefusal = 'the call was refused, and an erasure or expiry has removed the reason: call again to see it';
 
@@ -189,6 +192,11 @@ export class ShardState {
   readonly calls: Calls = new Calls(this);
   readonly windDowns: WindDowns = new WindDowns(this);
   readonly duplicates: Duplicates = new Duplicates();
+  readonly receipts: Receipts = new Receipts(this);
+  /** For the latest accepted RunSignals, by offset: the run that got it. Replay must not read these two. */
+  readonly signalledRuns: Duplicates = new Duplicates(recentSignalsMin);
+  /** For those with a key that was taken: the offset of the first signal, or their own if that is no longer known. */
+  readonly repeatedSignals: Duplicates = new Duplicates(recentSignalsMin);
   /** Has final states instead of ids, for the duplicates of runs that this process had forgotten. Replay must not read it. */
   readonly duplicateStates: Duplicates = new Duplicates();
   readonly stats: RunStats = new RunStats(this.runs, this.queues, this.jobs);

@@ -5,7 +5,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { ShardCore } from '../core/shard-core.js';
 import type { Timeline } from '../core/steps/timeline.js';
-import { type RunDetails, runDetails } from '../queries/run-view.js';
+import { type RunDetails, runDetails, statusIn } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { historyEntry } from './history-entry.js';
 import { isCut, offsetsOf, RunPieces } from './run-pieces.js';
@@ -62,7 +62,7 @@ export class HistoryBatch {
     const timeline = run.isErased ? undefined : core.views.timeline(run.run);
     // The report of a caller that succeeds also cancels its open children. Its payloads are not theirs.
     const cached = run.state === taskd.RunState.SUCCEEDED ? core.unwritten.payloads.take(run.causeAt) : undefined;
-    if (cached !== undefined && !run.isReplay && !run.isErased && timeline === undefined) {
+    if (cached !== undefined && !run.isReplay && !run.isErased && (timeline ?? run.statusAt) === undefined) {
       const details = { arguments: cached.arguments, result: cached.result, error: '', replayOf: null };
       this.#records.push(this.#entry(driver, run, details));
       return;
@@ -117,7 +117,10 @@ export class HistoryBatch {
       return known;
     });
     const records = await read(driver, offsets);
-    const itemOffsets = unread.flatMap(({ timeline }) => (timeline === undefined ? [] : offsetsOf(timeline)));
+    const itemOffsets = unread.flatMap(({ run, timeline }) => [
+      ...(run.statusAt === undefined ? [] : [run.statusAt]),
+      ...(timeline === undefined ? [] : offsetsOf(timeline)),
+    ]);
     let items: (StoredRecord | undefined)[] = [];
     let next = 0;
     const nextRecord = async (): Promise<StoredRecord | undefined> => {
@@ -128,6 +131,7 @@ export class HistoryBatch {
     for (const [i, { run, timeline, index }] of unread.entries()) {
       const details = runDetails(run, records[3 * i], records[3 * i + 1], records[3 * i + 2]);
       details.arguments = jobArguments[i] ?? details.arguments;
+      if (run.statusAt !== undefined) details.status = statusIn(await nextRecord());
       if (timeline === undefined && !isCut(details)) {
         this.#records[index] = this.#entry(driver, run, details);
         continue;

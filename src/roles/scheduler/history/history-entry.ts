@@ -27,9 +27,11 @@ export function historyEntry(
     textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
   const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
   const digests = digestsIfCut(given) + digestsIfCut(result);
-  const rare = rareFields(run);
+  const { status } = details;
+  const isStatusCut = status !== undefined && status.length > historyPayloadBytesMax;
+  const rare = rareFields(run, isStatusCut ? undefined : status);
   const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + (rare?.pos ?? 0);
-  fields.begin((31 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
+  fields.begin((32 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
   fields.number(0x10, run.run);
@@ -61,13 +63,19 @@ export function historyEntry(
   if (resultBytes < result.length) fields.number(0x20, result.length);
   fields.text(0x2a, digests);
   fields.optional(0x30, pieces);
+  if (isStatusCut) fields.number(0x38, status.length);
   return fields.finish();
 }
 
 /** Encodes the last fields of `RunView`, which a plain run doesn't have. */
-function rareFields(run: RunSnapshot): ReturnType<typeof encodeBriefly> | undefined {
+function rareFields(run: RunSnapshot, status: Uint8Array | undefined): ReturnType<typeof encodeBriefly> | undefined {
   const { links, stops, isErased, outputLeases, policy, idempotencyKey, idempotencyMs, progress } = run;
-  if ((links ?? outputLeases ?? policy ?? idempotencyKey ?? progress) === undefined && stops === 0 && !isErased)
+  const { unreadSignals = 0, restarts = 0 } = run;
+  if (
+    (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status) === undefined &&
+    stops + unreadSignals + restarts === 0 &&
+    !isErased
+  )
     return undefined;
   return encodeBriefly(taskd.RunView, {
     links,
@@ -77,6 +85,9 @@ function rareFields(run: RunSnapshot): ReturnType<typeof encodeBriefly> | undefi
     idempotencyKey: idempotencyKey ?? null,
     idempotencyMs: idempotencyMs ?? null,
     progress: progress ?? null,
+    status: status ?? null,
+    unreadSignals: unreadSignals || null,
+    restarts: restarts || null,
     outputCount: outputCount(outputLeases) || null,
     outputLeases: outputLeases === undefined ? null : [...outputLeases],
   });

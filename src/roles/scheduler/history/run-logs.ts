@@ -43,7 +43,10 @@ import { readPage } from './run-log-page.js';
 const lateMs = 60_000;
 
 /** The fields needed to find a run's lines. */
-type LoggedRun = Pick<RunSnapshot, 'run' | 'attempt' | 'lost' | 'stops' | 'createdMs' | 'startedMs' | 'endedMs'> & {
+type LoggedRun = Pick<
+  RunSnapshot,
+  'run' | 'attempt' | 'lost' | 'stops' | 'restarts' | 'createdMs' | 'startedMs' | 'endedMs'
+> & {
   readonly isErased?: boolean;
   readonly outputLeases?: RunSnapshot['outputLeases'];
 };
@@ -215,7 +218,7 @@ export class RunLogs {
     await this.#appends.get(partition);
     // `startedMs` may be that of the latest lease. If there may have been earlier ones, scan from the run's creation.
     const journal = driver.core.views.journal(run.run, 0, 0);
-    const hasSteps = journal !== undefined && (journal.length > 0 || journal.isForgotten);
+    const hasSteps = Boolean(run.restarts) || (journal !== undefined && (journal.length > 0 || journal.isForgotten));
     const sinceMs =
       hasSteps || run.attempt + run.lost + run.stops > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
     // If the scan would start in the future, the clock must have been ahead during the run. The run's times are then

@@ -16,8 +16,8 @@ const itemBytes = 4;
 const errorLengthMax = 256;
 const leftOut = `the value is no longer stored: the history keeps the first ${historyValuesBytesMax / 2 ** 20} MiB of a run's steps`;
 
-export function isCut({ arguments: given, result }: RunDetails): boolean {
-  return given.length > historyPayloadBytesMax || result.length > historyPayloadBytesMax;
+export function isCut({ arguments: given, result, status }: RunDetails): boolean {
+  return Math.max(given.length, result.length, status?.length ?? 0) > historyPayloadBytesMax;
 }
 
 /** The offsets of the records that `RunPieces.addTimeline` reads, in its order. */
@@ -34,13 +34,14 @@ export class RunPieces {
   #openBytes: number;
   #lacksSteps = false;
 
-  constructor(driver: ShardDriver, run: number, { arguments: given, result }: RunDetails) {
+  constructor(driver: ShardDriver, run: number, { arguments: given, result, status }: RunDetails) {
     this.#driver = driver;
     this.#run = run;
     this.#open = this.#newPiece();
     if (given.length > historyPayloadBytesMax) this.#open.arguments = given;
     if (result.length > historyPayloadBytesMax) this.#open.result = result;
-    this.#openBytes = this.#open.arguments.length + this.#open.result.length;
+    if (status !== undefined && status.length > historyPayloadBytesMax) this.#open.status = status;
+    this.#openBytes = this.#open.arguments.length + this.#open.result.length + this.#open.status.length;
   }
 
   /** `nextRecord` resolves with the record at each of `offsetsOf(timeline)` in turn, or undefined if it is unreadable. */

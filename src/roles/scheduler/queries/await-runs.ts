@@ -109,7 +109,10 @@ function answerOf(
   let bytes = 0;
   runs.forEach((run, i) => {
     const cause = causes[i];
-    const view = cause && !run.isReplay ? endedRunView(shard, apps.nameOf(run.appId), run, cause) : undefined;
+    const view =
+      cause && !run.isReplay && run.statusAt === undefined
+        ? endedRunView(shard, apps.nameOf(run.appId), run, cause)
+        : undefined;
     if (view !== undefined) bytes += view.result!.length + 3 * (view.error!.length + settingsLength(view));
     if (view === undefined || bytes > outcomeBytesMax) declined.push(run.run);
     else ended.push(view);

@@ -16,7 +16,7 @@ import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { JobPage } from './job-page.js';
 import { queryProcessors } from './processor-query.js';
-import { jobView, listedRunView, runOutcome, wholeRunView } from './run-view.js';
+import { jobView, listedRunView, runOutcome, statusIn, wholeRunView } from './run-view.js';
 
 /** Maximum number of runs, parts or fires in one page. */
 const pageMax = 1_000;
@@ -116,8 +116,13 @@ export class QueryService {
       }
       this.checkMayView(run.appId, call.peer);
       const app = this.#apps.nameOf(run.appId);
-      wholeRunView(driver.shard, app, run, (offset) => driver.records.undamagedAt(offset)).then(
-        (view) => {
+      const read = (offset: number): Promise<StoredRecord | undefined> => driver.records.undamagedAt(offset);
+      Promise.all([
+        wholeRunView(driver.shard, app, run, read),
+        run.statusAt === undefined ? undefined : read(run.statusAt),
+      ]).then(
+        ([view, status]) => {
+          if (status !== undefined) view.status = statusIn(status) ?? null;
           if (this.#hasSupersededCaller(view)) view.hasSupersededCaller = true;
           call.reply({ run: view, applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) });
         },

@@ -45,6 +45,8 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     idempotencyKey: run.idempotencyKey ?? null,
     idempotencyMs: run.idempotencyMs ?? null,
     progress: run.progress ?? null,
+    unreadSignals: run.unreadSignals || null,
+    restarts: run.restarts || null,
     isErased: run.isErased || null,
     outputCount: outputCount(run.outputLeases) || null,
   };
@@ -103,6 +105,12 @@ export async function wholeRunView(shard: number, app: string, run: RunSnapshot,
   return view;
 }
 
+/** Returns the status in the record at `RunSnapshot.statusAt`. A repair may have replaced that record. */
+export function statusIn(record: StoredRecord | undefined): Uint8Array | undefined {
+  const isStep = record?.type === taskd.RecordType.RUN_STEP;
+  return isStep ? (tryDecode(taskd.RunStep, record.value!)?.step?.value ?? undefined) : undefined;
+}
+
 /** Returns an ended run without its arguments. `cause` is the record that ended it. */
 export function endedRunView(shard: number, app: string, run: RunSnapshot, cause: StoredRecord): RunView {
   const view = runView(shard, app, run);
@@ -121,6 +129,8 @@ export interface RunDetails {
   resultArtifact?: string;
   error: string;
   replayOf: number | null;
+  /** Only for the history. */
+  status?: Uint8Array | undefined;
 }
 
 type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &
@@ -163,6 +173,8 @@ export function runOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDet
     details.error = 'cancelled because its caller has stopped waiting for it';
   else if (type === taskd.RecordType.RUN_REPORT && readReport(value, report)) {
     const { result, error } = report;
+    if (report.outcome === taskd.Outcome.OUTCOME_RESTARTED)
+      return { ...details, error: 'cancelled before its restart' };
     if (result.end > result.start) details.result = value.subarray(result.start, result.end);
     details.resultArtifact = digestIn(value, report.artifact);
     if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));

@@ -24,6 +24,5 @@ export function dropUnreadable(journal: Journal, isGone: (offset: number) => boo
     if (isGone(at)) waits.add(closes < 0 ? at : closes);
   }
   journal.removeEntries(({ at, closes }) => waits.has(at) || waits.has(closes));
-  const inbox = journal.inbox?.filter(({ at }) => !isGone(at));
-  journal.inbox = inbox?.length ? inbox : undefined;
+  journal.filterInbox(({ at }) => !isGone(at));
 }

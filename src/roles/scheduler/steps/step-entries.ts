@@ -65,8 +65,9 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
     step: { ...childOutcome(state, record), closes },
     childRun: formatRunId(shard, closes),
   });
-  // See `Children.runEnded`.
-  if (at === closes) return childEnd(RunState.CANCELLED);
+  const due = { appendMs, step: { kind: StepKind.STEP_KIND_DUE, closes } };
+  // See `Entry.at`.
+  if (at === closes) return opensTimer(record) ? due : childEnd(RunState.CANCELLED);
   switch (type) {
     case RecordType.RUN_STEP: {
       const step = taskd.RunStep.decode(value).step as taskd.Step;
@@ -86,16 +87,37 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
     case RecordType.RUN_JOINED:
       return childEnd(taskd.RunJoined.decode(value).parts?.failed ? RunState.DEAD : RunState.SUCCEEDED);
     case RecordType.STEP_DUE:
-      return { appendMs, step: { kind: StepKind.STEP_KIND_DUE, closes } };
+      return due;
     case RecordType.RUN_SIGNAL: {
-      const { value: sent, valueArtifact, traceparent } = taskd.RunSignal.decode(value);
+      const {
+        name: signalName,
+        value: sent,
+        valueArtifact,
+        traceparent,
+        isBytes,
+        isEncoded,
+      } = taskd.RunSignal.decode(value);
+      const about = {
+        signalName,
+        ...(isBytes && { isBytes }),
+        ...(isEncoded && { isEncoded }),
+        ...(entry.sentMs && { sentMs: entry.sentMs }),
+      };
       const sender = isTraceparent(traceparent) && { traceparent: traceparent.slice(0, traceparentLength) };
-      return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact, ...sender } };
+      return {
+        appendMs,
+        step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact, ...about, ...sender },
+      };
     }
     default:
       // Any other record has ended a child without success, as a RunRefused or a LeaseLost does.
       return childEnd(RunState.DEAD);
   }
+}
+
+function opensTimer({ type, value = noBytes }: StoredRecord): boolean {
+  const kind = type === RecordType.RUN_STEP ? taskd.RunStep.decode(value).step?.kind : undefined;
+  return kind === StepKind.STEP_KIND_WAIT || kind === StepKind.STEP_KIND_SLEEP;
 }
 
 function unreadable(shard: number, run: number, { at }: Entry): TaskdError {

@@ -289,12 +289,24 @@ function hurried(state: ShardState, { run }: taskd.RunHurry): Changes | undefine
   return () => [{ action: 'run.hurry', ...about, before, after: { dueMs: state.appendMs } }];
 }
 
-function signalled(state: ShardState, { run, name, value }: taskd.RunSignal): Changes | undefined {
+function signalled(
+  state: ShardState,
+  { run, appId, name, value }: taskd.RunSignal,
+  { offset }: StoredRecord,
+): Changes | undefined {
+  const after = { signal: name, ...payloadValue(value) };
+  // The run of a key is known only when the record is applied.
+  if (appId != null) {
+    return () => {
+      const about = aboutRun(state, state.signalledRuns.find(offset) ?? -1);
+      return about === undefined ? [] : [{ action: 'run.signal', ...about, after }];
+    };
+  }
   // The signal may go to the run's replay, even if the run itself is forgotten.
   const row = state.journals.rowFor(run);
   if (row === 0) return undefined;
   const about = aboutRun(state, state.runs.id.get(row));
-  return () => [{ action: 'run.signal', ...about, after: { signal: name, ...payloadValue(value) } }];
+  return () => [{ action: 'run.signal', ...about, after }];
 }
 
 /** Looks at no run, because schedulers differ in which ended runs they remember. */

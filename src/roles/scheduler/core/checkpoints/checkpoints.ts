@@ -31,7 +31,16 @@ import type { Loading, Section } from './section.js';
 /** The state is encoded in parts, to limit memory use. This is the default of `Section.partEntriesMax`. */
 const partEntriesMax = 256;
 /** An entry of these sections is the whole value of their field. The other fields are lists of entries. */
-const wholeFields = ['shard', 'runs', 'debounceUpdates', 'duplicateStates', 'calls', 'order'] as const;
+const wholeFields = [
+  'shard',
+  'runs',
+  'debounceUpdates',
+  'duplicateStates',
+  'signalledRuns',
+  'repeatedSignals',
+  'calls',
+  'order',
+] as const;
 const isWhole = (field: Field): boolean => (wholeFields as readonly Field[]).includes(field);
 
 /** The entries of these sections stay encoded: see `PackedState`. */
@@ -81,6 +90,10 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     attempts: state.pastAttempts,
     outputs: state.outputs,
     progress: state.progress,
+    flowFacts: state.journals.facts,
+    receipts: state.receipts,
+    signalledRuns: state.signalledRuns,
+    repeatedSignals: state.repeatedSignals,
     traces: state.traces,
     problems: problemSection(state),
     requestIds: state.requests,

@@ -63,7 +63,11 @@ export class Avoidance {
     const { runs, queues } = this.#state;
     const queue = queues.of(row);
     if (report.unfit !== true) session.lacks?.found(queue.processor);
-    if (outcome === Outcome.OUTCOME_SUCCEEDED || outcome === Outcome.OUTCOME_DETACHED) {
+    if (
+      outcome === Outcome.OUTCOME_SUCCEEDED ||
+      outcome === Outcome.OUTCOME_DETACHED ||
+      outcome === Outcome.OUTCOME_RESTARTED
+    ) {
       this.health.succeeded(session, queue, runs.attempts.get(row) > 0);
       return;
     }

@@ -34,6 +34,9 @@ export function erasedSnapshot(whole: RunSnapshot): RunSnapshot {
     idempotencyKey: undefined,
     idempotencyMs: undefined,
     progress: undefined,
+    statusAt: undefined,
+    unreadSignals: undefined,
+    restarts: undefined,
     lacksItems: false,
   };
 }

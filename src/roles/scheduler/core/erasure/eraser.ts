@@ -29,7 +29,6 @@ const { RecordType, RunState } = taskd;
 const codecsWithValues = new Map<number, { decode(value: Uint8Array): { readonly run: number } }>([
   [RecordType.RUN_REPORT, taskd.RunReport],
   [RecordType.RUN_STEP, taskd.RunStep],
-  [RecordType.RUN_SIGNAL, taskd.RunSignal],
 ]);
 
 /** Selects runs of one app by their ids. */
@@ -47,6 +46,8 @@ type State = Tables<
   | 'relations'
   | 'calls'
   | 'duplicates'
+  | 'receipts'
+  | 'signalledRuns'
   | 'rules'
   | 'accept'
   | 'refuse'
@@ -156,6 +157,10 @@ export class Eraser {
       const replay = tryDecode(taskd.RunReplay, value);
       return replay !== undefined && isCorrecting(this.#state, replay) ? replay.run : undefined;
     }
+    if (type === RecordType.RUN_SIGNAL) {
+      const signal = tryDecode(taskd.RunSignal, value);
+      return signal?.appId == null ? signal?.run : (this.#state.signalledRuns.find(offset) ?? offset);
+    }
     const codec = codecsWithValues.get(type);
     return codec && tryDecode(codec, value)?.run;
   }
@@ -217,6 +222,7 @@ export class Eraser {
     const { jobs, erasures } = this.#state;
     erasures.mentions.take(app.id, isChosen, digests);
     yield* app.idempotencyKeys?.hash(isChosen) ?? [];
+    yield* this.#state.receipts.dropReplies(app.id, isChosen, records);
     app.outboxKeys?.dropRefusals(isChosen);
     yield* this.#dropAudited(app, isChosen);
     const without = (success: Success): Success => {

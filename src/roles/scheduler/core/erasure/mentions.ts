@@ -1,6 +1,6 @@
 /**
  * A *mention* is a digest in a record that belongs to a run, but that the run's row may not refer to: a debounced
- * submission, which a later one can replace, or a duplicate. Its artifact is released when the run is erased or expires,
+ * submission, which a later one can replace, a duplicate, or a restart. Its artifact is released when the run is erased or expires,
  * and not earlier, because a client may rely on the artifact's lease.
  */
 import { digestsIn, hexOf } from '../../../../base/digest.js';

@@ -55,6 +55,11 @@ export interface RunSnapshot {
   readonly idempotencyKey?: string | undefined;
   readonly idempotencyMs?: number | undefined;
   readonly progress?: number | undefined;
+  /** Offset of the RunStep with the run's status. */
+  readonly statusAt?: number | undefined;
+  /** The next two fields are as in `RunView`. */
+  readonly unreadSignals?: number | undefined;
+  readonly restarts?: number | undefined;
   /** True for a map that waits for items to be submitted. */
   readonly lacksItems: boolean;
   /** The leases that have added output, oldest first. Absent if there is none. */

@@ -24,6 +24,7 @@ import { Flag, Trait } from '../runs/run-table.js';
 import type { Refusal } from '../runs/submit-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
+import type { Receipt } from '../steps/receipts.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
 import { Backlogs } from './backlogs.js';
 import { demands } from './demand.js';
@@ -60,6 +61,14 @@ const noActivity = (): Activity => ({ workers: [], waiting: 0, dueMs: Number.POS
 export type DeadlockOf = (run: number) => OwnReason | undefined;
 
 /** Answers queries from a shard's state. Changes nothing. */
+export interface SignalView {
+  readonly run: number;
+  readonly isDuplicate: boolean;
+  readonly receipt: Readonly<Receipt> | undefined;
+  /** True while a reply may still come. */
+  readonly isOpen: boolean;
+}
+
 export class Views {
   readonly #state: ShardState;
   readonly #currentOwner: () => Owner;
@@ -368,6 +377,21 @@ export class Views {
   }
 
   /** Returns the run that holds an idempotency key. */
+  /** What has become of the accepted RunSignal at `offset`. Undefined if that is no longer known. */
+  signal(offset: number): SignalView | undefined {
+    const { receipts, signalledRuns, repeatedSignals } = this.#state;
+    const firstAt = repeatedSignals.find(offset);
+    const receipt = receipts.of(firstAt ?? offset);
+    const run = signalledRuns.find(offset) ?? receipt?.run;
+    if (run === undefined) return undefined;
+    return {
+      run,
+      isDuplicate: firstAt !== undefined,
+      receipt,
+      isOpen: receipt !== undefined && receipts.isOpen(receipt),
+    };
+  }
+
   runWithKey(appId: number, key: string): number | undefined {
     const { queues, logClock, uncommittedFrom } = this.#state;
     const run = queues.apps.get(appId)?.idempotencyKeys?.find(key, logClock.nowMs);
@@ -650,6 +674,9 @@ export class Views {
       idempotencyKey: relations.keys.get(row),
       idempotencyMs: relations.keys.periodMs(row, runs.id.get(row), runs.created.get(row)),
       progress: this.#state.progress.of(row),
+      statusAt: this.#state.journals.facts.statusAt(row),
+      unreadSignals: this.#state.journals.facts.unreadSignals(row),
+      restarts: this.#state.journals.facts.restarts(row),
       outputLeases: this.#state.outputs.leasesOf(row),
       lacksItems: isLive && (relations.groups.get(row)?.missing ?? 0) > 0,
     };

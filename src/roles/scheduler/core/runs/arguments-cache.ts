@@ -130,6 +130,16 @@ export function childIn({ type, value = noBytes }: StoredRecord): taskd.RunSubmi
   return (holder?.child as taskd.RunSubmit | null | undefined) ?? undefined;
 }
 
+function startIn({
+  type,
+  value = noBytes,
+}: StoredRecord): Pick<taskd.RunSubmit, 'arguments' | 'argumentsArtifact'> | undefined {
+  if (type === taskd.RecordType.RUN_SIGNAL)
+    return (tryDecode(taskd.RunSignal, value)?.start as taskd.RunSubmit | null) ?? undefined;
+  const report = type === taskd.RecordType.RUN_REPORT ? tryDecode(taskd.RunReport, value) : undefined;
+  return report && { arguments: report.result, argumentsArtifact: report.resultArtifact };
+}
+
 const codecsWithArguments = new Map<
   number,
   { decode(value: Uint8Array): taskd.JobPut | taskd.JobRun | taskd.RunReplay }
@@ -139,7 +149,7 @@ const codecsWithArguments = new Map<
   [taskd.RecordType.RUN_REPLAY, taskd.RunReplay],
 ]);
 
-/** Returns the arguments in a RunSubmit, JobPut, JobRun or RunReplay, or in a record that created a child. */
+/** Returns the arguments in a RunSubmit, JobPut, JobRun, RunReplay or RunSignal, in a restart, or in a record that created a child. */
 export function argumentsOf(record: StoredRecord): RunArguments {
   const { type, value = noBytes } = record;
   if (type === taskd.RecordType.RUN_SUBMIT) {
@@ -148,7 +158,7 @@ export function argumentsOf(record: StoredRecord): RunArguments {
     return { arguments: value.subarray(start, end), argumentsArtifact: digestIn(value, submit.artifact) };
   }
   const codec = codecsWithArguments.get(type);
-  const message = codec === undefined ? childIn(record) : tryDecode(codec, value);
+  const message = codec === undefined ? (startIn(record) ?? childIn(record)) : tryDecode(codec, value);
   // A run that was created by a malformed record never starts, so its arguments aren't needed.
   if (message === undefined) return noArguments;
   const argumentsArtifact = message.argumentsArtifact.slice(0, digestTextLength);

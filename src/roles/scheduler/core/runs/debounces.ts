@@ -79,6 +79,7 @@ export class Debounces {
     const runs = this.#runs;
     if (!runs.isWaiting(row) || runs.lease.get(row) >= 0) return false;
     const tries = runs.attempts.get(row) + runs.lost.get(row) + runs.stops.get(row);
+    if (this.#journals.facts.restarts(row) > 0) return false;
     return tries === 0 && !this.#journals.hasEntries(row) && !this.#journals.isResumed(row);
   }
 

@@ -306,9 +306,14 @@ export class IdempotencyKeys {
 export class Duplicates {
   #newer = new Map<number, number>();
   #older = new Map<number, number>();
+  readonly #sizeMin: number;
+
+  constructor(sizeMin: number = duplicatesMin) {
+    this.#sizeMin = sizeMin;
+  }
 
   add(offset: number, run: number): void {
-    if (this.#newer.set(offset, run).size < duplicatesMin) return;
+    if (this.#newer.set(offset, run).size < this.#sizeMin) return;
     this.#older = this.#newer;
     this.#newer = new Map();
   }

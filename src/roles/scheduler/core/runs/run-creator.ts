@@ -7,6 +7,7 @@ import {
   replayRulesBackfills,
   replayRulesErasure,
   replayRulesJobChanges,
+  replayRulesMailbox,
   replayRulesTasks,
   replayRulesTiming,
 } from '../../../../model/replay-rules.js';
@@ -404,6 +405,8 @@ export class RunCreator {
     // A summary that has succeeded is repeated with other outcomes of its parts, so it keeps no steps.
     if (runs.isDeadLetter(dead)) {
       if (this.#state.hasSteps) handOver(this.#state, this.#machine.children, dead, row, fromStep);
+      // Signals that have returned to the inbox may suit a wait that is still open.
+      if (this.#state.rules >= replayRulesMailbox) this.#machine.steps.deliver(row, appendMs);
       this.#unlistReplayed(dead);
     }
     if (group !== undefined) this.#resume(group, row, appendMs);

@@ -19,6 +19,7 @@
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
  * RUNNING ─RunReport: suspended─▶ SCHEDULED ─an entry, or RunWoken─▶ READY (no attempt used; see steps/)
  * RUNNING ─RunReport: suspended, with an awaited step─▶ READY, for the step's budgets (no attempt used)
+ * RUNNING ─RunReport: restarted─▶ READY, with an empty journal and no attempts used
  * RUNNING ─RunReport: throttled─▶ READY (no attempt used; see throttles.ts)
  * RUNNING ─RunReport: detached─▶ RUNNING, without a worker (see detached-leases.ts)
  * ```
@@ -35,6 +36,7 @@ import {
   replayRulesDetached,
   replayRulesFirst,
   replayRulesGateway,
+  replayRulesMailbox,
   replayRulesPayments,
   replayRulesStops,
   replayRulesTasks,
@@ -58,7 +60,9 @@ import type { JobTurns } from '../jobs/job-turns.js';
 import { successOf } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
+import type { Submit } from '../steps/signals.js';
 import { StepMachine } from '../steps/step-machine.js';
+import { UnreadSignals } from '../steps/unread-signals.js';
 import { WindDownMachine } from '../steps/wind-down-machine.js';
 import { Debouncer } from './debouncer.js';
 import type { Part } from './part-group.js';
@@ -67,6 +71,14 @@ import { Flag, Place, Trait } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
 
 const { RunState, Outcome } = taskd;
+
+interface Ending {
+  readonly isExpired?: boolean;
+  /** The run has succeeded with `RunMachine.report`. */
+  readonly isReported?: boolean;
+}
+
+const byReport: Ending = { isReported: true };
 
 export class RunMachine {
   readonly #state: ShardState;
@@ -77,12 +89,15 @@ export class RunMachine {
   readonly children: Children;
   readonly windDowns: WindDownMachine;
   readonly #turns: JobTurns;
+  readonly #unread: UnreadSignals;
   readonly #leased: LeasedFields = newLeasedFields();
   /** The last RunReport that was read. */
   readonly report: ReportFields = newReportFields();
 
-  constructor(state: ShardState) {
+  /** `submit` creates the run that an unread signal starts. */
+  constructor(state: ShardState, submit: Submit) {
     this.#state = state;
+    this.#unread = new UnreadSignals(state, submit);
     this.waiting = new RunWaiting(state);
     this.changes = new JobChanges(state, this.waiting);
     this.steps = new StepMachine(state, this.waiting);
@@ -274,6 +289,8 @@ export class RunMachine {
       this.#measure(row, true, record.offset, appendMs, fields);
       this.#endLease(row);
       this.#succeed(row, record.offset, appendMs);
+    } else if (fields.outcome === Outcome.OUTCOME_RESTARTED && this.#state.rules >= replayRulesMailbox) {
+      this.#restart(row, fields, record, appendMs);
     } else if (runs.isCancelledByCaller(row)) {
       if (fields.unstarted) this.#endUnstartedLease(row);
       else this.#endLease(row);
@@ -535,6 +552,39 @@ export class RunMachine {
     }
   }
 
+  /** The run keeps its id and its places, and begins again with the report's result as its arguments. A cancel ends it here. */
+  #restart(row: number, report: ReportFields, { offset, value }: StoredRecord, appendMs: number): void {
+    const { runs, queues, journals, relations, deadlines } = this.#state;
+    const isCancelled = runs.isCancelled(row);
+    this.#measure(row, true, offset, appendMs, report);
+    this.#endLease(row);
+    if (isCancelled) {
+      this.end(row, RunState.CANCELLED, offset, appendMs);
+      return;
+    }
+    this.steps.runEnded(row);
+    this.children.cancelOpen(journals.of(row), offset, appendMs);
+    this.#unread.restart(row, report.signalsRead, offset, appendMs);
+    journals.facts.countRestarts(row, 1);
+    this.#state.outputs.restarted(row);
+    this.#state.pastAttempts.evict(row);
+    for (const column of [runs.attempts, runs.lost, runs.abandoned, runs.stops, runs.ownDelays]) column.set(row, 0);
+    runs.clearFlag(row, Flag.TIMED_OUT);
+    runs.cause.set(row, -1);
+    this.#freeArguments(row);
+    runs.setArgumentsAt(row, offset);
+    const needsArtifacts = report.artifact.end > report.artifact.start;
+    const { app, processor, route, index } = queues.of(row);
+    runs.queue.set(row, queues.internName(app.id, processor, needsArtifacts, route));
+    queues.release(index);
+    this.#state.erasures.mentions.add(app.id, runs.id.get(row), value!, appendMs);
+    const part = relations.parts.get(row);
+    if (part !== undefined) Object.assign(part, { argumentsAt: offset, needsArtifacts });
+    deadlines.remove(row);
+    if (runs.policy.get(row) !== 0) deadlines.begin(row, appendMs, 'log');
+    this.waiting.startSoon(row, appendMs);
+  }
+
   /** The throttle holds for other runs even if this one is cancelled or has timed out. False if it is void. */
   #beginThrottle(row: number, { throttle, retryAfterMs }: ReportFields, offset: number): boolean {
     const { rules, throttles } = this.#state;
@@ -593,8 +643,7 @@ export class RunMachine {
     this.#state.budgets.leaseEnded(row, isUnstarted);
     const journal = this.#state.journals.edit(row);
     if (journal !== undefined) {
-      journal.stored = undefined;
-      journal.isWoken = false;
+      this.steps.leaseEnded(row, journal);
       // The next lease can pay for the step instead, unless the run has got other work.
       const isAsBefore = isUnstarted && this.#state.runs.state.get(row) === RunState.RUNNING;
       if (!isAsBefore || journal.awaitedStep === undefined) this.steps.stopAwaitingBudgets(row);
@@ -625,7 +674,7 @@ export class RunMachine {
     this.#state.outputs.succeeded(row);
     runs.attempts.set(row, runs.attempts.get(row) + 1);
     queues.of(row).app.succeededTotal++;
-    this.end(row, RunState.SUCCEEDED, offset, appendMs);
+    this.end(row, RunState.SUCCEEDED, offset, appendMs, byReport);
   }
 
   /** `report` is absent if the attempt timed out without one. */
@@ -701,7 +750,7 @@ export class RunMachine {
    * Moves a run to a final state. `cause` is the offset of the record that ends the run. The caller must first end the
    * run's wait or lease.
    */
-  end(row: number, state: taskd.RunState, cause: number, appendMs: number, how?: { isExpired: boolean }): void {
+  end(row: number, state: taskd.RunState, cause: number, appendMs: number, how?: Ending): void {
     const { runs, queues, deadLetters, observer } = this.#state;
     this.waiting.setState(row, state);
     runs.cause.set(row, cause);
@@ -724,6 +773,12 @@ export class RunMachine {
     observer?.ended(row);
     runs.watches.ended(row);
     this.children.runEnded(row, cause, appendMs);
+    if (journal !== undefined)
+      this.#unread.runEnded(
+        row,
+        appendMs,
+        how?.isReported ? { offset: cause, read: this.report.signalsRead } : undefined,
+      );
     if (runs.isErased(row)) this.strip(row, cause, appendMs);
     if (state !== RunState.DEAD && state !== RunState.TIMED_OUT) {
       this.#rememberEnded(row);
@@ -744,6 +799,9 @@ export class RunMachine {
     if (this.#state.rules >= replayRulesTasks && relations.mayHaveOwnValues(runs, row)) records.push(runs.id.get(row));
     if (runs.cause.get(row) >= 0) records.push(runs.cause.get(row));
     journal?.addRecords(records);
+    const statusAt = journals.facts.statusAt(row);
+    if (statusAt !== undefined) records.push(statusAt);
+    journals.facts.evict(row);
     this.windDowns.beginOpen(journal);
     erasures.unfinished.delete(runs.id.get(row));
     runs.arguments.set(row, 0);
@@ -922,6 +980,7 @@ export class RunMachine {
     relations.evict(row);
     this.#state.recencies.release(row);
     this.#state.journals.remove(row);
+    this.#state.journals.facts.evict(row);
     this.#state.pastAttempts.evict(row);
     this.#state.outputs.evict(row);
     this.#state.progress.evict(row);

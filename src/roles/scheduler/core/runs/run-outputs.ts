@@ -146,6 +146,10 @@ export class RunOutputs {
     this.#byRow.edit(row)?.woken();
   }
 
+  restarted(row: number): void {
+    this.#byRow.edit(row)?.restarted();
+  }
+
   succeeded(row: number): void {
     this.#byRow.edit(row)?.succeeded(this.#runs.lease.get(row));
   }

@@ -1,6 +1,6 @@
 import type { FailedAttempt } from '../runs/past-attempts.js';
 import type { Tables } from '../shard-state.js';
-import type { Entry, Signal } from './journal.js';
+import type { Entry, ReadonlyJournal, Signal } from './journal.js';
 
 /** What ReadSteps needs to know about a run. A run without a journal looks as if its journal were empty. */
 export interface JournalView {
@@ -41,6 +41,7 @@ export function journalView(
     const place = journal!.places?.get(entry.at);
     entries.push(place === undefined ? entry : { ...entry, place });
   }
+  if (journal?.taken !== undefined) addSentTimes(journal, entries, from);
   const isLive = runs.isLive(row);
   return {
     run: runs.id.get(row),
@@ -53,4 +54,18 @@ export function journalView(
     attempts: isErased ? [] : pastAttempts.of(runs.find(id) || row),
     isForgotten: journals.forgotten.get(row) === 1,
   };
+}
+
+/** `entries` begin at the index `from`. The taken signals are in the order of their entries, and most reads are of the last ones. */
+function addSentTimes(journal: ReadonlyJournal, entries: Entry[], from: number): void {
+  const taken = journal.taken!;
+  for (
+    let index = journal.length - 1, next = taken.length - 1;
+    entries.length > 0 && index >= from && next >= 0;
+    index--
+  ) {
+    if (journal.at(index).at !== taken[next]!.at || journal.at(index).closes < 0) continue;
+    const { appendMs: sentMs } = taken[next--]!;
+    if (index - from < entries.length) entries[index - from] = { ...entries[index - from]!, sentMs };
+  }
 }

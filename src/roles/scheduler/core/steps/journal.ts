@@ -6,13 +6,18 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { SmallMap } from './small-map.js';
 
 export interface Entry {
-  /** Offset of the record with the entry's content: a RunStep, StepDue or RunSignal, or the record that ended a child. */
+  /**
+   * Offset of the record with the entry's content: a RunStep, StepDue or RunSignal, or the record that ended a child. It
+   * equals `closes` for a child that was cancelled, and for a timer that a later signal has found due.
+   */
   readonly at: number;
   /** The `id` of the wait that this entry closes, or -1. */
   readonly closes: number;
   readonly appendMs: number;
   /** Only in a view: the entry's value in `Journal.places`. */
   readonly place?: number;
+  /** Only in a view: when the entry's signal arrived. */
+  readonly sentMs?: number;
 }
 
 /** A wait that is open. */
@@ -28,16 +33,22 @@ export interface Wait {
   readonly sinceMs: number;
   /** See `Step.is_spared`. */
   isSpared?: true;
+  /** See `Step.signal_names`. `name` then only describes them. */
+  names?: readonly string[];
 }
 
 export type WaitTimes = Readonly<Pick<Wait, 'id' | 'dueMs' | 'sinceMs'>>;
 
-/** A signal that no wait has taken. */
+/** A signal that a run has accepted. */
 export interface Signal {
   /** Offset of its RunSignal. */
   readonly at: number;
   readonly name: string;
   readonly appendMs: number;
+  /** The size of its value. Absent before `replayRulesMailbox`. */
+  readonly bytes?: number;
+  /** Its `RunSignal.start` without arguments, encoded. Signals with the same settings share the array. */
+  readonly start?: Uint8Array | undefined;
 }
 
 const entryNumbers = 3;
@@ -98,6 +109,14 @@ export class Journal {
   tries: Map<string, number[]> | undefined;
   /** For each entry with `Step.after_entries`, by its id: how many of those entries are left. */
   places: Map<number, number> | undefined;
+  /** True between the records of waits that began together. See `RunStep.more`. */
+  isGathering = false;
+  /** True if a signal has created the run. */
+  beganWithSignal = false;
+  /** True if the run has read a signal before its last restart. */
+  hasReadSignal = false;
+  /** The number of entries when the last lease ended. No code has seen later ones. Null before `replayRulesMailbox`. */
+  leasedEntries: number | null = null;
   /** The fields of all entries, one entry after the other. */
   #numbers: number[];
 
@@ -168,6 +187,7 @@ export class Journal {
     for (const [id, place] of this.places ?? []) this.places!.set(id, keptBefore[place] ?? this.length);
     if (this.seenEntries !== null) this.seenEntries = keptBefore[this.seenEntries] ?? this.length;
     this.answeredEntries = keptBefore[this.answeredEntries] ?? this.length;
+    if (this.leasedEntries !== null) this.leasedEntries = keptBefore[this.leasedEntries] ?? this.length;
     if (this.waits?.size === 0) this.waits = undefined;
   }
 
@@ -177,17 +197,29 @@ export class Journal {
     if (this.inbox !== undefined) for (const { at } of this.inbox) offsets.push(at);
   }
 
-  /** Removes the oldest signal with this name from the inbox, and returns it. */
-  takeSignal(name: string): Signal | undefined {
-    const index = this.inbox?.findIndex((signal) => signal.name === name) ?? -1;
-    if (index < 0) return undefined;
-    const [signal] = this.inbox!.splice(index, 1);
-    if (this.inbox!.length === 0) this.inbox = undefined;
-    return signal;
+  /** Returns the entry that has closed the wait with this id. */
+  closerOf(wait: number): Entry | undefined {
+    for (let index = this.length - 1; index >= 0; index--) if (this.at(index).closes === wait) return this.at(index);
+    return undefined;
   }
 
-  /** Call this when a signal closes a wait. */
-  took(signal: Signal): void {
+  /** Adds signals that are newer than those in the inbox. */
+  receive(signals: readonly Signal[]): void {
+    for (const signal of signals) (this.inbox ??= []).push(signal);
+  }
+
+  /** Keeps the signals of the inbox that `isKept` accepts. */
+  filterInbox(isKept: (signal: Signal) => boolean): void {
+    const kept = this.inbox?.filter(isKept);
+    this.inbox = kept?.length ? kept : undefined;
+  }
+
+  /** Call this when a signal of the inbox closes a wait. */
+  take(signal: Signal): void {
+    const inbox = this.inbox!;
+    if (inbox.at(-1) === signal) inbox.pop();
+    else inbox.splice(inbox.indexOf(signal), 1);
+    if (inbox.length === 0) this.inbox = undefined;
     if (this.taken === undefined) this.taken = [signal];
     else this.taken.push(signal);
   }
@@ -202,7 +234,7 @@ export class Journal {
   }
 }
 
-type Changing = 'saw' | 'removeEntries' | 'takeSignal' | 'took' | 'add';
+type Changing = 'saw' | 'removeEntries' | 'receive' | 'filterInbox' | 'take' | 'add';
 
 type ReadonlyField<T> =
   T extends SmallMap<infer V>

@@ -3,6 +3,7 @@ import { formerRunsMax } from '../../../../model/steps.js';
 import { OptionalColumn } from '../runs/columns.js';
 import { PackedRows } from '../runs/packed-rows.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
+import { FlowFacts } from './flow-facts.js';
 import { Journal, type ReadonlyJournal, type WaitTimes } from './journal.js';
 import {
   addRecordsIn,
@@ -47,11 +48,13 @@ export class Journals {
   #retiredSize = 0;
   /** 1 for the ended runs whose journals were removed to make room. */
   readonly forgotten: OptionalColumn = new OptionalColumn();
+  readonly facts: FlowFacts;
 
   /** `willLose` is called before an ended run loses its journal to its replay, or to make room. */
   constructor(runs: RunTable, willLose: (row: number) => void) {
     this.#runs = runs;
     this.#willLose = willLose;
+    this.facts = new FlowFacts(runs);
   }
 
   get size(): number {
@@ -133,9 +136,25 @@ export class Journals {
     journal.run = this.#runs.id.get(row);
     this.#byRow.delete(dead);
     this.#byRow.set(row, journal);
+    this.facts.inherit(row, dead);
     const loans = this.loans.get(dead);
     if (this.loans.delete(dead)) this.loans.set(row, loans!);
     return journal;
+  }
+
+  /** Gives the run an empty journal, whose steps get their keys from `originRun`. The ids of its dead letters still lead to it. */
+  empty(row: number, originRun: number, originMs: number): Journal {
+    const { run, formerRuns, beganWithSignal } = this.ensure(row);
+    const journal = Object.assign(new Journal(run, originMs), { originRun, formerRuns, beganWithSignal });
+    this.#byRow.delete(row);
+    this.#byRow.set(row, journal);
+    this.loans.delete(row);
+    return journal;
+  }
+
+  /** The id under which the run began, before any replay. */
+  firstId(row: number): number {
+    return this.of(row)?.formerRuns?.[0] ?? this.#runs.id.get(row);
   }
 
   /** Returns the row of the run with this id or, if that was replayed, of its latest replay. 0 if it is unknown. */

@@ -118,14 +118,23 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     numbers[2 * length + i] = appendMs;
   }
   const waits: taskd.SavedWait.$Properties[] = [];
-  for (const { id, kind, name, dueMs, sinceMs, isSpared = null } of journal.waits?.values() ?? []) {
-    waits.push({ id, kind, name, dueMs: dueMs < 0 ? null : dueMs, sinceMs, isSpared });
+  for (const { id, kind, name, dueMs, sinceMs, isSpared = null, names } of journal.waits?.values() ?? []) {
+    waits.push({
+      id,
+      kind,
+      name,
+      dueMs: dueMs < 0 ? null : dueMs,
+      sinceMs,
+      isSpared,
+      names: names ? [...names] : null,
+    });
   }
+  const starts = new Map<Uint8Array, number>();
   const saved: taskd.SavedJournal.$Properties = {
     run,
     entries: packNumbers(numbers),
     waits,
-    inbox: journal.inbox ?? null,
+    inbox: savedSignals(journal.inbox, starts),
     signalKeys: journal.signalKeys === undefined ? null : [...journal.signalKeys],
     seenEntries: journal.seenEntries,
     dueMs: journal.began?.dueMs ?? null,
@@ -151,7 +160,12 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     failedCalls: journal.failedCalls ?? null,
     formerRuns: journal.formerRuns ?? null,
     places: journal.places === undefined ? null : [...journal.places].flat(),
-    taken: journal.taken ?? null,
+    taken: savedSignals(journal.taken, starts),
+    starts: starts.size === 0 ? null : [...starts.keys()],
+    isGathering: journal.isGathering || null,
+    beganWithSignal: journal.beganWithSignal || null,
+    hasReadSignal: journal.hasReadSignal || null,
+    leasedEntries: journal.leasedEntries,
     tries: journal.tries === undefined ? null : Array.from(journal.tries, ([name, ids]) => ({ name, ids })),
   };
   taskd.SavedJournal.encode(saved, writer);
@@ -164,13 +178,20 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   const entries: number[] = [];
   for (let i = 0; i < length; i++) entries.push(numbers[i]!, numbers[length + i]!, numbers[2 * length + i]!);
   const journal = new Journal(saved.run, saved.originMs, entries);
-  for (const { id, kind, name, dueMs, sinceMs, isSpared } of saved.waits as taskd.SavedWait[]) {
+  for (const { id, kind, name, dueMs, sinceMs, isSpared, names } of saved.waits as taskd.SavedWait[]) {
     const wait: Wait = { id, kind, name, dueMs: dueMs ?? -1, sinceMs };
     if (isSpared) wait.isSpared = true;
+    if (names.length > 0) wait.names = names;
     (journal.waits ??= new SmallMap()).set(id, wait);
   }
-  journal.inbox = restoredSignals(saved.inbox);
-  journal.taken = restoredSignals(saved.taken);
+  // The decoded arrays are views into bytes that are reused.
+  const starts = saved.starts.map((start) => new Uint8Array(start));
+  journal.inbox = restoredSignals(saved.inbox, starts);
+  journal.taken = restoredSignals(saved.taken, starts);
+  journal.isGathering = saved.isGathering;
+  journal.beganWithSignal = saved.beganWithSignal;
+  journal.hasReadSignal = saved.hasReadSignal;
+  journal.leasedEntries = saved.leasedEntries ?? null;
   for (const { name, ids } of saved.tries as taskd.SavedTries[]) (journal.tries ??= new Map()).set(name, ids);
   const { places } = saved;
   for (let i = 0; i < places.length; i += 2) (journal.places ??= new Map()).set(places[i]!, places[i + 1]!);
@@ -199,7 +220,28 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   return journal;
 }
 
-function restoredSignals(saved: readonly taskd.SavedSignal.$Properties[]): Signal[] | undefined {
+/** Adds the signals' starts to `starts`, each with its number. */
+function savedSignals(
+  signals: readonly Signal[] | undefined,
+  starts: Map<Uint8Array, number>,
+): taskd.SavedSignal.$Properties[] | null {
+  if (signals === undefined) return null;
+  return signals.map(({ at, name, appendMs, bytes, start }) => {
+    if (start !== undefined && !starts.has(start)) starts.set(start, starts.size + 1);
+    return { at, name, appendMs, bytes: bytes || null, start: start === undefined ? null : starts.get(start)! };
+  });
+}
+
+function restoredSignals(
+  saved: readonly taskd.SavedSignal.$Properties[],
+  starts: readonly Uint8Array[],
+): Signal[] | undefined {
   if (saved.length === 0) return undefined;
-  return (saved as taskd.SavedSignal[]).map(({ at, name, appendMs }) => ({ at, name, appendMs }));
+  return (saved as taskd.SavedSignal[]).map(({ at, name, appendMs, bytes, start }) => ({
+    at,
+    name,
+    appendMs,
+    bytes,
+    start: starts[start - 1],
+  }));
 }

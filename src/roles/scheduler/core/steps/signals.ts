@@ -1,19 +1,31 @@
 /**
- * Applies RunSignal. A signal closes the oldest open wait for its name, or else goes into the run's inbox. So an inbox
- * never has a signal for which a wait is open, unless its run compensates.
+ * Applies RunSignal: finds or creates the run, and gives it the signal. `StepMachine.deliver` then closes a wait with it, or
+ * leaves it in the inbox. So an inbox never has a signal for which a wait is open, unless its run compensates.
  */
+
+import { sameBytes } from '../../../../base/bytes.js';
 import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
+import { takesSignal } from '../../../../model/event-order.js';
 import { runKeyBytesMax } from '../../../../model/policy-rules.js';
+import { replayRulesMailbox } from '../../../../model/replay-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { keyHash } from '../erasure/key-hash.js';
 import type { Tables } from '../shard-state.js';
-import type { ReadonlyJournal, Wait } from './journal.js';
+import type { ReadonlyJournal, Signal } from './journal.js';
+import type { Receipt } from './receipts.js';
 import type { StepMachine } from './step-machine.js';
 import type { Refusal } from './step-rules.js';
 
-const { RunState, StepKind } = taskd;
+const { RunState } = taskd;
+
+/** The settings of a start stay in memory with their signal. Valid ones are far smaller. */
+const startBytesMax = 16 * 1024;
+
+/** Applies an encoded RunSubmit that is part of the record at `offset`. */
+export type Submit = (offset: number, value: Uint8Array, appendMs: number) => void;
 
 /** Returns why no run can take this signal, or undefined. */
 export function signalRefusal({ name, value, valueArtifact, idempotencyKey }: taskd.RunSignal): Refusal | undefined {
@@ -34,47 +46,173 @@ export function signalRefusal({ name, value, valueArtifact, idempotencyKey }: ta
   return { code: ErrorCode.TOO_LARGE, message };
 }
 
-/** Returns why the signal is refused. Otherwise returns true if it took effect, and false if it is a repetition. */
-export function applySignal(
-  state: Tables<'runs' | 'journals'>,
-  steps: StepMachine,
-  signal: taskd.RunSignal,
-  offset: number,
-  appendMs: number,
-): Refusal | boolean {
-  const { runs, journals } = state;
-  const { name, value, idempotencyKey } = signal;
-  const refusal = signalRefusal(signal);
-  if (refusal !== undefined) return refusal;
-  const row = journals.rowFor(signal.run);
-  if (row === 0) return { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
-  if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
-  const before = journals.edit(row);
-  if (before?.signalKeys?.has(idempotencyKey)) return false;
-  if (!runs.isLive(row) && !runs.isDeadLetter(row) && !journals.awaitsReplay(row)) {
-    const message = `the run is already ${RunState[runs.state.get(row)]}: only unfinished runs and dead letters take signals`;
-    return { code: ErrorCode.CONFLICT, message };
-  }
-  const wait = steps.waitsGetCancel(row) ? undefined : oldestWaitFor(before, name);
-  const problem = before === undefined ? '' : limitProblem(before, value.length, wait === undefined);
-  if (problem !== '') return { code: ErrorCode.QUOTA, message: problem };
-  const journal = journals.ensure(row);
-  journal.bytes += value.length;
-  if (idempotencyKey !== '') (journal.signalKeys ??= new Set()).add(idempotencyKey);
-  const received = { at: offset, name, appendMs };
-  if (wait === undefined) (journal.inbox ??= []).push(received);
-  else {
-    journal.took(received);
-    steps.add(row, { at: offset, closes: wait.id, appendMs });
-  }
-  return true;
+/** The same for the fields that name a run by its key. */
+export function keyRefusal({ runKey, start }: Pick<taskd.RunSignal, 'runKey' | 'start'>): Refusal | undefined {
+  const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
+  if (runKey === '' || Buffer.byteLength(runKey) > runKeyBytesMax)
+    return invalid(`the run's idempotency key must have 1 to ${runKeyBytesMax} bytes`);
+  if (start == null) return undefined;
+  if (start.debounce != null)
+    return invalid("a run that a signal starts can't be debounced: the key already names one run");
+  if (start.parent != null || start.policy?.map) return invalid("a signal can't start a map or one of its items");
+  return undefined;
 }
 
-export function oldestWaitFor(journal: ReadonlyJournal | undefined, name: string): Wait | undefined {
-  for (const wait of journal?.waits?.values() ?? []) {
-    if (wait.kind === StepKind.STEP_KIND_WAIT && wait.name === name) return wait;
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'journals'
+  | 'relations'
+  | 'receipts'
+  | 'duplicates'
+  | 'signalledRuns'
+  | 'repeatedSignals'
+  | 'bad'
+  | 'rules'
+>;
+
+export class SignalMachine {
+  readonly #state: State;
+  readonly #steps: StepMachine;
+  readonly #submit: Submit;
+
+  constructor(state: State, steps: StepMachine, submit: Submit) {
+    this.#state = state;
+    this.#steps = steps;
+    this.#submit = submit;
   }
-  return undefined;
+
+  /** Returns why the signal is refused. Otherwise returns true if it took effect, and false if it is a repetition. */
+  apply(signal: taskd.RunSignal, offset: number, appendMs: number): Refusal | boolean {
+    const { runs, journals, rules } = this.#state;
+    const isByKey = signal.appId != null && rules >= replayRulesMailbox;
+    const refusal = signalRefusal(signal) ?? (isByKey ? keyRefusal(signal) : undefined);
+    if (refusal !== undefined) return refusal;
+    const start = isByKey && signal.start != null ? settingsOf(signal) : undefined;
+    if (start !== undefined && start.length > startBytesMax) {
+      const message = `the settings of the signal's run have more than ${startBytesMax} bytes: give fewer or shorter labels`;
+      return { code: ErrorCode.TOO_LARGE, message };
+    }
+    const holder = isByKey ? keyHolder(this.#state, signal, appendMs) : signal.run;
+    let row = holder === undefined ? 0 : journals.rowFor(holder);
+    const hash = this.#hashOf(signal, isByKey, row);
+    const first = hash === '' ? undefined : this.#state.receipts.withHash(hash, appendMs);
+    if (first !== undefined && (start !== undefined || this.#reaches(first, row))) {
+      first.isAsked ||= signal.wantsReply;
+      return this.#repeated(offset, first.run, first.at);
+    }
+    if (holder === undefined && start !== undefined) {
+      const started = this.#start(signal, offset, appendMs);
+      if (typeof started !== 'number') return started;
+      row = started;
+    }
+    if (row === 0) return isByKey ? noHolder(signal, holder) : noRun;
+    if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
+    if (journals.edit(row)?.signalKeys?.has(signal.idempotencyKey))
+      return this.#repeated(offset, runs.id.get(row), offset);
+    if (!runs.isLive(row) && !runs.isDeadLetter(row) && !journals.awaitsReplay(row)) {
+      const state = RunState[runs.state.get(row)];
+      const message =
+        start === undefined
+          ? `the run is already ${state}: only unfinished runs and dead letters take signals`
+          : `the run has ended as ${state}, and still has the idempotency key: use another key to start a new run`;
+      return { code: ErrorCode.CONFLICT, message };
+    }
+    return this.#accept(row, signal, { at: offset, name: signal.name, appendMs, start }, hash);
+  }
+
+  #accept(row: number, signal: taskd.RunSignal, received: Signal, hash: string): Refusal | true {
+    const { runs, queues, journals, receipts, rules } = this.#state;
+    const { name, value, idempotencyKey, wantsReply: isAsked } = signal;
+    const { at, appendMs, start } = received;
+    const before = journals.of(row);
+    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(before, name);
+    const problem = before === undefined ? '' : limitProblem(before, value.length, !isAwaited);
+    if (problem !== '') return { code: ErrorCode.QUOTA, message: problem };
+    const journal = journals.ensure(row);
+    journal.bytes += value.length;
+    if (idempotencyKey !== '') (journal.signalKeys ??= new Set()).add(idempotencyKey);
+    if (rules < replayRulesMailbox) {
+      this.#steps.signalled(row, { at, name, appendMs });
+      return true;
+    }
+    this.#state.signalledRuns.add(at, runs.id.get(row));
+    const appId = queues.of(row).app.id;
+    if (hash !== '' || isAsked) receipts.add({ at, appId, run: journals.firstId(row), hash, isAsked }, appendMs);
+    if (!runs.isLive(row)) journals.facts.countUnread(row, 1);
+    const known = (journal.inbox ?? journal.taken)?.at(-1)?.start;
+    const isSame = start !== undefined && known !== undefined && sameBytes(start, known);
+    this.#steps.signalled(row, { at, name, appendMs, bytes: value.length, start: isSame ? known : start });
+    return true;
+  }
+
+  /** Returns the row of the run that takes the signal. A submission with the overlap 'skip' leads to its rival. */
+  #start(signal: taskd.RunSignal, offset: number, appendMs: number): number | Refusal {
+    const { runs, journals, duplicates, bad } = this.#state;
+    this.#submit(offset, taskd.RunSubmit.encode(submissionOf(signal)).finish(), appendMs);
+    const row = runs.find(duplicates.find(offset) ?? offset);
+    if (runs.id.get(row) === offset && !bad.has(offset)) journals.ensure(row).beganWithSignal = true;
+    return (bad.get(offset) as Refusal | undefined) ?? row;
+  }
+
+  /** A signal's key counts for all runs with the same idempotency key. For a run without one, it counts for that run. */
+  #hashOf({ idempotencyKey, appId, runKey }: taskd.RunSignal, isByKey: boolean, row: number): string {
+    const { queues, relations, journals, rules } = this.#state;
+    if (idempotencyKey === '' || rules < replayRulesMailbox || (!isByKey && row === 0)) return '';
+    const scope = isByKey ? [appId, runKey] : [queues.of(row).app.id, relations.keys.get(row) ?? journals.firstId(row)];
+    return keyHash(JSON.stringify([...scope, idempotencyKey]));
+  }
+
+  /** False for an unfinished run that was submitted anew with the same key. It must get its own signals. */
+  #reaches({ run }: Receipt, row: number): boolean {
+    const { runs, journals } = this.#state;
+    if (row === 0 || !(runs.isLive(row) || runs.isDeadLetter(row))) return true;
+    return journals.rowFor(run) === row || journals.of(row)?.beganWithSignal === true;
+  }
+
+  #repeated(offset: number, run: number, firstAt: number): false {
+    if (this.#state.rules < replayRulesMailbox) return false;
+    this.#state.signalledRuns.add(offset, run);
+    this.#state.repeatedSignals.add(offset, firstAt);
+    return false;
+  }
+}
+
+/** The id of the run that holds the key which a signal names. */
+export function keyHolder(
+  { queues }: Tables<'queues'>,
+  { appId, runKey }: taskd.RunSignal,
+  atMs: number,
+): number | undefined {
+  return queues.apps.get(appId!)?.idempotencyKeys?.find(runKey, atMs);
+}
+
+export function awaitsSignal(journal: ReadonlyJournal | undefined, name: string): boolean {
+  for (const wait of journal?.waits?.values() ?? []) if (takesSignal(wait, name)) return true;
+  return false;
+}
+
+function submissionOf({ start, appId, runKey }: taskd.RunSignal): taskd.RunSubmit.$Properties {
+  return { ...start, appId: appId!, idempotencyKey: runKey, outboxRow: null };
+}
+
+/** See `Signal.start`. The copy doesn't keep the encoder's buffer in memory. */
+function settingsOf(signal: taskd.RunSignal): Uint8Array {
+  return new Uint8Array(
+    taskd.RunSubmit.encode({ ...submissionOf(signal), arguments: null, traceparent: null }).finish(),
+  );
+}
+
+const noRun: Refusal = { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
+
+/** `holder` is a run that the shard has forgotten. */
+function noHolder({ runKey }: taskd.RunSignal, holder: number | undefined): Refusal {
+  if (holder !== undefined) {
+    const message = 'the run has ended, and still has the idempotency key: use another key to start a new run';
+    return { code: ErrorCode.CONFLICT, message };
+  }
+  const message = `no run of the app has the idempotency key ${JSON.stringify(runKey)}: check the key, or submit the run first`;
+  return { code: ErrorCode.NOT_FOUND, message };
 }
 
 function limitProblem({ inbox, bytes }: ReadonlyJournal, valueBytes: number, needsInbox: boolean): string {

@@ -1,10 +1,12 @@
-import { replayRulesTogether } from '../../../../model/replay-rules.js';
+import { closings, takesSignal } from '../../../../model/event-order.js';
+import { replayRulesMailbox, replayRulesTogether } from '../../../../model/replay-rules.js';
+import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
 import { Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
-import type { Entry, Journal, Wait } from './journal.js';
+import type { Entry, Journal, Signal, Wait } from './journal.js';
 import { SmallMap } from './small-map.js';
 import { opensWait, stepRefusal, usageOf } from './step-rules.js';
 
@@ -21,7 +23,9 @@ type State = Tables<
   | 'outputs'
   | 'gates'
   | 'payments'
+  | 'receipts'
   | 'rules'
+  | 'appendMs'
   | 'observer'
   | 'continueTrace'
   | 'hasResumptions'
@@ -39,14 +43,29 @@ export class StepMachine {
 
   /** RunStep: takes effect only with the run's lease, in sequence, and within the limits. */
   stored(message: taskd.RunStep, offset: number, appendMs: number): boolean {
-    const { runs, journals } = this.#state;
-    const step = message.step as taskd.Step | null;
+    const { runs, journals, rules } = this.#state;
     const row = runs.find(message.run);
+    const isStored = this.#store(row, message, offset, appendMs);
+    const journal = rules < replayRulesMailbox ? undefined : journals.edit(row);
+    // Also after a void record, because the waits before it must not be left without their signals.
+    if (
+      journal !== undefined &&
+      (journal.isGathering || (isStored && message.step!.kind === StepKind.STEP_KIND_WAIT))
+    ) {
+      journal.isGathering = isStored && message.more;
+      this.deliver(row, appendMs);
+    }
+    return isStored;
+  }
+
+  #store(row: number, message: taskd.RunStep, offset: number, appendMs: number): boolean {
+    const { runs, journals, rules } = this.#state;
+    const step = message.step as taskd.Step | null;
     if (step == null || row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== message.token) return false;
     if (runs.isErased(row)) return false;
     const before = journals.of(row);
     if (message.sequence !== (before?.stored?.length ?? 0) + 1) return false;
-    if (stepRefusal(step, usageOf(before)) !== undefined) return false;
+    if (stepRefusal(step, usageOf(before), rules) !== undefined) return false;
     const journal = journals.ensure(row);
     (journal.stored ??= []).push(journal.length);
     journal.steps++;
@@ -62,11 +81,69 @@ export class StepMachine {
     if (step.afterEntries != null) (journal.places ??= new Map()).set(offset, step.afterEntries);
     this.#state.outputs.stepStored(row, step);
     this.add(row, { at: offset, closes: step.closes ?? -1, appendMs });
+    if (step.kind === StepKind.STEP_KIND_RESULT && rules >= replayRulesMailbox)
+      this.#publish(row, journal, step, offset);
     if (!opensWait(step.kind)) return true;
     const wait = waitOf(step, offset, appendMs);
-    if (step.isSpared && this.#state.rules >= replayRulesTogether) wait.isSpared = true;
-    this.#open(row, journal, wait, appendMs);
+    if (step.isSpared && rules >= replayRulesTogether) wait.isSpared = true;
+    const { signalNames: names } = step;
+    const isList = step.kind === StepKind.STEP_KIND_WAIT && names.length > 0 && rules >= replayRulesMailbox;
+    this.#open(
+      row,
+      journal,
+      isList ? { ...wait, names, name: names.join(', ').slice(0, stepNameLengthMax) } : wait,
+      appendMs,
+    );
     return true;
+  }
+
+  /** Makes a result that is a status or a reply visible outside the run. */
+  #publish(row: number, journal: Journal, { isStatus, repliesTo }: taskd.Step, offset: number): void {
+    const { journals, receipts } = this.#state;
+    if (isStatus) journals.facts.setStatus(row, offset);
+    const signal = repliesTo == null || receipts.size === 0 ? undefined : journal.closerOf(repliesTo);
+    if (signal !== undefined) receipts.update(signal.at, { run: journal.run, replyAt: offset });
+  }
+
+  /** Gives the run a signal that has just arrived. */
+  signalled(row: number, signal: Signal): void {
+    const journal = this.#state.journals.ensure(row);
+    const { name, appendMs } = signal;
+    journal.receive([signal]);
+    if (journal.waits === undefined || journal.isGathering || this.waitsGetCancel(row)) return;
+    const hasOrder = this.#state.rules >= replayRulesMailbox;
+    const concerned: Wait[] = [];
+    for (const wait of journal.waits.values()) {
+      if (takesSignal(wait, name)) concerned.push(hasOrder ? wait : { ...wait, dueMs: -1 });
+      else if (hasOrder && wait.dueMs >= 0 && wait.dueMs <= appendMs) concerned.push(wait);
+    }
+    this.#close(row, journal, closings(concerned, [signal]), appendMs);
+  }
+
+  /** Closes the waits for which the inbox has signals, and those that were due before such a signal. See model/event-order.ts. */
+  deliver(row: number, appendMs: number): void {
+    const journal = this.#state.journals.edit(row);
+    if (journal?.waits === undefined || journal.inbox === undefined) return;
+    if (journal.isGathering || this.waitsGetCancel(row)) return;
+    this.#close(row, journal, closings(journal.waits.values(), journal.inbox), appendMs);
+  }
+
+  #close(row: number, journal: Journal, waits: readonly (readonly [Wait, Signal?])[], appendMs: number): void {
+    for (const [{ id }, signal] of waits) {
+      if (signal !== undefined) journal.take(signal);
+      this.add(row, { at: signal?.at ?? id, closes: id, appendMs });
+    }
+  }
+
+  /** Call this when a lease of a run with a journal has ended. */
+  leaseEnded(row: number, journal: Journal): void {
+    journal.stored = undefined;
+    journal.isWoken = false;
+    if (this.#state.rules < replayRulesMailbox) return;
+    if ((journal.waits ?? journal.taken) !== undefined) journal.leasedEntries = journal.length;
+    if (!journal.isGathering) return;
+    journal.isGathering = false;
+    this.deliver(row, this.#state.appendMs);
   }
 
   /**
@@ -220,10 +297,10 @@ export class StepMachine {
   }
 
   #open(row: number, journal: Journal, wait: Wait, appendMs: number): void {
-    const signal = wait.kind === StepKind.STEP_KIND_WAIT ? journal.takeSignal(wait.name) : undefined;
+    const takesAtOnce = wait.kind === StepKind.STEP_KIND_WAIT && this.#state.rules < replayRulesMailbox;
+    const signal = takesAtOnce ? journal.inbox?.find(({ name }) => name === wait.name) : undefined;
     if (signal !== undefined) {
-      journal.took(signal);
-      this.add(row, { at: signal.at, closes: wait.id, appendMs });
+      this.#close(row, journal, [[wait, signal]], appendMs);
       return;
     }
     (journal.waits ??= new SmallMap()).set(wait.id, wait);

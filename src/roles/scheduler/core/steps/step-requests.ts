@@ -2,12 +2,14 @@
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { traceparentLength } from '../../../../base/traceparent.js';
+import { completeUpgrade } from '../../../../model/releases.js';
+import { replayRulesMailbox } from '../../../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
 import { errorLengthMax } from '../hot-records.js';
 import type { Tables } from '../shard-state.js';
-import { opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
+import { needsMailbox, opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
 
 export interface CheckedSteps {
   /** A RunStep for each step that isn't stored yet, up to the first that is refused. */
@@ -24,8 +26,13 @@ const oldRules: Refusal = {
   message: 'steps need a newer release on every scheduler: finish the upgrade of the servers',
 };
 
+const noMailbox: Refusal = {
+  code: ErrorCode.UNSUPPORTED_VERSION,
+  message: `statuses, replies and waits for several names need a newer release on every server: ${completeUpgrade}`,
+};
+
 export function checkSteps(
-  state: Tables<'runs' | 'queues' | 'journals' | 'hasSteps'>,
+  state: Tables<'runs' | 'queues' | 'journals' | 'hasSteps' | 'rules'>,
   appId: number,
   lease: taskd.LeaseSteps,
 ): CheckedSteps {
@@ -41,20 +48,33 @@ export function checkSteps(
     return { records, refusal: { code: ErrorCode.INVALID, message } };
   }
   const usage = usageOf(journal);
+  const hasMailbox = state.rules >= replayRulesMailbox;
+  const lastWait = hasMailbox ? first + lease.steps.findLastIndex(isEvent) : 0;
   for (let sequence = next; sequence < first + lease.steps.length; sequence++) {
     const step = lease.steps[sequence - first] as taskd.Step;
-    const refusal = stepRefusal(step, usage);
-    if (refusal !== undefined) return { records, refusal };
+    const refusal = !hasMailbox && needsMailbox(step) ? noMailbox : stepRefusal(step, usage, state.rules);
+    if (refusal !== undefined) return { records: withoutMore(records), refusal };
     usage.steps++;
     usage.bytes += step.value.length;
     if (opensWait(step.kind)) usage.waits++;
     if (step.error.length > errorLengthMax) step.error = step.error.slice(0, errorLengthMax);
     if (step.errorName.length > stepNameLengthMax) step.errorName = step.errorName.slice(0, stepNameLengthMax);
     if (step.traceparent.length > traceparentLength) step.traceparent = '';
-    const value = taskd.RunStep.encode({ run, token, sequence, step }).finish();
+    const value = taskd.RunStep.encode({ run, token, sequence, step, more: sequence < lastWait || null }).finish();
     records.push({ type: taskd.RecordType.RUN_STEP, value });
   }
   return { records, refusal: undefined };
+}
+
+const isEvent = ({ kind }: taskd.Step.$Properties): boolean =>
+  kind === taskd.StepKind.STEP_KIND_WAIT || kind === taskd.StepKind.STEP_KIND_SLEEP;
+
+/** Call this if the records end early. Clears `more` in the last one. */
+function withoutMore(records: NewRecord[]): NewRecord[] {
+  const last = records.pop();
+  if (last === undefined) return records;
+  const value = taskd.RunStep.encode({ ...taskd.RunStep.decode(last.value!), more: null }).finish();
+  return [...records, { ...last, value }];
 }
 
 /**
@@ -81,7 +101,7 @@ export function checkWake(
 }
 
 export function storedSteps(
-  state: Tables<'runs' | 'queues' | 'journals' | 'hasResumptions'>,
+  state: Tables<'runs' | 'queues' | 'journals' | 'hasResumptions' | 'rules'>,
   appId: number,
   lease: taskd.LeaseSteps,
   refusal: Refusal | undefined,
@@ -99,7 +119,7 @@ export function storedSteps(
   if (missing === undefined) return stored;
   // Replay refuses a checked step if a signal has used up the room in between.
   const unknown = { code: ErrorCode.BUSY, message: 'the step was not stored: send it again' };
-  return { ...stored, ...(stepRefusal(missing, usageOf(journal)) ?? refusal ?? unknown) };
+  return { ...stored, ...(stepRefusal(missing, usageOf(journal), state.rules) ?? refusal ?? unknown) };
 }
 
 /** The row of the lease's run, or 0 if the lease has ended or the run is erased. */

@@ -1,8 +1,17 @@
 /** Which steps a journal accepts. The owner checks a step before it writes it, and replay checks it again. */
+
 import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
-import { openWaitsMax, stepBytesMax, stepNameLengthMax, stepsMax } from '../../../../model/steps.js';
+import { replayRulesMailbox } from '../../../../model/replay-rules.js';
+import {
+  openWaitsMax,
+  statusBytesMax,
+  stepBytesMax,
+  stepNameLengthMax,
+  stepsMax,
+  waitNamesMax,
+} from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadonlyJournal } from './journal.js';
 
@@ -33,9 +42,11 @@ export const opensWait = (kind: taskd.StepKind): boolean =>
   kind >= StepKind.STEP_KIND_RETRY && kind <= StepKind.STEP_KIND_CALL;
 
 /** Returns why the step can't be stored, or undefined. */
-export function stepRefusal(step: taskd.Step, usage: Usage): Refusal | undefined {
+export function stepRefusal(step: taskd.Step, usage: Usage, rules: number): Refusal | undefined {
   const problem = formProblem(step);
   if (problem !== '') return { code: ErrorCode.INVALID, message: problem };
+  const refusal = rules >= replayRulesMailbox ? mailboxRefusal(step) : undefined;
+  if (refusal !== undefined) return refusal;
   if (step.value.length > runArgumentsBytesMax) {
     const message = `the value of the step ${JSON.stringify(step.name)} has ${step.value.length} bytes, and at most ${runArgumentsBytesMax} are allowed: store it elsewhere, and return a reference`;
     return { code: ErrorCode.TOO_LARGE, message };
@@ -43,6 +54,21 @@ export function stepRefusal(step: taskd.Step, usage: Usage): Refusal | undefined
   const limit = limitProblem(step, usage);
   if (limit === '') return undefined;
   return { code: ErrorCode.QUOTA, message: `the step ${JSON.stringify(step.name)} can't be stored, because ${limit}` };
+}
+
+/** True if the step has a field that replay ignores before `replayRulesMailbox`. */
+export function needsMailbox({ signalNames, isStatus, repliesTo }: taskd.Step): boolean {
+  return signalNames.length > 0 || isStatus || repliesTo != null;
+}
+
+function mailboxRefusal({ signalNames, isStatus, value, valueArtifact }: taskd.Step): Refusal | undefined {
+  if (signalNames.length > waitNamesMax || signalNames.some((name) => name === '' || name.length > stepNameLengthMax)) {
+    const message = `a wait can have up to ${waitNamesMax} names of signals, each with 1 to ${stepNameLengthMax} characters`;
+    return { code: ErrorCode.INVALID, message };
+  }
+  if (!isStatus || (value.length <= statusBytesMax && valueArtifact === '')) return undefined;
+  const message = `a status can have at most ${statusBytesMax} bytes: keep a summary in it, and the rest elsewhere`;
+  return { code: ErrorCode.TOO_LARGE, message };
 }
 
 function formProblem({
@@ -76,10 +102,10 @@ function formProblem({
 function limitProblem({ kind, value, closes }: taskd.Step, { steps, bytes, waits }: Usage): string {
   // A run that is at the limit must still be able to cancel its waits.
   if (steps >= (closes == null ? stepsMax : stepsMax + openWaitsMax)) {
-    return `the run has ${stepsMax} steps, which is the limit: give parts of the work to children, or go on in a new run`;
+    return `the run has ${stepsMax} steps, which is the limit: give parts of the work to children, or go on with restart`;
   }
   if (value.length > 0 && bytes + value.length > stepBytesMax) {
-    return `the values of the run's steps and signals would have more than ${stepBytesMax} bytes: return smaller values, or go on in a new run`;
+    return `the values of the run's steps and signals would have more than ${stepBytesMax} bytes: return smaller values, or go on with restart`;
   }
   if (opensWait(kind) && waits >= openWaitsMax) {
     return `the run has ${openWaitsMax} open waits and calls, which is the limit: await some before you begin more`;

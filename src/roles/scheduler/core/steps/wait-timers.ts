@@ -12,6 +12,8 @@ import type { WaitTimes } from './journal.js';
 class Slots {
   readonly row = new WordColumn();
   readonly wait = new DoubleColumn();
+  /** When its timer fires, by that timer's clock. */
+  readonly fireMs = new DoubleColumn();
   /** Also links the free slots. */
   readonly #next = new WordColumn();
   /** The newest slot of each row. */
@@ -25,7 +27,7 @@ class Slots {
     for (; this.#rows <= row; this.#rows += chunkRows) this.#last.grow();
     const slot = this.#free || ++this.#used;
     for (; this.#capacity <= slot; this.#capacity += chunkRows) {
-      for (const column of [this.row, this.wait, this.#next]) column.grow();
+      for (const column of [this.row, this.wait, this.fireMs, this.#next]) column.grow();
     }
     this.#free = this.#next.get(slot);
     const last = this.#last.get(row) || slot;
@@ -35,6 +37,11 @@ class Slots {
     this.row.set(slot, row);
     this.wait.set(slot, wait);
     return slot;
+  }
+
+  /** Yields the other slots of the same run. */
+  *others(slot: number): Generator<number> {
+    for (let other = this.#next.get(slot); other !== slot; other = this.#next.get(other)) yield other;
   }
 
   /** Returns the slot that the wait had, or 0. */
@@ -84,8 +91,9 @@ export class WaitTimers {
   arm(row: number, { id, dueMs, sinceMs }: WaitTimes): void {
     if (dueMs < 0) return;
     const slot = this.#slots.add(row, id);
-    if (sinceMs === 0) this.#times.set(slot, dueMs);
-    else this.#delays.set(slot, this.#timers.endOf(Follows.ELAPSED, sinceMs, dueMs));
+    const fireMs = sinceMs === 0 ? dueMs : this.#timers.endOf(Follows.ELAPSED, sinceMs, dueMs);
+    this.#slots.fireMs.set(slot, fireMs);
+    (sinceMs === 0 ? this.#times : this.#delays).set(slot, fireMs);
   }
 
   disarm(row: number, { id, dueMs, sinceMs }: WaitTimes): void {
@@ -98,10 +106,28 @@ export class WaitTimers {
     this.#delays.fire(this.#close, Math.min(timerStepsMax, this.#decisions.room));
   }
 
+  /** After an outage, several waits of a run are due at once. They close in the order of their due times. */
   readonly #close = (slot: number): void => {
+    const { row, wait, fireMs } = this.#slots;
+    const due = [slot];
+    for (const other of this.#slots.others(slot)) {
+      const [timers, clock] = this.#times.has(other) ? [this.#times, Follows.WALL] : [this.#delays, Follows.ELAPSED];
+      if (!timers.has(other) || fireMs.get(other) > this.#timers.now(clock)) continue;
+      timers.cancel(other);
+      due.push(other);
+    }
+    if (due.length > 1) {
+      const dueMs = new Map<number, number>();
+      this.#state.journals.eachWait(row.get(slot), (each) => dueMs.set(each.id, each.dueMs));
+      due.sort((a, b) => dueMs.get(wait.get(a))! - dueMs.get(wait.get(b))! || wait.get(a) - wait.get(b));
+    }
+    for (const each of due) this.#write(each);
+  };
+
+  #write(slot: number): void {
     const { runs, ownership } = this.#state;
     const { row, wait } = this.#slots;
     const message = { epoch: ownership.epoch, run: runs.id.get(row.get(slot)), wait: wait.get(slot) };
     this.#decisions.add(taskd.RecordType.STEP_DUE, taskd.StepDue.encode(message).finish());
-  };
+  }
 }

@@ -1,0 +1,70 @@
+/**
+ * The one order of a run's events: a signal has its place by its arrival, and a timer by its due time. The scheduler and
+ * the test kit close waits in this order, and executions hand out the outcomes in the order of the closings.
+ */
+import { taskd } from '../net/wire/generated/messages.js';
+
+const { STEP_KIND_SLEEP, STEP_KIND_WAIT } = taskd.StepKind;
+
+export interface OrderedWait {
+  readonly kind: taskd.StepKind;
+  /** A wait for signals takes those with one of `names`, or else with `name`. */
+  readonly name: string;
+  readonly names?: readonly string[] | undefined;
+  /** -1: never. */
+  readonly dueMs: number;
+  /** 0 for a wait until a time. */
+  readonly sinceMs: number;
+}
+
+export interface OrderedSignal {
+  readonly name: string;
+  readonly appendMs: number;
+}
+
+export function takesSignal({ kind, name, names }: OrderedWait, signal: string): boolean {
+  return kind === STEP_KIND_WAIT && (names?.includes(signal) ?? name === signal);
+}
+
+/**
+ * Matches signals with open waits. Both are given oldest first. Returns the waits to close, in order, each with its signal.
+ * A wait without one was due before a signal that follows it. Other timers are left to the caller.
+ */
+export function closings<W extends OrderedWait, S extends OrderedSignal>(
+  waits: Iterable<W>,
+  signals: readonly S[],
+): [wait: W, signal?: S][] {
+  /** By a signal's name: the waits that take it, newest first. */
+  const takers = new Map<string, W[]>();
+  const timers: W[] = [];
+  let left = 0;
+  for (const wait of [...waits].reverse()) {
+    if (wait.dueMs >= 0 && (wait.kind === STEP_KIND_WAIT || wait.kind === STEP_KIND_SLEEP)) timers.push(wait);
+    if (wait.kind !== STEP_KIND_WAIT) continue;
+    left++;
+    for (const name of wait.names ?? [wait.name]) takers.get(name)?.push(wait) ?? takers.set(name, [wait]);
+  }
+  timers.sort((a, b) => lateFromMs(b) - lateFromMs(a));
+  const closed = new Map<W, S | undefined>();
+  const close = (wait: W, signal?: S): void => {
+    if (closed.has(wait)) return;
+    closed.set(wait, signal);
+    if (wait.kind === STEP_KIND_WAIT) left--;
+  };
+  const takerOf = ({ name }: S): W | undefined => {
+    const list = takers.get(name);
+    while (list?.length && closed.has(list.at(-1)!)) list.pop();
+    return list?.at(-1);
+  };
+  for (const signal of signals) {
+    if (left === 0) break;
+    if (takerOf(signal) === undefined) continue;
+    while (timers.length > 0 && lateFromMs(timers.at(-1)!) <= signal.appendMs) close(timers.pop()!);
+    const wait = takerOf(signal);
+    if (wait !== undefined) close(wait, signal);
+  }
+  return Array.from(closed, ([wait, signal]) => (signal === undefined ? [wait] : [wait, signal]));
+}
+
+/** A signal that arrives at this time or later comes after the wait's timer. A timeout of 0 still takes what has arrived. */
+const lateFromMs = ({ dueMs, sinceMs }: OrderedWait): number => (sinceMs === 0 ? dueMs : dueMs + 1);

@@ -1,0 +1,86 @@
+import type { NumberList } from '../../../../base/number-list.js';
+import { isBreak, type Sliced } from '../../../../base/sliced.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Section } from '../checkpoints/section.js';
+import { OptionalColumn } from '../runs/columns.js';
+import type { RunTable } from '../runs/run-table.js';
+
+/** What a run's view shows of its flow, by row. It outlasts the journal, which a restart empties and an ended run may lose. */
+export class FlowFacts implements Section<taskd.SavedFlowFacts.$Properties> {
+  readonly #runs: RunTable;
+  readonly #statusAt = new OptionalColumn();
+  readonly #unread = new OptionalColumn();
+  readonly #restarts = new OptionalColumn();
+  #isUsed = false;
+
+  constructor(runs: RunTable) {
+    this.#runs = runs;
+  }
+
+  /** The offset of the RunStep with the run's status. */
+  statusAt(row: number): number | undefined {
+    return this.#statusAt.get(row);
+  }
+
+  unreadSignals(row: number): number {
+    return this.#unread.get(row) ?? 0;
+  }
+
+  restarts(row: number): number {
+    return this.#restarts.get(row) ?? 0;
+  }
+
+  setStatus(row: number, at: number): void {
+    this.#set(this.#statusAt, row, at);
+  }
+
+  countUnread(row: number, count: number): void {
+    if (count > 0) this.#set(this.#unread, row, this.unreadSignals(row) + count);
+  }
+
+  countRestarts(row: number, count: number): void {
+    if (count > 0) this.#set(this.#restarts, row, this.restarts(row) + count);
+  }
+
+  /** The replay in `row` goes on with the dead letter's journal, and may still read its signals. */
+  inherit(row: number, dead: number): void {
+    const statusAt = this.statusAt(dead);
+    if (statusAt !== undefined) this.setStatus(row, statusAt);
+    this.countRestarts(row, this.restarts(dead));
+  }
+
+  evict(row: number): void {
+    if (this.#isUsed) for (const column of [this.#statusAt, this.#unread, this.#restarts]) column.delete(row);
+  }
+
+  *saved(rows: Uint32Array): Generator<taskd.SavedFlowFacts.$Properties | undefined> {
+    if (!this.#isUsed) return;
+    for (let i = 0; i < rows.length; i++) {
+      const row = rows[i]!;
+      const [statusAt = null, unreadSignals, restarts] = [
+        this.statusAt(row),
+        this.unreadSignals(row),
+        this.restarts(row),
+      ];
+      if (statusAt !== null || unreadSignals + restarts > 0)
+        yield { run: this.#runs.id.get(row), statusAt, unreadSignals, restarts };
+      else if (isBreak(i)) yield;
+    }
+  }
+
+  restore({ run, statusAt, unreadSignals, restarts }: taskd.SavedFlowFacts): void {
+    const row = this.#runs.find(run);
+    if (statusAt != null) this.setStatus(row, statusAt);
+    this.countUnread(row, unreadSignals);
+    this.countRestarts(row, restarts);
+  }
+
+  *addNeeded(offsets: NumberList): Sliced {
+    if (this.#isUsed) yield* this.#runs.eachRow((row) => offsets.push(this.statusAt(row) ?? -1));
+  }
+
+  #set(column: OptionalColumn, row: number, value: number): void {
+    this.#isUsed = true;
+    column.set(row, value);
+  }
+}

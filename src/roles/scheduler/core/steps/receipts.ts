@@ -1,0 +1,189 @@
+/**
+ * A *receipt* is what a shard remembers of a signal that has an idempotency key or wants a reply. It belongs to no journal,
+ * so it outlasts restarts and follows the signal to the next run. It has no value of a user's: only a hash and offsets.
+ *
+ * Receipts wait in two queues, one for each period. Only records move them on, so all processes have the same ones.
+ */
+import { LargeMap } from '../../../../base/large-map.js';
+import type { NumberList } from '../../../../base/number-list.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { signalKeyMs } from '../../../../model/steps.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Section } from '../checkpoints/section.js';
+import type { Tables } from '../shard-state.js';
+
+/** A sender that waits has at least this long to fetch the outcome. */
+const askedMs = 600_000;
+
+export interface Receipt {
+  /** Offset of the RunSignal. */
+  readonly at: number;
+  readonly appId: number;
+  /** `Journals.firstId` of the run that has the signal. With a reply: the id of the run that has replied. */
+  run: number;
+  /** Of the signal's key and its scope. '' if it has no key. */
+  readonly hash: string;
+  /** When that key becomes free. */
+  readonly untilMs: number;
+  /** When its turn in its queue comes. */
+  checkMs: number;
+  isAsked: boolean;
+  /** Offset of the RunStep with the reply. */
+  replyAt: number | null;
+  /** True if no reply can be had, although its run may go on. */
+  isClosed: boolean;
+  /** True if its outcome was known at its last turn. */
+  isExpiring: boolean;
+}
+
+class Queue {
+  #items: Receipt[] = [];
+  #first = 0;
+
+  push(receipt: Receipt): void {
+    this.#items.push(receipt);
+  }
+
+  takeDue(nowMs: number): Receipt | undefined {
+    const receipt = this.#items[this.#first];
+    if (receipt === undefined || receipt.checkMs > nowMs) return undefined;
+    if (++this.#first * 2 >= this.#items.length) [this.#items, this.#first] = [this.#items.slice(this.#first), 0];
+    return receipt;
+  }
+
+  *[Symbol.iterator](): Generator<Receipt> {
+    for (let i = this.#first; i < this.#items.length; i++) yield this.#items[i]!;
+  }
+}
+
+type State = Tables<'runs' | 'journals'>;
+
+export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
+  /** Called once for each `watch`, when the signal's outcome may have changed. */
+  onChange: (at: number) => void = () => {};
+  readonly #state: State;
+  readonly #byOffset = new LargeMap<number, Receipt>();
+  readonly #byHash = new LargeMap<string, Receipt>();
+  readonly #keyed = new Queue();
+  readonly #others = new Queue();
+  readonly #watched = new Set<number>();
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  get size(): number {
+    return this.#byOffset.size;
+  }
+
+  of(at: number): Receipt | undefined {
+    return this.#byOffset.get(at);
+  }
+
+  withHash(hash: string, nowMs: number): Receipt | undefined {
+    const receipt = this.#byHash.get(hash);
+    return receipt !== undefined && nowMs < receipt.untilMs ? receipt : undefined;
+  }
+
+  /** True while the run that has the signal may still reply. */
+  isOpen({ run, replyAt, isClosed }: Receipt): boolean {
+    const { runs, journals } = this.#state;
+    const row = replyAt !== null || isClosed ? 0 : journals.rowFor(run);
+    return row !== 0 && runs.isLive(row);
+  }
+
+  add(
+    { at, appId, run, hash, isAsked }: Pick<Receipt, 'at' | 'appId' | 'run' | 'hash' | 'isAsked'>,
+    nowMs: number,
+  ): void {
+    const untilMs = nowMs + (hash === '' ? askedMs : signalKeyMs);
+    this.#insert({
+      at,
+      appId,
+      run,
+      hash,
+      untilMs,
+      checkMs: untilMs,
+      isAsked,
+      replyAt: null,
+      isClosed: false,
+      isExpiring: false,
+    });
+    this.sweep(nowMs, 4);
+  }
+
+  /** Changes the signal's receipt, if it has one, and tells who watches it. */
+  update(at: number, fields: Partial<Pick<Receipt, 'run' | 'replyAt' | 'isClosed'>>): void {
+    const receipt = this.of(at);
+    if (receipt?.replyAt === null && !receipt.isClosed) Object.assign(receipt, fields);
+    if (this.#watched.delete(at)) this.onChange(at);
+  }
+
+  watch(at: number): void {
+    this.#watched.add(at);
+  }
+
+  /** Gives up to `countMax` receipts of each queue their turn. One that is asked for stays for a period after its outcome. */
+  sweep(nowMs: number, countMax: number): void {
+    for (const queue of [this.#keyed, this.#others]) {
+      for (let i = 0, receipt: Receipt | undefined; i < countMax && (receipt = queue.takeDue(nowMs)); i++) {
+        if (this.#byHash.get(receipt.hash) === receipt) this.#byHash.delete(receipt.hash);
+        const isOpen = receipt.isAsked && this.isOpen(receipt);
+        if (!receipt.isAsked || (receipt.isExpiring && !isOpen)) this.#byOffset.delete(receipt.at);
+        else this.#others.push(Object.assign(receipt, { isExpiring: !isOpen, checkMs: nowMs + askedMs }));
+      }
+    }
+  }
+
+  /** Drops the replies of the chosen runs, and adds their offsets to `records`. The keys still hold. */
+  dropReplies(appId: number, isChosen: (run: number) => boolean, records: { push(offset: number): void }): Sliced {
+    return eachOf(this.#byOffset.values(), (receipt) => {
+      if (receipt.replyAt === null || receipt.appId !== appId || !isChosen(receipt.run)) return;
+      records.push(receipt.replyAt);
+      Object.assign(receipt, { replyAt: null, isClosed: true });
+    });
+  }
+
+  freeKeys(appId: number): Sliced {
+    return eachOf(this.#keyed, (receipt) => {
+      if (receipt.appId === appId && this.#byHash.get(receipt.hash) === receipt) this.#byHash.delete(receipt.hash);
+    });
+  }
+
+  /** A receipt that no longer holds its key is saved without a hash. `untilMs` says in which queue it is. */
+  *saved(): Generator<taskd.SavedReceipt.$Properties> {
+    for (const receipt of this.#keyed)
+      yield { ...receipt, hash: this.#byHash.get(receipt.hash) === receipt ? receipt.hash : '' };
+    for (const receipt of this.#others) yield { ...receipt, hash: '', untilMs: 0 };
+  }
+
+  restore({
+    at,
+    appId,
+    run,
+    hash,
+    untilMs,
+    checkMs,
+    isAsked,
+    replyAt,
+    isClosed,
+    isExpiring,
+  }: taskd.SavedReceipt): void {
+    const receipt = { at, appId, run, hash, untilMs, checkMs, isAsked, replyAt: replyAt ?? null, isClosed, isExpiring };
+    this.#insert(receipt, untilMs === 0 ? this.#others : this.#keyed);
+  }
+
+  addNeeded(offsets: NumberList): Sliced {
+    return eachOf(this.#byOffset.values(), ({ replyAt }) => offsets.push(replyAt ?? -1));
+  }
+
+  weight(): number {
+    return this.size;
+  }
+
+  #insert(receipt: Receipt, queue: Queue = receipt.hash === '' ? this.#others : this.#keyed): void {
+    this.#byOffset.set(receipt.at, receipt);
+    if (receipt.hash !== '') this.#byHash.set(receipt.hash, receipt);
+    queue.push(receipt);
+  }
+}

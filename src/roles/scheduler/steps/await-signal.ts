@@ -1,0 +1,99 @@
+/** Serves AwaitSignal: says which run has got a signal, and waits for the reply. */
+import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { formatRunId } from '../../../model/run-id.js';
+import type { ServerCall } from '../../../net/rpc/service.js';
+import { taskd } from '../../../net/wire/generated/messages.js';
+import type { AppDirectory } from '../apps/app-directory.js';
+import type { Receipt } from '../core/steps/receipts.js';
+import { checkAccepted, forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
+import type { ShardDriver } from '../shard/shard-driver.js';
+
+const waitMsMax = 60_000;
+/** A long poll ends after this part of its deadline, so that the answer arrives in time. */
+const waitShare = 0.9;
+
+interface Parts {
+  readonly apps: AppDirectory;
+  readonly queries: QueryService;
+}
+
+type Call = ServerCall<taskd.IAwaitSignalResponse>;
+
+export function answerAwaitSignal(
+  parts: Parts,
+  driver: ShardDriver,
+  { atLeast, wait }: taskd.AwaitSignalRequest,
+  call: Call,
+): void {
+  const { apps, queries } = parts;
+  const { views } = driver.core;
+  const answer = (mayWait: boolean): void => {
+    const signal = views.signal(atLeast);
+    if (signal === undefined) {
+      checkAccepted(driver, atLeast);
+      const text =
+        'the signal is stored, but so many others have followed that the scheduler has forgotten its outcome';
+      throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: check the run before you send it again`);
+    }
+    const { run, isDuplicate, receipt, isOpen } = signal;
+    const appId = receipt?.appId ?? views.appOf(run);
+    if (appId !== undefined) queries.checkMayView(appId, call.peer);
+    if (!wait || (isOpen && !mayWait)) call.reply({ run, isDuplicate });
+    else if (isOpen) awaitChange(queries, driver, receipt!.at, call, answer);
+    else if (receipt?.replyAt == null) throw noReply(driver, receipt);
+    else {
+      const head = { run: receipt.run, isDuplicate, app: apps.nameOf(receipt.appId) };
+      readReply(driver, receipt.replyAt).then(
+        (reply) => call.reply({ ...head, reply }),
+        (error: unknown) => call.fail(error),
+      );
+    }
+  };
+  queries.whenApplied(driver, atLeast, call, () => answer(true));
+}
+
+/** `then` gets false if the poll's time is over. */
+function awaitChange(
+  { clock }: QueryService,
+  driver: ShardDriver,
+  at: number,
+  call: Call,
+  then: (mayWait: boolean) => void,
+): void {
+  const forget = (): void => {
+    timer.cancel();
+    stop();
+  };
+  const end = (mayWait: boolean, error?: TaskdError): void => {
+    forget();
+    waiterOf(call, () => then(mayWait)).done(error);
+  };
+  const timer = clock.timer(Math.min(waitMsMax, Math.max(0, waitShare * call.remainingMs())), () => end(false));
+  const stop = driver.waiters.awaitDecided(at, { done: (error) => end(true, error) });
+  forgetOnCancel(call, forget);
+  driver.core.watchReceipt(at);
+}
+
+async function readReply({ records, shard }: ShardDriver, at: number): Promise<taskd.Step.$Properties> {
+  const record = await records.undamagedAt(at);
+  if (record?.type === taskd.RecordType.RUN_STEP) return taskd.RunStep.decode(record.value!).step!;
+  const remedy = 'check the log with "taskctl log" (see docs/operate/repair.md)';
+  throw new TaskdError(ErrorCode.DATA_LOSS, `the reply can't be read from offset ${at} of shard ${shard}: ${remedy}`);
+}
+
+function noReply({ shard, core: { views } }: ShardDriver, receipt: Readonly<Receipt> | undefined): TaskdError {
+  if (receipt === undefined) {
+    const text =
+      'the signal was accepted, but too long ago for its reply: a reply is kept for a day if the signal has an idempotency key';
+    return new TaskdError(ErrorCode.NOT_FOUND, text);
+  }
+  const id = views.journal(receipt.run, 0, 0)?.run ?? receipt.run;
+  const run = views.run(id);
+  const state = run === undefined ? '' : ` as ${taskd.RunState[run.state]}`;
+  const how = run?.isErased ? 'was erased' : receipt.isClosed && run?.restarts ? 'has restarted' : `has ended${state}`;
+  const remedy = 'its log names the signals that it has not read, and its code must call reply for the others';
+  return new TaskdError(
+    ErrorCode.CONFLICT,
+    `run ${formatRunId(shard, id)} ${how} without a reply to the signal: ${remedy}`,
+  );
+}
