@@ -26,15 +26,18 @@ import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.
 import type { StandardSchema } from './standard-schema.js';
 import type { AnyTasks, ResultValue } from './tasks.js';
 
-/** What `task` returns. `A` is the type of the arguments that it is submitted with, and `R` that of its result. */
+/**
+ * What `task` returns. `A` is the type of the arguments that it is submitted with, and `R` that of its result. `S` has the
+ * types of the values that its signals are sent with, by their names.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: a list of tasks has different arguments
-export interface DeclaredTask<A = any, R = unknown> {
+export interface DeclaredTask<A = any, R = unknown, S = any> {
   /** The app that the task's runs belong to. */
   readonly app: string;
   /** The name of its processor, and of its job if it has a schedule. */
   readonly name: string;
   /** For taskd's own use. */
-  readonly '~task': { readonly types?: (args: A) => R };
+  readonly '~task': { readonly types?: (args: A) => R; readonly signals?: S };
 }
 
 /** A setting, or a function that computes it from the run's arguments. With a schema, it gets the schema's output. */

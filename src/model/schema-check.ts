@@ -13,16 +13,17 @@ export function isStandardSchema(given: unknown): given is StandardSchema {
 
 /**
  * Calls `use` with the schema's output, or fails with the error from `refusal`. With a synchronous schema, the call is
- * synchronous too, so that the watchdog can tell which run blocks the event loop.
+ * synchronous too, so that the watchdog can tell which run blocks the event loop. `what` names the value, in the plural.
  */
 export function withParsed<R>(
   schema: StandardSchema,
   args: unknown,
   use: (parsed: unknown) => R,
   refusal: (problem: string) => Error,
+  what = 'the arguments',
 ): R | Promise<R> {
   const proceed = (result: SchemaResult<unknown>): R => {
-    if (result.issues) throw refusal(`the arguments don't match the schema: ${issuesText(result.issues)}`);
+    if (result.issues) throw refusal(`${what} don't match the schema: ${issuesText(result.issues)}`);
     return use(result.value);
   };
   const result = isZod(schema) ? checkWithZod(schema, args) : schema['~standard'].validate(args);

@@ -14,6 +14,7 @@ import {
 import { checkName, checkRetry, jobRemedies } from '../model/job-definition.js';
 import { isStandardSchema } from '../model/schema-check.js';
 import type { StandardSchema } from '../model/standard-schema.js';
+import { type AnySignals, checkSignalSchemas, type SignalInputs, type SignalSchemas } from '../model/task-signals.js';
 import { type BatchProcessor, functionProblem, type StepDefaults, type TaskContext } from './processors/processor.js';
 
 /** How a worker executes a task. */
@@ -54,6 +55,17 @@ export interface TaskOptions<O = unknown, R = unknown, A = O> extends CommonTask
   readonly run?: (args: O, context: TaskContext) => R | PromiseLike<R>;
 }
 
+/** The options of `task` for a task that can use steps. `S` is the type of `signals`. */
+export interface FlowTaskOptions<O = unknown, R = unknown, A = O, S = AnySignals> extends CommonTaskOptions<O, A> {
+  /**
+   * A schema for the value of each signal, by its name. `client.signal`, `client.ask` and `waitFor` refuse other names.
+   * Values are checked when they are sent, and again in the worker. `waitFor` gives the schema's output.
+   */
+  readonly signals?: S;
+  /** Handles a run, like a `JsonProcessor`. Leave it out to attach it in the worker, with `withRun`. */
+  readonly run?: (args: O, context: TaskContext) => R | PromiseLike<R>;
+}
+
 /** The options of a task that gets several runs in one call, like a `BatchProcessor`. */
 export interface BatchTaskOptions<O = unknown, R = unknown, A = O> extends CommonTaskOptions<O, A> {
   /** How many runs one call gets at most, and how long the worker waits for them. */
@@ -62,12 +74,15 @@ export interface BatchTaskOptions<O = unknown, R = unknown, A = O> extends Commo
   readonly run?: BatchProcessor<O, R, TaskContext>['run'];
 }
 
-/** What `task` returns. `A` is the type that is submitted, `R` that of the result, and `O` the type that `run` gets. */
-export interface WorkerTask<A, R, O = A> extends DeclaredTask<A, R> {
+/**
+ * What `task` returns. `A` is the type that is submitted, `R` that of the result, and `O` the type that `run` gets. `S` is
+ * the type of its option `signals`.
+ */
+export interface WorkerTask<A, R, O = A, S = AnySignals> extends DeclaredTask<A, R, SignalInputs<S>> {
   /** Returns the same task with this `run`, and with these options in addition to its own. */
-  withRun(run: NonNullable<TaskOptions<O, R>['run']>, options?: TaskRunOptions): WorkerTask<A, R, O>;
+  withRun(run: NonNullable<FlowTaskOptions<O, R, A, S>['run']>, options?: TaskRunOptions): WorkerTask<A, R, O, S>;
   /** For a task without `run`: returns the same task, with `Result` as the type of its result. Only the compiler checks it. */
-  returns<Result>(): WorkerTask<A, Result, O>;
+  returns<Result>(): WorkerTask<A, Result, O, S>;
 }
 
 /** What `task` returns for the option `batch`. */
@@ -90,9 +105,9 @@ const runOptionNames: OptionNames<TaskRunOptions> = {
   stepRetry: true,
   strictCancel: true,
 };
-const processorNames = { ...runOptionNames, schema: true, run: true, batch: true } as const;
+const processorNames = { ...runOptionNames, schema: true, signals: true, run: true, batch: true } as const;
 /** @internal */
-export const taskNames: OptionNames<BatchTaskOptions> = {
+export const taskNames: OptionNames<BatchTaskOptions & FlowTaskOptions> = {
   app: true,
   name: true,
   ...processorNames,
@@ -111,7 +126,7 @@ const remedies = {
 
 /** The options that can't be combined with each key. */
 const conflicts = {
-  batch: ['slots', 'file', 'stepRetry', 'strictCancel'],
+  batch: ['slots', 'file', 'stepRetry', 'strictCancel', 'signals'],
   bytes: ['schema'],
   file: ['start', 'close'],
 };
@@ -127,7 +142,9 @@ const slotsMax = 4_096;
 export function task<O = unknown, R = unknown, A = O>(
   options: BatchTaskOptions<O, R, A>,
 ): BatchTask<A, Exclude<R, Error>, O>;
-export function task<O = void, R = unknown, A = O>(options: TaskOptions<O, R, A>): WorkerTask<A, R, O>;
+export function task<O = void, R = unknown, A = O, S extends SignalSchemas = AnySignals>(
+  options: FlowTaskOptions<O, R, A, S>,
+): WorkerTask<A, R, O, S>;
 export function task(options: Pick<TaskOptions, 'app' | 'name'>): DeclaredTask {
   checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);
   const { app, name, ...rest } = options;
@@ -184,6 +201,7 @@ function checkProcessor(options: TaskParts['processor']): void {
       'schema is not a Standard Schema: give one such as z.object({ … }), from zod 3.24, valibot 1 or later',
     );
   }
+  if (options['signals'] !== undefined) checkSignalSchemas(options['signals']);
   if (batch !== undefined) checkBatch(batch, 'the option');
   checkInteger(slots, 'slots', 1, slotsMax);
   checkBoolean(bytes, 'bytes');

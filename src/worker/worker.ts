@@ -30,6 +30,7 @@ export type { Computed, DeclaredTask, TaskSettings } from '../model/declared-tas
 export type { Labels } from '../model/labels.js';
 export type { PayloadCodec } from '../model/payload.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
+export type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 export type { AnyTasks, Json, Task, TaskMap, WithCodec } from '../model/tasks.js';
 export { followLog } from './attempts/follow-log.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
@@ -78,6 +79,7 @@ export {
   type BatchTask,
   type BatchTaskOptions,
   type CommonTaskOptions,
+  type FlowTaskOptions,
   type TaskOptions,
   type TaskRunOptions,
   task,
