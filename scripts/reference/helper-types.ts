@@ -8,14 +8,18 @@
 
 const processors =
   'JsonProcessor | SchemaProcessor | FlowProcessor | BatchProcessor | ManagedProcessor | BytesProcessor';
+const restart = '(args: A) => Promise<never>';
+const waitFor = '(names: string | string[], options?: SignalWaitOptions) => Promise<SignalMessage | undefined>';
 
 /** These types get no section, even if they are exported. Each use of one is replaced. */
 export const replacements: ReadonlyMap<string, string> = new Map([
   ['AnyProcessor', processors.replace(' | BatchProcessor', '')],
+  ['AnySignals', 'any'],
   ['AnyTasks', 'any'],
   ['Call', "(name: string, run: ChildRun) => Promise<T[P]['result']>"],
   ['DateLike', 'Date'],
   ['JobChangeFor', 'JobChange'],
+  ['NamedContext', 'FlowContext'],
   ['NoInfer', '$0'],
   ['OutputOf', "$0[$1]['output']"],
   ['ProcessorName', 'P'],
@@ -37,11 +41,17 @@ export const definitions: ReadonlyMap<string, string> = new Map([
   ['AppEvent.run', "SucceededRun<T[P]['result']> | UnsuccessfulRun"],
   ['DeclaredTask.~task', 'object'],
   ['ErrorCode', ''],
+  ['FlowContext.restart', restart],
+  ['FlowContext.waitFor', waitFor],
   ['Json', ''],
+  ['Mailbox.restart', restart],
+  ['Mailbox.waitFor', waitFor],
   ['ProcessorOf', `${processors} | FileProcessor`],
   ['Processors', '{ [name: string]: ProcessorOf }'],
   ['Retry', ''],
   ['RunId', 'string'],
+  ['SignalInputs', ''],
+  ['SignalOutputs', ''],
   ['StandardSchema.~standard', 'object'],
   ['TaskMap', '{ [processor: string]: Task }'],
   ['TaskOf.args', 'the input of S'],

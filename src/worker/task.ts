@@ -14,8 +14,22 @@ import {
 import { checkName, checkRetry, jobRemedies } from '../model/job-definition.js';
 import { isStandardSchema } from '../model/schema-check.js';
 import type { StandardSchema } from '../model/standard-schema.js';
-import { type AnySignals, checkSignalSchemas, type SignalInputs, type SignalSchemas } from '../model/task-signals.js';
-import { type BatchProcessor, functionProblem, type StepDefaults, type TaskContext } from './processors/processor.js';
+import {
+  type AnySignals,
+  checkSignalSchemas,
+  type SignalInputs,
+  type SignalOutputs,
+  type SignalSchemas,
+} from '../model/task-signals.js';
+import { AttemptContext } from './attempts/attempt.js';
+import {
+  type BatchProcessor,
+  type FlowContext,
+  functionProblem,
+  type JsonProcessor,
+  type StepDefaults,
+  type TaskContext,
+} from './processors/processor.js';
 
 /** How a worker executes a task. */
 export interface TaskRunOptions extends StepDefaults {
@@ -49,13 +63,13 @@ export interface CommonTaskOptions<O, A> extends TaskSettings<O, A>, TaskRunOpti
   readonly schema?: StandardSchema<A, O>;
 }
 
-/** The options of `task`. `R` is the type of the result. */
+/** Like `FlowTaskOptions`, without `signals`, and with a `run` that needs only a `TaskContext`. */
 export interface TaskOptions<O = unknown, R = unknown, A = O> extends CommonTaskOptions<O, A> {
   /** Handles a run, like a `JsonProcessor`. Leave it out to attach it in the worker, with `withRun`. */
   readonly run?: (args: O, context: TaskContext) => R | PromiseLike<R>;
 }
 
-/** The options of `task` for a task that can use steps. `S` is the type of `signals`. */
+/** The options of `task`. `R` is the type of the result, and `S` that of `signals`. */
 export interface FlowTaskOptions<O = unknown, R = unknown, A = O, S = AnySignals> extends CommonTaskOptions<O, A> {
   /**
    * A schema for the value of each signal, by its name. `client.signal`, `client.ask` and `waitFor` refuse other names.
@@ -63,7 +77,7 @@ export interface FlowTaskOptions<O = unknown, R = unknown, A = O, S = AnySignals
    */
   readonly signals?: S;
   /** Handles a run, like a `JsonProcessor`. Leave it out to attach it in the worker, with `withRun`. */
-  readonly run?: (args: O, context: TaskContext) => R | PromiseLike<R>;
+  readonly run?: (args: O, context: FlowContext<NoInfer<A>, SignalOutputs<NoInfer<S>>>) => R | PromiseLike<R>;
 }
 
 /** The options of a task that gets several runs in one call, like a `BatchProcessor`. */
@@ -221,9 +235,15 @@ function checkProcessor(options: TaskParts['processor']): void {
 
 /** The task as one of the forms in `ProcessorOf`, for the current thread. Throws INVALID if it has no `run`. @internal */
 export function inlineFormOf(given: DeclaredTask): object {
-  const { run, schema, batch, bytes, stepRetry, strictCancel } = partsOf(given).processor;
+  const { run, schema, signals, batch, bytes, stepRetry, strictCancel } = partsOf(given).processor;
   if (run === undefined) {
     throw invalid(`task "${given.name}" has no run: pass task.withRun((args, context) => result) instead`);
   }
-  return batch === undefined ? { run, schema, bytes, stepRetry, strictCancel } : { run, schema, bytes, batch };
+  if (batch !== undefined) return { run, schema, bytes, batch };
+  // `restart` and `waitFor` need the task's schemas.
+  const withTask: JsonProcessor = (args, context) => {
+    AttemptContext.attemptOf(context).task = given;
+    return (run as JsonProcessor)(args, context);
+  };
+  return { run: (schema ?? signals) === undefined ? run : withTask, schema, bytes, stepRetry, strictCancel };
 }

@@ -19,6 +19,7 @@ export {
 export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,
+  FlowContext,
   JsonProcessor,
   ManagedProcessor,
   Processor,
@@ -33,5 +34,5 @@ export { type CodecCases, checkCodec } from './testing/check-codec.js';
 export { checkProcessorType, type ProcessorTypeCases } from './testing/check-processor-type.js';
 export { checkRetryRule, type RetryRuleCases } from './testing/check-retry-rule.js';
 export type { TestPayment } from './testing/memory-payments.js';
-export { type AttemptOutcome, runProcessor } from './testing/run-processor.js';
+export { type AttemptOutcome, type MailboxOutcome, runProcessor } from './testing/run-processor.js';
 export type { AttemptOptions, TestSignal } from './testing/test-run.js';

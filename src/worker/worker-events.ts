@@ -41,8 +41,8 @@ export interface WorkerEvents {
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */
   stopped: [run: AttemptInfo, cause: StopCause];
   /**
-   * The run has given up its slot, between two steps or because of a `Throttled`. It is `started` again, here or
-   * elsewhere, when it can go on.
+   * The run has given up its slot, between two steps, for a restart, or because of a `Throttled`. It is `started` again,
+   * here or elsewhere, when it can go on.
    */
   suspended: [run: AttemptInfo, throttle?: Throttle | undefined];
   /**

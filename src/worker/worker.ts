@@ -48,6 +48,7 @@ export type {
   BatchProcessor,
   BytesProcessor,
   FileProcessor,
+  FlowContext,
   FlowProcessor,
   JsonProcessor,
   ManagedProcessor,
@@ -62,6 +63,7 @@ export type {
   StrictProcessor,
   TaskContext,
 } from './processors/processor.js';
+export type { Mailbox, SignalMessage, SignalWaitOptions } from './steps/flow-context.js';
 export type {
   Call,
   ChildRun,

@@ -17,7 +17,11 @@ export interface Play {
 }
 
 /** What a host has seen of a run from outside. */
-export interface Ending extends Pick<Effects, 'result' | 'attempt' | 'children' | 'refused'> {
+export interface Ending
+  extends Pick<
+    Effects,
+    'result' | 'attempt' | 'children' | 'refused' | 'status' | 'unreadSignals' | 'restarts' | 'replies'
+  > {
   readonly state: string;
   /** Only explains a failed test. */
   readonly error?: unknown;

@@ -20,7 +20,7 @@ const kits = ['Node.js kit', 'Python kit'] as const;
 export const needs: Readonly<Record<string, Need>> = {
   'parallel branches and races': {
     lackedBy: ['Python sync'],
-    isIn: (story) => uses(story, 'all', 'race', 'keep', 'timeLimit'),
+    isIn: (story) => uses(story, 'all', 'race', 'keep', 'timeLimit', 'isAwaited'),
   },
   'slow work outside steps, beside a wait': {
     lackedBy: kits,
@@ -46,6 +46,10 @@ export const needs: Readonly<Record<string, Need>> = {
   'a signal that is repeated or refused': {
     lackedBy: kits,
     isIn: (story) => uses(story, 'idempotencyKey', 'refused'),
+  },
+  'a signal that starts the next run': {
+    lackedBy: kits,
+    isIn: ({ events }) => uses(events, 'starts'),
   },
   'a child that is stopped while it waits': {
     lackedBy: kits,

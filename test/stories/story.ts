@@ -34,7 +34,15 @@ export interface Step extends Failing {
 export type Operation =
   | Step
   | { readonly sleep: string; readonly hours: number }
-  | { readonly waitFor: string; readonly hours?: number }
+  | { readonly waitFor: string; readonly hours?: number; readonly untilHour?: number }
+  /** One wait for a list of signals. It gives `NAME: VALUE`. `untilHour` counts from the run's creation. */
+  | { readonly oldest: string; readonly among: readonly string[]; readonly hours?: number; readonly untilHour?: number }
+  /** Replies with this text to the latest message that a `waitFor` or an `oldest` outside races has given. */
+  | { readonly reply: string; readonly isAwaited?: false }
+  /** Sets this text as the status, or with `bytes`, a text of that length. */
+  | { readonly status: string; readonly bytes?: number }
+  /** Must be the last operation. The new arguments have this code. */
+  | { readonly restart: Code }
   | { readonly call: string; readonly child: Code; readonly attempts?: number; readonly cancellable?: false }
   | { readonly patched: string; readonly new?: Code; readonly old?: Code }
   /** Emits each word. With `later`, it emits those words instead from the second time on. */
@@ -64,8 +72,18 @@ type Moment =
   /** The code has reached this operation, and the run has left its worker. */
   | { readonly waitingAt: string };
 
+export interface Signal {
+  readonly signal: string;
+  readonly value?: unknown;
+  readonly idempotencyKey?: string;
+  /** The sender waits for a reply. */
+  readonly asks?: true;
+  /** The signal can start a next run, which has this code. */
+  readonly starts?: Code;
+}
+
 type Action =
-  | { readonly signal: string; readonly value?: unknown; readonly idempotencyKey?: string }
+  | Signal
   | { readonly cancel: true }
   | { readonly deploy: Code }
   /** With `code`, the replay gets new arguments, which have this code. */
@@ -89,6 +107,11 @@ export interface Effects {
   readonly got?: Readonly<Record<string, unknown>>;
   readonly result?: unknown;
   readonly attempt?: number;
+  readonly status?: unknown;
+  readonly unreadSignals?: number;
+  readonly restarts?: number;
+  /** What each signal with `asks` has got, in their order. null: it was told that no reply comes. */
+  readonly replies?: readonly unknown[];
   /** How many different idempotency keys each of these steps had. */
   readonly keys?: Readonly<Record<string, number>>;
   /** The words that a watcher has left after the discards. */

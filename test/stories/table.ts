@@ -3,6 +3,7 @@ import { branches } from './table/branches.js';
 import { cancels } from './table/cancels.js';
 import { children } from './table/children.js';
 import { deploys } from './table/deploys.js';
+import { mailbox } from './table/mailbox.js';
 import { output } from './table/output.js';
 import { payments } from './table/payments.js';
 import { replays } from './table/replays.js';
@@ -12,6 +13,7 @@ import { steps } from './table/steps.js';
 export const stories: readonly Story[] = [
   steps,
   signals,
+  mailbox,
   children,
   branches,
   deploys,

@@ -7,7 +7,7 @@ import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
 import { schedulerTooOld } from '../../worker/steps/execution.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
-import { HttpSteps, type NamedStep, type ToldStep } from './http-steps.js';
+import { HttpSteps, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
 import { StepPermits } from './step-permits.js';
@@ -100,25 +100,31 @@ export class HttpExecution {
   }
 
   /** Like `HttpSteps.add`. Resolves with the state of the step. */
-  async add(kind: ToldStep['step']['kind'], step: NamedStep, number = 1): Promise<ToldStep> {
-    const { name } = step;
-    const stored = this.steps.find(name);
-    // A request for an open wait proves nothing: the worker may have read a new outcome from the run's list of steps.
-    if (this.steps.wasReached(name) && stored!.step.state !== 'waiting') this.log.drop();
-    if (!stored?.isSeen) this.log.release();
-    if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
-    if (kind === 'step') this.payments.end(name);
-    await this.steps.add(kind, this.#traced(step), number);
-    this.permits.stored(name);
-    if (this.steps.defersWaits && this.steps.find(name) === undefined) {
-      // The worker suspends the run, as for any open wait. Its next execution asks for this one again.
-      return {
-        step: { name, kind, state: 'waiting', startedMs: this.#clock.wallMs() },
-        outcome: undefined,
-        isSeen: false,
-      };
+  async add(kind: StepRequest['kind'], step: NamedStep, number = 1): Promise<ToldStep> {
+    return (await this.addTogether([{ kind, step, number }]))[0]!;
+  }
+
+  /** Like `HttpSteps.addTogether`. Resolves with the state of each step. */
+  async addTogether(requests: readonly StepRequest[]): Promise<ToldStep[]> {
+    for (const { kind, step } of requests) {
+      const stored = this.steps.find(step.name);
+      // A request for an open wait proves nothing: the worker may have read a new outcome from the run's list of steps.
+      if (this.steps.wasReached(step.name) && stored!.step.state !== 'waiting') this.log.drop();
+      if (!stored?.isSeen) this.log.release();
+      if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
+      if (kind === 'step') this.payments.end(step.name);
     }
-    return this.steps.find(name)!.step.state === 'waiting' || this.#mayGoOn() ? this.steps.tell(name) : this.#dismiss();
+    await this.steps.addTogether(requests.map((each) => ({ ...each, step: this.#traced(each.step) })));
+    for (const { step } of requests) this.permits.stored(step.name);
+    const hasEnded = ({ step }: StepRequest): boolean =>
+      (this.steps.find(step.name)?.step.state ?? 'waiting') !== 'waiting';
+    if (requests.some(hasEnded) && !this.#mayGoOn()) return this.#dismiss();
+    return requests.map(({ kind, step: { name } }) => {
+      if (this.steps.find(name) !== undefined) return this.steps.tell(name);
+      // The wait was deferred. The worker suspends the run, as for any open wait, and its next execution asks again.
+      const step = { name, kind, state: 'waiting', startedMs: this.#clock.wallMs() } as const;
+      return { step, outcome: undefined, isSeen: false };
+    });
   }
 
   async patched(name: string, reached: readonly string[], trail?: readonly string[]): Promise<boolean> {

@@ -4,7 +4,14 @@ import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
 import { hasPassed, placeOf, type Redo, toRedo } from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { JournalEntry, JournalLink, JournalStart, Refusal, Step } from '../../worker/steps/journal-link.js';
+import type {
+  JournalEntry,
+  JournalLink,
+  JournalStart,
+  Refusal,
+  SignalsRead,
+  Step,
+} from '../../worker/steps/journal-link.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
 
@@ -14,13 +21,23 @@ const cancelled = { kind: StepKind.STEP_KIND_FAILURE, isCancel: true, error: 'th
 
 export type NamedStep = Step & { readonly name: string };
 
+export interface StepRequest {
+  readonly kind: ListedStep['step']['kind'];
+  readonly step: NamedStep;
+  /** For a wait: as in `waitName` or `listWaitName`. */
+  readonly number: number;
+}
+
 /** A step as an HTTP worker gets it. */
 export interface ToldStep extends ListedStep {
   /** An earlier execution has got the step in this state. */
   readonly isSeen: boolean;
   /** The index of its last entry, and its place among the outcomes. Absent if it has no entry. */
   readonly order?: { readonly index: number; readonly place: number };
-  readonly wait?: { readonly signal: string; readonly number: number };
+  /** A wait with a list has `signals`. It has a `signal` once one has closed it. */
+  readonly wait?: { readonly signal?: string; readonly signals?: string[]; readonly number: number };
+  /** For a reply: the name of its wait. */
+  readonly repliesTo?: string;
   /** The entry that has the error of a failed step or call. */
   readonly failure?: Step;
   /** Set for a step with a failed try. `isDue`: the next try may begin. */
@@ -48,6 +65,8 @@ export class HttpSteps {
   /** The entries of each step. The steps are in the order of their last entries. */
   readonly #byName = new Map<string, taskd.StepEntry[]>();
   readonly #names = new Map<number, string>();
+  /** The entries of the open waits for signals, by name. */
+  readonly #openWaits = new Map<string, Step>();
   /** The names that this execution has used. */
   readonly #used = new Set<string>();
   /** The steps that were waiting when the worker last heard of them. */
@@ -121,31 +140,64 @@ export class HttpSteps {
   }
 
   /** Stores a step, or opens a wait, unless an earlier execution has done so. `number`: as in `waitName`. */
-  add(kind: ListedStep['step']['kind'], step: NamedStep, number: number): Promise<void> {
-    this.asked(step.name);
+  add(kind: StepRequest['kind'], step: NamedStep, number: number): Promise<void> {
+    return this.addTogether([{ kind, step, number }]);
+  }
+
+  /** Like `add`. Waits that are stored together are closed in the order of their events. */
+  addTogether(requests: readonly StepRequest[]): Promise<void> {
+    for (const { step } of requests) this.asked(step.name);
     return this.#inTurn(async () => {
-      const { name } = step;
-      if (this.#used.has(name) && kind !== 'waitFor') {
-        throw invalid(`the name ${shown(name)} is used twice in this run: in a loop, put the item's id into the name`);
-      }
-      const { step: stored, retry } = this.find(name) ?? {};
-      const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
-      if (stored !== undefined && stored.kind !== kind) {
-        throw invalid(`the name ${shown(name)} is stored as a ${stored.kind}, not as a ${kind}: choose another name`);
-      }
-      if (kind === 'waitFor') this.#checkWait(name, step.signalName || name, number);
-      if (stored === undefined || (kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue))) {
-        await this.#store(
-          isRetry ? { ...step, idempotencyKey: retry?.idempotencyKey ?? stepKey(this.#start, name) } : step,
-        );
-        if (this.defersWaits && beginsWait(step)) return;
-        const isRefused = this.#start.isCancelled && (kind === 'sleep' || kind === 'waitFor');
+      const fresh: NamedStep[] = [];
+      for (const request of requests) fresh.push(...this.#toStore(request, fresh));
+      await this.#store(...fresh);
+      for (const { kind, step } of requests) {
+        const { name } = step;
+        if (!this.#byName.has(name)) continue;
+        const isRefused = this.#start.isCancelled && (kind === 'sleep' || kind === 'waitFor') && fresh.includes(step);
         if (isRefused && this.#get(name).step.state === 'waiting') {
           await this.#store({ ...cancelled, name, closes: this.#byName.get(name)![0]!.id });
         }
+        if (step.kind !== StepKind.STEP_KIND_RETRY) this.#used.add(name);
+        this.#reached.add(name);
       }
-      if (!isRetry) this.#used.add(name);
-      this.#reached.add(name);
+    });
+  }
+
+  /** Checks a request, and returns its entry unless that is stored. `fresh` has the entries that are stored with it. */
+  #toStore({ kind, step, number }: StepRequest, fresh: readonly NamedStep[]): NamedStep[] {
+    const { name } = step;
+    if ((this.#used.has(name) && kind !== 'waitFor') || fresh.some((each) => each.name === name)) {
+      const remedy =
+        step.repliesTo == null ? "in a loop, put the item's id into the name" : 'reply to each signal once';
+      throw invalid(`the name ${shown(name)} is used twice in this run: ${remedy}`);
+    }
+    const { step: stored, retry } = this.find(name) ?? {};
+    const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
+    if (stored !== undefined && stored.kind !== kind) {
+      throw invalid(`the name ${shown(name)} is stored as a ${stored.kind}, not as a ${kind}: choose another name`);
+    }
+    if (kind === 'waitFor' && !step.signalNames) this.#checkWait(name, step.signalName || name, number);
+    if (kind === 'waitFor' && stored === undefined) checkNoRival(step, [...this.#openWaits.values(), ...fresh]);
+    if (stored !== undefined && !(kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue)))
+      return [];
+    return [isRetry ? { ...step, idempotencyKey: retry?.idempotencyKey ?? stepKey(this.#start, name) } : step];
+  }
+
+  /** Resolves with the id of a wait, for `Step.replies_to`. Rejects with INVALID unless a signal has closed it. */
+  signalledWait(name: string): Promise<number> {
+    return this.#inTurn(async () => {
+      const entries = this.#byName.get(name);
+      if (entries?.at(-1)?.step?.kind === StepKind.STEP_KIND_SIGNAL) return entries[0]!.id;
+      throw invalid(`${shown(name)} is no wait that has got a signal: send the "name" that the wait has in "steps"`);
+    });
+  }
+
+  /** For the report of a success or a restart. `unreadWaits` may include waits that have no signal, or are not stored. */
+  signalsRead(unreadWaits: readonly string[]): Promise<SignalsRead> {
+    return this.#inTurn(async () => {
+      const lostWaits = unreadWaits.flatMap((name) => this.#byName.get(name)?.[0]?.id ?? []);
+      return { knownEntries: this.#length, lostWaits };
     });
   }
 
@@ -200,10 +252,18 @@ export class HttpSteps {
         isDue: last.kind === StepKind.STEP_KIND_DUE,
         idempotencyKey: first.idempotencyKey || stepKey(this.#start, name),
       };
-      return { ...listed, ...(retry && { retry }), ...(listed.step.state === 'failed' && { failure: last }) };
+      const reply = first.repliesTo != null && { repliesTo: this.#names.get(first.repliesTo)! };
+      return { ...listed, ...reply, ...(retry && { retry }), ...(listed.step.state === 'failed' && { failure: last }) };
+    }
+    const number = Number(/ #(\d+)$/.exec(name)?.[1] ?? 1);
+    if (first.signalNames?.length) {
+      return {
+        ...listed,
+        wait: { signals: first.signalNames, number, ...(last.signalName && { signal: last.signalName }) },
+      };
     }
     const signal = first.signalName || name;
-    return { ...listed, wait: { signal, number: signal === name ? 1 : Number(/ #(\d+)$/.exec(name)?.[1] ?? 1) } };
+    return { ...listed, wait: { signal, number: signal === name ? 1 : number } };
   }
 
   /** Returns a step that is about to be sent to the worker. */
@@ -288,22 +348,23 @@ export class HttpSteps {
     if (before.step.state === 'waiting') throw invalid(`${what} is still open: begin the next one after it has ended`);
   }
 
-  async #store(step: Step): Promise<void> {
-    while (!(this.defersWaits && beginsWait(step))) {
-      const { ids, length, refusal, isDraining, defersWaits } = await this.#link.store([step]);
+  /** Several steps must all be waits. */
+  async #store(...given: Step[]): Promise<void> {
+    let steps = given;
+    while (steps.length > 0 && !(this.defersWaits && beginsWait(steps[0]!))) {
+      const { ids, length, refusal, isDraining, defersWaits } = await this.#link.store(steps);
       if (defersWaits) this.defersWaits = true;
       if (isDraining) this.#mustSuspend();
       if (refusal !== undefined) throw refused(refusal);
       if (ids.length === 0) continue;
-      if (this.#isInherited) {
-        // The earlier server's last step may have taken this place in the lease's sequence.
-        await this.#readTo(length);
-        if (this.#byName.get(step.name!)?.some(({ id }) => id === ids[0]) || !this.#names.has(ids[0]!)) return;
-        continue;
-      }
-      const isHeld = step.child == null && (step.value?.length ?? 0) <= this.heldBytesMax;
+      const step = steps[0]!;
+      const isHeld = !this.#isInherited && step.child == null && (step.value?.length ?? 0) <= this.heldBytesMax;
       if (length === this.#length + 1 && isHeld) this.#note({ id: ids[0]!, step });
-      return this.#readTo(length);
+      await this.#readTo(length);
+      // An earlier server's last steps may have taken these places in the lease's sequence.
+      const isTaken = ({ name }: Step, id: number): boolean =>
+        this.#isInherited && this.#names.has(id) && !this.#byName.get(name!)?.some((entry) => entry.id === id);
+      steps = steps.filter((each, i) => i >= ids.length || isTaken(each, ids[i]!));
     }
   }
 
@@ -319,6 +380,8 @@ export class HttpSteps {
     const last = this.#length++;
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;
     if (step.closes == null) this.#names.set(id, name);
+    if (step.kind === StepKind.STEP_KIND_WAIT) this.#openWaits.set(name, step);
+    else this.#openWaits.delete(name);
     if (!this.#byName.has(name)) this.#lastBegun = name;
     this.#places.set(name, { first: this.#places.get(name)?.first ?? last, last });
     this.#untold.add(name);
@@ -331,6 +394,19 @@ export class HttpSteps {
     entries.push(taskd.StepEntry.create({ id, step: taskd.Step.create(step), childRun, appendMs }));
     this.#byName.delete(name);
     this.#byName.set(name, entries);
+  }
+}
+
+/** Throws INVALID if one of the `open` waits would take a signal that `wait` is for. */
+function checkNoRival(wait: Step, open: readonly Step[]): void {
+  const signalsOf = ({ name, signalName, signalNames }: Step): string[] =>
+    signalNames?.length ? signalNames : [signalName || name!];
+  const signals = new Set(signalsOf(wait));
+  for (const other of open) {
+    const shared = other.kind === StepKind.STEP_KIND_WAIT && signalsOf(other).find((name) => signals.has(name));
+    if (!shared) continue;
+    const problem = `the wait ${shown(other.name)} for the signal ${shown(shared)} is still open`;
+    throw invalid(`${problem}: begin the next one after it has ended`);
   }
 }
 

@@ -10,6 +10,7 @@ import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter, wokenWithin } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, type Report, ReportedFailure } from '../../worker/attempts/report.js';
+import { Restart } from '../../worker/attempts/restart.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { PaidCall } from '../../worker/payments/corrections.js';
@@ -22,6 +23,7 @@ import { HttpExecution } from './http-execution.js';
 import { type FailureFacts, refused, type ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 
+const usesNoSteps = 'this worker uses no steps: create it with "steps": true';
 const storeMsMax = 20_000;
 /** A worker can wake the runs of this many of its latest suspensions. */
 const wakersMax = 10_000;
@@ -64,7 +66,7 @@ interface HeldRun extends HttpRun {
   execution?: HttpExecution;
   /** What its batch has paid. The call goes on even if the run's attempt ends. */
   readonly paid: PaidCall | undefined;
-  resolve(result: Uint8Array): void;
+  resolve(result: Uint8Array | Restart): void;
   reject(error: unknown): void;
 }
 
@@ -95,7 +97,16 @@ interface HttpWorkerOptions extends StepUse {
 }
 
 /** How a run has ended: with a result or a failure, unfinished, or before it began. */
-export type HttpEnd = Uint8Array | HttpFailure | 'given-up' | 'returned';
+export type HttpEnd = HttpSuccess | HttpFailure | 'given-up' | 'returned';
+
+/** A result, or what a worker says about a run with a mailbox. */
+export type HttpSuccess = Uint8Array | MailboxEnd;
+
+interface MailboxEnd {
+  readonly result: Uint8Array | Restart;
+  /** See `HttpSteps.signalsRead`. Without it, each signal that has closed a wait counts as read. */
+  readonly unreadWaits?: readonly string[] | undefined;
+}
 
 export interface HttpFailure {
   readonly error: string;
@@ -353,7 +364,7 @@ export class HttpWorker {
   async withSteps<T>(token: number, work: (execution: HttpExecution) => Promise<T>): Promise<T> {
     const { execution, context, batch } = this.#requireRun(token);
     if (batch !== undefined) throw invalid(stepsInBatch);
-    if (execution === undefined) throw invalid('this worker uses no steps: create it with "steps": true');
+    if (execution === undefined) throw invalid(usesNoSteps);
     if (AttemptContext.attemptOf(context).phase !== LeasePhase.RUNNING) {
       throw new TaskdError(ErrorCode.NOT_FOUND, `the run with the lease token ${token} was stopped: give it up`);
     }
@@ -385,18 +396,29 @@ export class HttpWorker {
   }
 
   /**
-   * Reports that a run has succeeded, or has compensated for its cancel. Resolves once the report is on disk. Rejects with OUTCOME_UNKNOWN if that takes
-   * longer than `storeMsMax`.
+   * Reports that a run has succeeded, restarts, or has compensated for its cancel. Resolves once the report is on disk.
+   * Rejects with OUTCOME_UNKNOWN if that takes longer than `storeMsMax`.
    */
-  succeeded(token: number, result: Uint8Array): Promise<void> {
-    return this.#stored(this.#succeed(token, result));
+  succeeded(token: number, success: HttpSuccess): Promise<void> {
+    return this.#stored(this.#succeed(token, success));
   }
 
-  #succeed(token: number, result: Uint8Array): HeldRun {
+  #succeed(token: number, success: HttpSuccess): HeldRun {
+    const { result, unreadWaits }: MailboxEnd = success instanceof Uint8Array ? { result: success } : success;
     const run = this.#removeForReport(token);
+    const { flow } = AttemptContext.attemptOf(run.context);
     if (run.execution?.isDismissed || run.execution?.steps.defersWaits) run.execution.suspend();
-    else if (!AttemptContext.attemptOf(run.context).flow.start.isCancelled) run.resolve(result);
-    else run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
+    else if (flow.start.isCancelled) {
+      run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
+    } else if (result instanceof Restart && run.execution === undefined) {
+      run.reject(invalid(run.batch === undefined ? usesNoSteps : stepsInBatch));
+    } else if (unreadWaits === undefined || run.execution === undefined) run.resolve(result);
+    else {
+      void run.execution.steps.signalsRead(unreadWaits).then((read) => {
+        flow.signalsRead = read;
+        run.resolve(result);
+      });
+    }
     return run;
   }
 
@@ -428,8 +450,8 @@ export class HttpWorker {
     const isRunning = attempt.phase === LeasePhase.RUNNING;
     if (end === 'returned') run.isGiven = false;
     if (typeof end === 'string' || !isRunning) this.#lose(token, run, 'the worker no longer has the run');
-    else if (end instanceof Uint8Array) this.#succeed(token, end);
-    else this.#fail(token, end);
+    else if ('error' in end) this.#fail(token, end);
+    else this.#succeed(token, end);
     this.#reported.set(token, attempt);
     return isRunning;
   }
@@ -504,7 +526,7 @@ export class HttpWorker {
     );
   }
 
-  #hold(processor: string, bytes: Uint8Array, context: RunContext, batch?: number): Promise<Uint8Array> {
+  #hold(processor: string, bytes: Uint8Array, context: RunContext, batch?: number): Promise<Uint8Array | Restart> {
     return new Promise((resolve, reject) => {
       const attempt = AttemptContext.attemptOf(context);
       const { shard } = attempt;

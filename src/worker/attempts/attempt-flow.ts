@@ -1,16 +1,18 @@
 /** What steps add to an attempt. Its execution is in this thread, or `remote` stands for one elsewhere. */
 import { invalid } from '../../base/errors.js';
 import { stepsInBatch } from '../../model/batches.js';
+import { leftArtifactsMax } from '../../model/steps.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { StepDefaults } from '../processors/processor.js';
-import type { ExecutingAttempt } from '../steps/ask.js';
+import type { ExecutingAttempt, RequestKind } from '../steps/ask.js';
 import { Execution, tooLate } from '../steps/execution.js';
-import type { JournalLink, JournalStart, RemoteSteps } from '../steps/journal-link.js';
-import type { Steps } from '../steps/step-context.js';
+import type { JournalLink, JournalStart, RemoteSteps, SignalsRead } from '../steps/journal-link.js';
+import { StepPromise } from '../steps/step-promise.js';
 import type { LogLine } from './attempt-log.js';
 import type { Deferred } from './deferred.js';
 import type { DispatchedLease } from './dispatched-lease.js';
 import { EarlyThrottle, failureReport, type Report } from './report.js';
+import { restartWith, returnRestart } from './restart.js';
 import type { AttemptStopped } from './run-error.js';
 
 const repeatedLinesMax = 100;
@@ -37,6 +39,12 @@ export class AttemptFlow {
   throttle: Report | undefined;
   /** The lines since the latest outcome that were left out of the log, because an earlier execution has written them. */
   repeatedLines: LogLine[] | undefined;
+  /** Set when the processor has returned, if the run has waited for signals. */
+  signalsRead: SignalsRead | undefined;
+  /** The digests of the artifacts in the journal, as far as a restart reports them. */
+  artifacts: Set<string> | undefined;
+  /** The latest call of `restart`. */
+  #restart: { readonly promise: StepPromise; hasFailed: boolean } | undefined;
   /** The processor's promise never settles after a suspension, so code around it must listen here. */
   readonly onSuspended: (() => void)[] = [];
   readonly #attempt: AttemptOfFlow;
@@ -65,23 +73,63 @@ export class AttemptFlow {
   }
 
   /** Calls the function `kind` of the context. */
-  ask(kind: keyof Steps, name: string, second?: unknown, third?: unknown): Promise<unknown> {
+  ask(kind: RequestKind, name: string, second?: unknown, third?: unknown): Promise<unknown> {
     const attempt = this.#attempt;
     if (attempt.deferred?.isCalling) {
       return Promise.reject(invalid(`it has called ${kind}, but the execution has ended: use finally for steps`));
     }
     if (this.execution === undefined) {
       if (attempt.hasEnded) return tooLate(kind, name);
-      if (attempt.batch !== undefined) return Promise.reject(invalid(stepsInBatch));
-      if (attempt.isHosted) {
-        const problem = `middleware can't use ${kind} around a thread or process`;
-        return Promise.reject(invalid(`${problem}: use it in the processor`));
-      }
+      const problem = this.#problemWith(kind);
+      if (problem !== '') return Promise.reject(invalid(problem));
       this.execution = new Execution(attempt);
       if (attempt.stopped !== undefined) this.stop();
       if (attempt.isHeld) this.execution.hold();
     }
+    if (this.hasCalledRestart && (kind === 'sleep' || kind === 'waitFor')) {
+      const text = `the processor goes on to ${kind} "${name}" after it has called restart: ${returnRestart}`;
+      if (!this.execution.isRepeating) this.warnOnce('restart', text);
+    }
     return this.execution.ask(kind, name, second, third);
+  }
+
+  #problemWith(kind: string): string {
+    if (this.#attempt.batch !== undefined) return stepsInBatch;
+    if (!this.#attempt.isHosted) return '';
+    return `middleware can't use ${kind} around a thread or process: use it in the processor`;
+  }
+
+  /** See `FlowContext.restart`. Resolves with a `Restart`. */
+  restart(args: unknown): Promise<unknown> {
+    const attempt = this.#attempt;
+    const checked = async (): Promise<unknown> => {
+      const isInStep = this.execution?.tries.origin.current() !== undefined;
+      const problem = isInStep
+        ? `restart was called in the function of a step: ${returnRestart}`
+        : this.#problemWith('restart');
+      if (problem !== '') throw invalid(problem);
+      return restartWith(args, attempt.task, attempt.stepHost!.codec);
+    };
+    const promise = StepPromise.create(
+      (resolve, reject) =>
+        void checked().then(resolve, (error: unknown) => {
+          call.hasFailed = true;
+          reject(error);
+        }),
+      () => {},
+    );
+    const call = (this.#restart = { promise, hasFailed: false as boolean });
+    return promise;
+  }
+
+  /** A call whose error the processor has caught doesn't count. */
+  get hasCalledRestart(): boolean {
+    return this.#restart !== undefined && !(this.#restart.hasFailed && StepPromise.wasRead(this.#restart.promise));
+  }
+
+  usedArtifact(digest: string): void {
+    // The former arguments take one place.
+    if ((this.artifacts ??= new Set()).size < leftArtifactsMax - 1) this.artifacts.add(digest);
   }
 
   /** Resolves when no further step can begin. The run is suspended once the steps that execute are stored. */

@@ -8,6 +8,7 @@
  * After a first cancel, these 10 s are repeated while a step executes, so that the run undoes no work that is under way.
  */
 
+import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
@@ -18,6 +19,7 @@ import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js'
 import type { Runtime } from '../../runtime/runtime.js';
 import { Timers } from '../../timer/timers.js';
 import { type LeaseCore, LeasePhase } from '../lease-core.js';
+import { mailboxTooOld } from '../steps/execution.js';
 import type { PayingStep } from '../steps/journal-link.js';
 import type { WorkerEmitter } from '../worker-events.js';
 import type { Attempt } from './attempt.js';
@@ -29,10 +31,10 @@ import {
   originalOf,
   type Report,
   ReportedFailure,
-  resultReport,
   stoppedOutcome,
   throttleOf,
 } from './report.js';
+import { Restart } from './restart.js';
 import { decideRetry, type RetryRule } from './retry-rule.js';
 import type { StopCause } from './run-error.js';
 
@@ -262,7 +264,10 @@ export class AttemptRunner {
     }
     let report: Report;
     try {
-      report = resultReport(value, this.#codec, attempt.processorName);
+      if (value instanceof Restart && attempt.stepHost!.lacksMailbox) {
+        throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, mailboxTooOld('restart'));
+      }
+      report = attempt.reportOf(value, this.#codec);
     } catch (error) {
       this.#failed(attempt, error);
       return;
@@ -280,8 +285,8 @@ export class AttemptRunner {
 
   #completed(attempt: Attempt, report: Report, value: unknown): void {
     if (!this.finish(attempt, report)) return;
-    const isElsewhere = attempt.isHosted;
-    this.#events.completed(attempt, isElsewhere ? resultValue(value as Uint8Array, this.#codec) : value);
+    if (value instanceof Restart) this.#events.suspended(attempt);
+    else this.#events.completed(attempt, attempt.isHosted ? resultValue(value as Uint8Array, this.#codec) : value);
   }
 
   #failed(attempt: Attempt, thrown: unknown): void {

@@ -2,7 +2,7 @@ import { invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
-import { isTask } from '../../model/declared-task.js';
+import { type DeclaredTask, isTask } from '../../model/declared-task.js';
 import type { Labels } from '../../model/labels.js';
 import { encodePayload, type PayloadCodec, payloadText } from '../../model/payload.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
@@ -14,14 +14,15 @@ import { Emitter, tooLateToEmit } from '../output/emitter.js';
 import type { OutputHost } from '../output/output-link.js';
 import { Corrections } from '../payments/corrections.js';
 import { parseJsonArguments } from '../processors/json-arguments.js';
-import type { Processor, ProcessorContext, RunContext, TaskContext } from '../processors/processor.js';
+import type { FlowContext, Processor, ProcessorContext, RunContext, TaskContext } from '../processors/processor.js';
 import type { StepHost } from '../steps/journal-link.js';
 import type { StepTry } from '../steps/output-origin.js';
 import { AttemptFlow } from './attempt-flow.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred } from './deferred.js';
 import { DispatchedLease } from './dispatched-lease.js';
-import type { Report } from './report.js';
+import { type Report, resultReport } from './report.js';
+import { Restart, returnRestart } from './restart.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
 import { messagingAttributes } from './span-attributes.js';
 
@@ -74,6 +75,8 @@ export class Attempt extends DispatchedLease {
   declare span?: Span;
   /** True after `flow.hold`. If the attempt hasn't started, it must not. */
   declare isHeld?: true;
+  /** The task that is executed, if it has `schema` or `signals`. */
+  declare task?: DeclaredTask;
   /** Absent until the attempt calls `used`. */
   declare corrections?: Corrections;
 
@@ -197,8 +200,28 @@ export class Attempt extends DispatchedLease {
     this.#flow?.writeRepeated();
     const cleaned = this.cleanUp();
     const paid = execution?.tries.paidEnded();
-    if (error === undefined && cleaned === undefined && paid === undefined) return undefined;
-    return Promise.all([cleaned, paid]).then(() => (error === undefined ? this.output?.takeFailure() : { error }));
+    const noted = execution?.storeNotes();
+    if (error === undefined && (cleaned ?? paid ?? noted) === undefined) return undefined;
+    return Promise.all([noted, cleaned, paid]).then(([refusal]) =>
+      (error ?? refusal) === undefined ? this.output?.takeFailure() : { error: error ?? refusal },
+    );
+  }
+
+  /** Call this after `returned`. Returns the report of a success or a restart. Throws if the attempt has failed instead. */
+  reportOf(value: unknown, codec: PayloadCodec | undefined): Report {
+    const flow = this.#flow;
+    if (flow === undefined) return resultReport(value, codec, this.processorName);
+    const { signalsRead, artifacts = [] } = flow;
+    if (value instanceof Restart) {
+      const leftArtifacts = [...(this.argumentsArtifact === '' ? [] : [this.argumentsArtifact]), ...artifacts];
+      const outcome = taskd.Outcome.OUTCOME_RESTARTED;
+      return { outcome, result: value.bytes, leftArtifacts, ...(signalsRead && { signalsRead }) };
+    }
+    if (flow.hasCalledRestart)
+      throw invalid(`the processor has called restart, but returned another value: ${returnRestart}`);
+    const report = resultReport(value, codec, this.processorName);
+    if (signalsRead !== undefined) report.signalsRead = signalsRead;
+    return report;
   }
 
   /**
@@ -317,7 +340,7 @@ const noLabels: Labels = Object.freeze({});
  * The context passed to a processor. It can be copied and destructured. The functions for steps are getters, so that a
  * run without steps doesn't create them.
  */
-export class AttemptContext extends SignalContext implements TaskContext {
+export class AttemptContext extends SignalContext implements FlowContext {
   // Without `declare`, each field would first be set to undefined, for every run.
   declare readonly runId: string;
   declare readonly job: string;
@@ -340,7 +363,9 @@ export class AttemptContext extends SignalContext implements TaskContext {
   declare readonly after: RunContext['after'];
   declare step: TaskContext['step'];
   declare sleep: ProcessorContext['sleep'];
-  declare waitFor: ProcessorContext['waitFor'];
+  declare waitFor: FlowContext['waitFor'];
+  declare setStatus: FlowContext['setStatus'];
+  declare restart: FlowContext['restart'];
   declare call: TaskContext['call'];
   declare patched: ProcessorContext['patched'];
   declare defer: ProcessorContext['defer'];
@@ -397,13 +422,26 @@ export class AttemptContext extends SignalContext implements TaskContext {
   };
 }
 
-const functionNames = ['step', 'sleep', 'waitFor', 'call', 'patched', 'defer', 'emit', 'used'] as const;
+const functionNames = [
+  'step',
+  'sleep',
+  'waitFor',
+  'call',
+  'patched',
+  'defer',
+  'emit',
+  'used',
+  'setStatus',
+  'restart',
+] as const;
 for (const kind of functionNames) {
   Object.defineProperty(AttemptContext.prototype, kind, {
     configurable: true,
     get(this: AttemptContext) {
       const attempt = this.taskdAttempt;
       if (kind === 'defer' || kind === 'emit' || kind === 'used') return (given: unknown) => attempt[kind](given);
+      if (kind === 'restart') return (args: unknown) => attempt.flow.restart(args);
+      if (kind === 'setStatus') return (status: unknown) => attempt.flow.ask(kind, 'taskd.status', status);
       return (name: string, second: unknown, third: unknown, fourth: unknown) =>
         attempt.flow.ask(kind, name, second, kind === 'call' && isTask(second) ? [third, fourth] : third);
     },

@@ -1,3 +1,4 @@
+import { digestTextLength } from '../../base/digest.js';
 import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
@@ -209,7 +210,11 @@ function reportBytes(report: Report): number {
     64 +
     (report.result?.length ?? 0) +
     3 * (texts + (report.throttle?.length ?? 0)) +
-    10 * ((report.redoSteps?.length ?? 0) + (report.redoIfFailed?.length ?? 0))
+    10 *
+      ((report.redoSteps?.length ?? 0) +
+        (report.redoIfFailed?.length ?? 0) +
+        (report.signalsRead?.lostWaits?.length ?? 0)) +
+    (4 + digestTextLength) * (report.leftArtifacts?.length ?? 0)
   );
 }
 

@@ -77,8 +77,8 @@ Object.defineProperty(NonRetryable.prototype, retryErrorKey, { value: 'NonRetrya
 Object.defineProperty(RetryAfter.prototype, retryErrorKey, { value: 'RetryAfter' });
 
 /**
- * What `next` rejects with in a `Middleware` when a run with steps leaves the worker to wait. It is not a failure: it
- * lets the middleware release what it holds.
+ * What `next` rejects with in a `Middleware` when a run with steps leaves the worker to wait or to restart. It is not a
+ * failure: it lets the middleware release what it holds.
  */
 export class Suspended extends Error {
   override readonly name = 'Suspended';

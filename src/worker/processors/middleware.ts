@@ -4,6 +4,7 @@ import { shown } from '../../base/options.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { ReportedFailure, resultReport } from '../attempts/report.js';
+import { Restart } from '../attempts/restart.js';
 import { Suspended } from '../attempts/run-error.js';
 import { functionProblem, type Processor, type RunContext } from './processor.js';
 
@@ -16,8 +17,8 @@ import { functionProblem, type Processor, type RunContext } from './processor.js
  *
  * `next` calls the next middleware, or the processor. It resolves with the result, or rejects with the error, which is a
  * copy if it comes from another thread or process. It rejects with `Suspended` if a run with steps leaves the worker to
- * wait; what the middleware then returns or throws is ignored, and it is called again when the run resumes. A second
- * call of `next` rejects with INVALID.
+ * wait or to restart; what the middleware then returns or throws is ignored, and it is called again when the run resumes.
+ * A second call of `next` rejects with INVALID.
  *
  * What the middleware returns or throws is the attempt's outcome. If it returns undefined, the outcome of `next` stands,
  * also an error that it has caught. To skip the processor, return another value without calling `next`; undefined then
@@ -62,16 +63,17 @@ export function aroundFile<C extends RunContext>(
 export function aroundHost(
   middleware: readonly Middleware[],
   codec: PayloadCodec | undefined,
-  run: (bytes: Uint8Array, context: RunContext) => Promise<Uint8Array>,
+  run: (bytes: Uint8Array, context: RunContext) => Promise<Uint8Array | Restart>,
 ): typeof run {
   if (middleware.length === 0) return run;
   const encoded = (value: unknown): Uint8Array => resultReport(value, codec).result!;
   return async (bytes, context) => {
     let original: Uint8Array | undefined;
     const value = await callChain(middleware, resultValue(bytes, codec), context, async () => {
-      original = await run(bytes, context);
-      return resultValue(original, codec);
+      const ending = await run(bytes, context);
+      return ending instanceof Restart ? ending : resultValue((original = ending), codec);
     });
+    if (value instanceof Restart) return value;
     const result = encoded(value);
     if (original === undefined || Buffer.compare(result, original) === 0) return result;
     // The processor may have returned bytes that only look like JSON. Keep them, unless the middleware changed the value.
@@ -90,6 +92,7 @@ function callChain(
 ): Promise<unknown> {
   const attempt = AttemptContext.attemptOf(context);
   let suspended: Suspended | undefined;
+  let restart: Restart | undefined;
   /** Rejects each call of `next` that has not settled, from the outermost to the innermost. */
   const pending: ((error: unknown) => void)[] = [];
   /** Middleware sees the processor's own error. If it passes that on, the attempt needs the report that came with it. */
@@ -101,6 +104,7 @@ function callChain(
     try {
       const value = await processor();
       if (suspended !== undefined) attempt.flow.execution?.suspension.wentOn();
+      else if (value instanceof Restart) [restart, suspended] = [value, new Suspended()];
       return value;
     } catch (failure) {
       if (suspended !== undefined) attempt.flow.execution?.suspension.failed(failure);
@@ -154,9 +158,9 @@ function callChain(
     pending.at(-1)?.(suspended);
   });
   return callFrom(0).then(
-    (value) => (suspended === undefined ? value : new Promise(ignore)),
+    (value) => (suspended === undefined ? value : (restart ?? new Promise(ignore))),
     (error: unknown) => {
-      if (suspended !== undefined) return new Promise(ignore);
+      if (suspended !== undefined) return restart ?? new Promise(ignore);
       throw reported !== undefined && error === reported.error ? reported.failure : error;
     },
   );

@@ -14,7 +14,7 @@ import { callHandler } from '../../runtime/node/who-awaits.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Attempt } from '../attempts/attempt.js';
 import { copyOfError } from '../attempts/error-copy.js';
-import { failureReport, originalOf, type Report, resultReport } from '../attempts/report.js';
+import { failureReport, originalOf, type Report } from '../attempts/report.js';
 import { AttemptStopped, type StopCause } from '../attempts/run-error.js';
 import type { PayingStep } from '../steps/journal-link.js';
 import { RemoteJournal } from './host-journal.js';
@@ -180,7 +180,7 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
       clock.defer(() => answer({ kind: 'taskd went on', leaseToken, busyMs, warning } satisfies HostWentOn));
     attempt.stepHost = { clock, codec, linkOf, wentOn };
     callHandler(attempt, {
-      call: () => attempt.execute(span).then((value) => resultReport(value, codec, name)),
+      call: () => attempt.execute(span).then((value) => attempt.reportOf(value, codec)),
       returned: (_, report) => resolve(report as Report),
       threw: (_, error) => reject(error),
     });

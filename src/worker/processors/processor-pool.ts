@@ -21,6 +21,7 @@ import { type Attempt, AttemptContext } from '../attempts/attempt.js';
 import type { LogLine } from '../attempts/attempt-log.js';
 import type { ErrorCopy } from '../attempts/error-copy.js';
 import { type Report, ReportedFailure } from '../attempts/report.js';
+import { Restart } from '../attempts/restart.js';
 import type { AttemptStopped, StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
 import { Slots } from '../slots.js';
@@ -141,7 +142,7 @@ function hostScript(): URL {
   return libraryScript('runIn', 'worker/processors/processor-host.js', locate);
 }
 
-export class ProcessorPool implements BytesProcessor<Uint8Array> {
+export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
   readonly bytes = true;
   readonly isHosted = true;
   /**
@@ -150,7 +151,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
    * worker.
    */
   readonly slots: Slots;
-  readonly run: (args: Uint8Array, context: RunContext) => Promise<Uint8Array>;
+  readonly run: (args: Uint8Array, context: RunContext) => Promise<Uint8Array | Restart>;
   readonly #clock: Clock;
   readonly #name: string;
   readonly #url: string;
@@ -184,7 +185,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
    * Resolves with the result's bytes. Rejects with `ReportedFailure` if the processor threw. Never settles if the run is
    * suspended.
    */
-  readonly #run = async (args: Uint8Array, context: RunContext): Promise<Uint8Array> => {
+  readonly #run = async (args: Uint8Array, context: RunContext): Promise<Uint8Array | Restart> => {
     context.signal.throwIfAborted();
     const [host = this.#start()] = this.#idle;
     this.#idle.delete(host);
@@ -271,7 +272,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         return new Promise(() => {});
       }
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);
-      return report.result;
+      source.flow.signalsRead = report.signalsRead ?? undefined;
+      return report.outcome === taskd.Outcome.OUTCOME_RESTARTED ? new Restart(report.result) : report.result;
     } catch (error) {
       if (!host.wasInterrupted || signal.aborted) throw error;
     } finally {

@@ -8,8 +8,10 @@ import type { RunLinks } from '../../model/run-links.js';
 import { isStandardSchema, withParsed } from '../../model/schema-check.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
+import type { AnySignals } from '../../model/task-signals.js';
 import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { NonRetryable } from '../attempts/run-error.js';
+import type { Mailbox } from '../steps/flow-context.js';
 import type { Call, PayingStepInfo, StepOptions, Steps, StepValue, TaskCall } from '../steps/step-context.js';
 
 /** Information about the current attempt, and functions for logging. See `ProcessorContext` for steps. */
@@ -93,7 +95,7 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
   readonly emit: (value: V) => Promise<void>;
 }
 
-/** What a task or a processor gets from a worker: a `ProcessorContext` with further members. */
+/** A `ProcessorContext` with further members. `FlowContext` adds those for a flow's mailbox. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
 export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends ProcessorContext<T, V> {
   /** How many attempts the run may use. 0 if the scheduler is 0.3.0 or older. */
@@ -122,6 +124,22 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends P
    */
   readonly used: (costs: Costs) => Promise<void>;
 }
+
+/**
+ * What a task or a processor gets from a worker: a `TaskContext` with `setStatus`, `restart`, and more forms of `waitFor`.
+ * `A` is the type of the arguments of `restart`. `S` has the types of the values of signals, by their names.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
+export interface FlowContext<A = any, S = AnySignals, T extends TaskMap<T> = AnyTasks, V = any>
+  extends Omit<TaskContext<T, V>, 'waitFor'>,
+    Mailbox<A, S> {}
+
+/**
+ * What the compiler infers for a processor that is no task. It fits a `FlowContext`, but `waitFor` with a single name keeps
+ * the type that it has in `Steps`.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
+export type NamedContext<A = any, T extends TaskMap<T> = AnyTasks, V = any> = TaskContext<T, V> & Mailbox<A>;
 
 /** Settings that workers and all processors that are objects can have. */
 export interface StepDefaults {
@@ -169,7 +187,7 @@ export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.
  *
- * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps, and `TaskContext` for all members.
+ * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps, and `FlowContext` for all members.
  */
 // biome-ignore lint/suspicious/noExplicitAny: arguments are what the submitter sent; the processor says what it expects
 export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, context: C) => R | Promise<R>;
@@ -229,7 +247,7 @@ export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {
 }
 
 /** A run's context, without the functions for steps. */
-type BatchContext<C> = Omit<C, keyof Steps>;
+type BatchContext<C> = Omit<C, keyof Steps | keyof Mailbox<unknown>>;
 
 type BatchResults<R> = readonly (R | Error | Promise<R | Error>)[];
 
@@ -325,27 +343,29 @@ type Decoding<A, R, C> =
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ?
-          | SchemaProcessor<T[P]['args'], O, T[P]['result'], TaskContext<T, Emitted<T[P]>>>
-          | (UninferredBatch<O, T[P]['result'], TaskContext<T, Emitted<T[P]>>> & {
+          | SchemaProcessor<T[P]['args'], O, T[P]['result'], ContextOf<T, P>>
+          | (UninferredBatch<O, T[P]['result'], ContextOf<T, P>> & {
               readonly schema: StandardSchema<T[P]['args'], O>;
             })
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
-          ? Decoding<T[P]['args'], T[P]['result'], TaskContext<T, Emitted<T[P]>>>
+          ? Decoding<T[P]['args'], T[P]['result'], ContextOf<T, P>>
           : never
-        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], TaskContext<T, Emitted<T[P]>>>)
+        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ContextOf<T, P>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
-  | (NotBatch<BytesProcessor<T[P]['result'], TaskContext<T, Emitted<T[P]>>>> & { readonly schema?: undefined })
+  | (NotBatch<BytesProcessor<T[P]['result'], ContextOf<T, P>>> & { readonly schema?: undefined })
   | (BesideBatch<NotBytes<FileProcessor>> & { readonly batch?: undefined });
+
+type ContextOf<T extends TaskMap<T>, P extends ProcessorName<T>> = NamedContext<T[P]['args'], T, Emitted<T[P]>>;
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */
 type Untyped<O> =
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  | BesideBatch<WithoutRun<any, unknown, TaskContext> | NotBatch<BytesProcessor<unknown, TaskContext>>>
-  | FlowProcessor<O, unknown, TaskContext>
-  | StrictProcessor<O, unknown, TaskContext>
-  | BatchProcessor<AnyInput, unknown, TaskContext>
-  | SchemaProcessor<unknown, O, unknown, TaskContext>;
+  | BesideBatch<WithoutRun<any, unknown, NamedContext> | NotBatch<BytesProcessor<unknown, NamedContext>>>
+  | FlowProcessor<O, unknown, NamedContext>
+  | StrictProcessor<O, unknown, NamedContext>
+  | BatchProcessor<AnyInput, unknown, NamedContext>
+  | SchemaProcessor<unknown, O, unknown, NamedContext>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
 export type InferredProcessors<O> =
@@ -357,8 +377,8 @@ export type InferredProcessors<O> =
         Exclude<
           Untyped<never>,
           | { readonly schema: unknown }
-          | FlowProcessor<never, unknown, TaskContext>
-          | StrictProcessor<never, unknown, TaskContext>
+          | FlowProcessor<never, unknown, NamedContext>
+          | StrictProcessor<never, unknown, NamedContext>
         >
       >
     >;

@@ -1,15 +1,23 @@
+import type { DeclaredTask } from '../../model/declared-task.js';
 import type { HandlerScope } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
 import type { EarlyThrottle, Report } from '../attempts/report.js';
 import type { Emitter } from '../output/emitter.js';
 import type { StepDefaults } from '../processors/processor.js';
 import type { ExecutionCore, Slot, SlotKind } from './execution-core.js';
-import type { JournalLink, JournalStart, Step, StepHost, Uses } from './journal-link.js';
+import type { JournalLink, JournalStart, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
+import type { Steps } from './step-context.js';
 import { StepPromise } from './step-promise.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
 
-/** One call of `step`, `sleep`, `waitFor` or `call`. */
+/** A *note* is a status or a reply: a step whose value is known at once. */
+export type NoteKind = 'setStatus' | 'reply';
+
+/** The functions that a processor can call to use its journal. */
+export type RequestKind = keyof Steps | NoteKind;
+
+/** One call of `step`, `sleep`, `waitFor` or `call`, or one note. */
 export class Ask {
   /** The name in the journal. */
   name: string;
@@ -32,6 +40,9 @@ export class Ask {
   declare uses?: Uses;
   /** The try in whose function such a step was called. */
   declare outer?: StepTry | undefined;
+  /** Only for a `waitFor`: its name or its list. */
+  declare signals?: string | readonly string[];
+  declare isNote?: true;
 
   constructor(kind: SlotKind, name: string, handsBefore: number, onAwaited: (isAwaited: boolean) => void) {
     this.kind = kind;
@@ -47,6 +58,7 @@ export class Ask {
 /** What an execution uses of its `Attempt`. */
 export interface ExecutingAttempt extends TracedRun {
   readonly span?: Span;
+  readonly task?: DeclaredTask;
   readonly deadline: number | undefined;
   readonly scope: HandlerScope;
   readonly stepHost: StepHost<ExecutingAttempt> | undefined;
@@ -57,6 +69,8 @@ export interface ExecutingAttempt extends TracedRun {
     readonly defaults: StepDefaults;
     throttle: Report | undefined;
     repeatedLines: unknown[] | undefined;
+    signalsRead: SignalsRead | undefined;
+    ask(kind: RequestKind, name: string, second?: unknown, third?: unknown): Promise<unknown>;
     beginThrottle(thrown: unknown): EarlyThrottle | undefined;
     warnOnce(subject: string, text: string): void;
     noteRefusal(kind: string, name: string, isRepeated?: boolean): void;

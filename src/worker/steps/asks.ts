@@ -1,20 +1,33 @@
-/** Takes the processor's calls of `step`, `sleep`, `waitFor`, `call` and `patched`, and settles their promises. */
+/** Takes the processor's calls of `step`, `sleep`, `waitFor`, `call` and `patched`, and its notes, and settles their promises. */
 import { invalid } from '../../base/errors.js';
+import { thrownMessage } from '../../base/thrown.js';
 import { checkSubmitOptions, type DeclaredTask, isTask, submissionOf, submitNames } from '../../model/declared-task.js';
 import { decodePayload, encodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { signalSchema } from '../../model/task-signals.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
 import { AttemptStopped } from '../attempts/run-error.js';
-import { Ask, type Shared } from './ask.js';
+import { Ask, type NoteKind, type Shared } from './ask.js';
 import type { Hand, Slot, SlotKind } from './execution-core.js';
+import type { SignalWaitOptions } from './flow-context.js';
 import type { Step } from './journal-link.js';
-import type { ChildRun, StepOptions, TaskCallOptions, WaitOptions } from './step-context.js';
+import { messageOf } from './messages.js';
+import type { ChildRun, StepOptions, TaskCallOptions } from './step-context.js';
 import { StepFailed, storedError } from './step-errors.js';
-import { patchName } from './step-keys.js';
-import { callStep, checkStepName, sleepStep, stepWork, waitStep } from './step-requests.js';
+import { patchName, replyName, statusName } from './step-keys.js';
+import {
+  callStep,
+  checkedSignalNames,
+  checkStepName,
+  replyStep,
+  sleepStep,
+  statusStep,
+  stepWork,
+  waitStep,
+} from './step-requests.js';
 import { resultsOf, type StepTries } from './step-tries.js';
 import { Verdict } from './verdict.js';
 
@@ -28,8 +41,10 @@ export class Asks {
   readonly #tries: StepTries;
   readonly #onAwaited: (ask: Ask) => void;
   readonly #names = new Set<string>();
-  /** The latest wait for each signal, and its number. */
+  /** The latest wait for each signal, and the number of the waits for that signal alone. */
   #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
+  #listWaits = 0;
+  #statuses = 0;
   /** The requests that came before the journal was read. */
   #early: (() => void)[] = [];
   #hands = 0;
@@ -43,25 +58,72 @@ export class Asks {
 
   /**
    * `given` and `options` are the second and third argument of the function `kind`. In a call of a task, `given` is the
-   * task, and `options` is a pair: the child's arguments, and the call's options.
+   * task, and `options` is a pair: the child's arguments, and the call's options. The `name` of a wait may be a list.
    */
   add(kind: SlotKind, name: string, given: unknown, options: unknown): Promise<unknown> {
     const ask: Ask = new Ask(kind, name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
     try {
-      checkStepName(name, `the name of a ${kind}`);
+      if (kind === 'waitFor') ask.signals = Array.isArray(name) ? checkedSignalNames(name) : name;
+      if (typeof ask.signals !== 'object') checkStepName(name, `the name of a ${kind}`);
       this.#checkAllowed(kind, name);
       this.#prepare(ask, given, options as StepOptions | undefined);
       if (this.#names.has(ask.name)) {
         const remedy = "in a loop, add the item's id or index to the name";
         throw invalid(`the name "${ask.name}" is used twice in this run: ${remedy}`);
       }
-      this.#names.add(ask.name);
-      this.#shared.unsettled.add(ask);
-      this.#whenLoaded(() => this.#enter(ask));
+      this.#accept(ask);
     } catch (error) {
       ask.reject(error);
     }
     return ask.promise;
+  }
+
+  /** For a reply, `wait` and `waitId` are the name and the id of the entry that has opened its signal's wait. */
+  addNote(kind: NoteKind, wait: string, value: unknown, waitId: number): Promise<unknown> {
+    const name = kind === 'reply' ? replyName(wait) : statusName(++this.#statuses);
+    const ask: Ask = new Ask('step', name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
+    try {
+      this.#checkAllowed(kind, name);
+      if (this.#names.has(name)) throw invalid(`reply was called twice for the message of "${wait}": call it once`);
+      const { codec } = this.#shared;
+      const step = kind === 'reply' ? replyStep(name, value, waitId, codec) : statusStep(name, value, codec);
+      ask.begin = () => step;
+      ask.isNote = true;
+      // The cancel goes to the next step or wait instead, so that a sender gets its reply.
+      ask.isCancellable = false;
+      this.#accept(ask);
+    } catch (error) {
+      // The code may not await this promise.
+      this.#refuse(ask, error, `${kind} has stored nothing`);
+    }
+    return ask.promise;
+  }
+
+  /** The entries of the notes that are not on disk, in the order of their calls. */
+  get unstoredNotes(): Step[] {
+    const isUnstored = ({ isNote, slot }: Ask): boolean => !!isNote && (slot?.state !== 'done' || slot.isUnstored);
+    return [...this.#shared.unsettled].filter(isUnstored).map(({ begin }) => begin!()!);
+  }
+
+  /** Call this when the processor has thrown. Its notes may follow from an unstored failure, so they must not be stored. */
+  warnOfLostNotes(): void {
+    const [first] = this.unstoredNotes;
+    if (first === undefined) return;
+    const problem = `the processor has thrown without waiting for "${first.name}", so that is not stored`;
+    this.#shared.attempt.warn(`${problem}: await each setStatus and reply`);
+  }
+
+  #accept(ask: Ask): void {
+    this.#names.add(ask.name);
+    this.#shared.unsettled.add(ask);
+    this.#whenLoaded(() => this.#enter(ask));
+  }
+
+  /** Rejects the request, and writes a warning unless an earlier execution has done so. */
+  #refuse(ask: Ask, error: unknown, what: string): void {
+    const { attempt, core, broken } = this.#shared;
+    if (broken === undefined && !core.isRepeating) attempt.warn(`${what}: ${thrownMessage(error)}`);
+    ask.reject(error);
   }
 
   patched(name: string): Promise<unknown> {
@@ -81,13 +143,17 @@ export class Asks {
     for (const enter of this.#early.splice(0)) enter();
   }
 
-  hand({ slot, outcome }: Hand<Ask>): void {
+  /** Returns a promise if an asynchronous schema delays the outcome. No other may be handed out before it resolves. */
+  hand({ slot, outcome }: Hand<Ask>): Promise<void> | undefined {
     const ask = slot.ask!;
     this.#hands++;
     this.#shared.unsettled.delete(ask);
+    ask.begin = undefined;
+    if (outcome.kind === StepKind.STEP_KIND_SIGNAL) return this.#handSignal(ask, outcome);
     try {
-      if (outcome.kind !== StepKind.STEP_KIND_FAILURE) ask.resolve(valueOfOutcome(slot, outcome, this.#shared.codec));
-      else {
+      if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
+        ask.resolve(ask.isNote ? undefined : valueOfOutcome(slot, outcome, this.#shared.codec));
+      } else {
         // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
         const isStop = slot.isUnstored && this.#shared.core.isStopped;
         const error = isStop ? this.#tries.abortReason : errorOfOutcome(slot, outcome);
@@ -97,13 +163,25 @@ export class Asks {
     } catch (error) {
       ask.reject(error);
     }
-    ask.begin = undefined;
+    return undefined;
+  }
+
+  #handSignal(ask: Ask, signal: Step): Promise<void> | undefined {
+    const refuse = (error: unknown): void => this.#refuse(ask, error, `waitFor "${ask.name}" has failed`);
+    try {
+      const message = messageOf(this.#shared, ask, signal);
+      if ('then' in message) return message.then(ask.resolve, refuse);
+      ask.resolve(message);
+    } catch (error) {
+      refuse(error);
+    }
+    return undefined;
   }
 
   /** Call this when the processor returns. Warns of the steps and calls that it leaves behind, except the losers of races. */
   warnOfForgotten(): void {
-    const [first, ...others] = [...this.#shared.unsettled].filter(({ kind, slot, isAwaited, handsBefore }) => {
-      if ((kind !== 'step' && kind !== 'call') || slot?.state === 'done') return false;
+    const [first, ...others] = [...this.#shared.unsettled].filter(({ kind, slot, isAwaited, isNote, handsBefore }) => {
+      if ((kind !== 'step' && kind !== 'call') || isNote || slot?.state === 'done') return false;
       return !(slot?.isAwaited ?? isAwaited) || ((slot?.state ?? 'new') === 'new' && handsBefore === this.#hands);
     });
     if (first === undefined) return;
@@ -132,7 +210,7 @@ export class Asks {
       ask.isCancellable = !step.isSpared;
       ask.begin = () => this.#traced(step, parent, traceparent);
     } else {
-      const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as WaitOptions);
+      const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as SignalWaitOptions);
       ask.begin = () => step;
     }
   }
@@ -172,17 +250,23 @@ export class Asks {
     });
   }
 
-  #nextWait(ask: Ask, options: WaitOptions | undefined): Step {
-    const { name } = ask;
-    const last = this.#signalWaits?.get(name);
-    if (last !== undefined && this.#shared.unsettled.has(last.ask)) {
+  #nextWait(ask: Ask, options: SignalWaitOptions | undefined): Step {
+    const { attempt, clock, unsettled } = this.#shared;
+    const signals = ask.signals as string | string[];
+    const names = [signals].flat();
+    const waits = (this.#signalWaits ??= new Map());
+    for (const name of names) {
+      if (attempt.task !== undefined) signalSchema(attempt.task, name);
+      if (!unsettled.has(waits.get(name)?.ask)) continue;
       const problem = `waitFor "${name}" is used twice at the same time, because the earlier wait is still open`;
       throw invalid(`${problem}: call waitFor once and await its promise in each round, until it has ended`);
     }
-    const number = (last?.number ?? 0) + 1;
-    const step = waitStep(name, number, options);
+    const isList = typeof signals !== 'string';
+    const number = (isList ? this.#listWaits : (waits.get(signals)?.number ?? 0)) + 1;
+    const step = waitStep(signals, number, clock, options);
     ask.name = step.name!;
-    (this.#signalWaits ??= new Map()).set(name, { ask, number });
+    if (isList) this.#listWaits = number;
+    for (const name of names) waits.set(name, { ask, number: isList ? (waits.get(name)?.number ?? 0) : number });
     return step;
   }
 
@@ -237,7 +321,6 @@ export function stopFor(error: Error): AttemptStopped {
 function valueOfOutcome({ kind, name }: Slot<Ask>, outcome: Step, codec: PayloadCodec | undefined): unknown {
   if (outcome.kind === StepKind.STEP_KIND_DUE) return undefined;
   const bytes = outcome.value ?? new Uint8Array(0);
-  if (kind === 'waitFor') return { value: resultValue(bytes, codec) };
   if (kind === 'call') return resultValue(bytes, codec);
   return outcome.isBytes ? Buffer.from(bytes) : decodePayload(bytes, resultsOf(name), codec);
 }

@@ -21,7 +21,7 @@ import { beginsWait } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
-import type { JournalEntry, JournalStart, Step } from './journal-link.js';
+import type { JournalEntry, JournalStart, SignalsRead, Step } from './journal-link.js';
 
 const { StepKind } = taskd;
 
@@ -151,6 +151,8 @@ export class ExecutionCore<A> {
   #length: number;
   readonly #slots = new Map<string, Slot<A>>();
   readonly #byWait = new Map<number, Slot<A>>();
+  /** The waits that signals have closed. Undefined until the journal or the processor has a wait for a signal. */
+  #signalled: Slot<A>[] | undefined;
   /** Entries that follow a gap, by index. */
   readonly #early = new Map<number, JournalEntry>();
   /** The slots that were asked for and have no outcome. */
@@ -337,6 +339,11 @@ export class ExecutionCore<A> {
     this.#length = Math.max(this.#length, length);
   }
 
+  /** True if an entry with this name follows a gap. */
+  isStoredEarly(name: string): boolean {
+    return [...this.#early.values()].some(({ step }) => step.name === name);
+  }
+
   /** Takes the waits out of the outbox, as if a pause had come before they began. */
   deferWaits(): void {
     this.isDraining = this.isHeld = true;
@@ -435,6 +442,16 @@ export class ExecutionCore<A> {
     return toRedo([...this.#slots.values()], thrown);
   }
 
+  /** For the report of a success or a restart. `wasRead` is called for the waits whose signals were handed out. */
+  signalsRead(wasRead: (ask: A) => boolean): SignalsRead | undefined {
+    if (this.#signalled === undefined || !this.isLoaded) return undefined;
+    // Code that has since been removed has probably read the signals that it saw.
+    const seenBefore = Math.max(this.#start.seenEntries ?? 0, this.#lastStored);
+    const isLost = ({ ask, outcome, dueMs: place }: Slot<A>): boolean =>
+      ask === undefined ? place >= seenBefore : outcome !== undefined || !wasRead(ask);
+    return { knownEntries: this.known, lostWaits: this.#signalled.filter(isLost).map(({ firstId }) => firstId) };
+  }
+
   /** The part of `next` that only hands out outcomes. */
   nextOutcome(): Hand<A> | undefined {
     if (this.isCancelling && this.isBusy && this.#outcomes.peek()?.hasFailed) return undefined;
@@ -484,6 +501,7 @@ export class ExecutionCore<A> {
   #slotOf(name: string, kind: SlotKind): Slot<A> {
     let slot = this.#slots.get(name);
     if (slot === undefined) this.#slots.set(name, (slot = new Slot<A>(name, kind)));
+    if (kind === 'waitFor') this.#signalled ??= [];
     return slot;
   }
 
@@ -533,6 +551,7 @@ export class ExecutionCore<A> {
       if (slot.ask !== undefined) this.#toBegin.push(slot);
     } else {
       if (step.isCancel) this.#cancelId ||= id;
+      if (step.kind === StepKind.STEP_KIND_SIGNAL) this.#signalled?.push(slot);
       this.#finish(slot, step, this.known);
     }
   }

@@ -9,17 +9,17 @@
 
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import { completeUpgrade } from '../../model/releases.js';
 import { stepsMax } from '../../model/steps.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
 import { AttemptStopped } from '../attempts/run-error.js';
-import type { Ask, ExecutingAttempt, Shared } from './ask.js';
+import type { Ask, ExecutingAttempt, RequestKind, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
 import { ExecutionCore, type Hand, type Slot } from './execution-core.js';
 import type { Refusal, StoreAnswer } from './journal-link.js';
 import { StepAwaits } from './step-awaits.js';
-import type { Steps } from './step-context.js';
 import { StepPayments } from './step-payments.js';
 import { StepPromise } from './step-promise.js';
 import { StepSpans } from './step-spans.js';
@@ -38,6 +38,9 @@ const stepCodes: readonly ErrorCode[] = [...limitCodes, ErrorCode.INVALID, Error
 export const schedulerTooOld =
   "steps can't be stored, because a scheduler of an older release owns this app's shard: update all schedulers";
 
+export const mailboxTooOld = (what: string): string =>
+  `a server of an older release doesn't know ${what}: ${completeUpgrade}`;
+
 export class Execution {
   readonly tries: StepTries;
   readonly suspension: Suspension;
@@ -53,7 +56,10 @@ export class Execution {
   /** See `JournalLink.permit`. One that was given holds for the next turn. */
   #permit: 'asked' | 'given' | undefined;
   #isPlanned = false;
-  #isStoring = false;
+  /** The call of `store` that is in progress. */
+  #storing: Promise<void> | undefined;
+  /** True while an asynchronous schema checks the signal that is being handed out. */
+  #isHanding = false;
   #isReading = false;
   #onQuiet: (() => void) | undefined;
 
@@ -95,8 +101,9 @@ export class Execution {
   }
 
   /** Calls the function `kind` of the context. */
-  ask(kind: keyof Steps, name: string, second: unknown, third: unknown): Promise<unknown> {
+  ask(kind: RequestKind, name: string, second: unknown, third: unknown): Promise<unknown> {
     if (this.#state === 'running') {
+      if (kind === 'setStatus' || kind === 'reply') return this.#asks.addNote(kind, name, second, third as number);
       return kind === 'patched' ? this.#asks.patched(name) : this.#asks.add(kind, name, second, third);
     }
     if (this.#state === 'suspended') {
@@ -134,6 +141,7 @@ export class Execution {
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
   returned(): unknown {
     if (this.#state === 'running' && !this.#core.isStopped) this.#asks.warnOfForgotten();
+    this.#shared.attempt.flow.signalsRead = this.#core.signalsRead(({ promise }) => StepPromise.wasRead(promise));
     this.#shared.spans?.returned();
     this.#state = 'ended';
     this.#payments?.review(true);
@@ -144,6 +152,26 @@ export class Execution {
     if (this.#shared.broken !== undefined) return this.#asks.verdict.judged(this.#shared.broken);
     const cancel = this.#core.isCancelHanded ? cancelled(new AttemptStopped('cancelled')) : undefined;
     return this.tries.longestThrottle() ?? cancel;
+  }
+
+  /**
+   * Call this after `returned`. Stores the notes that the processor has not awaited. Resolves with an error if one is
+   * refused. Returns undefined if there are none.
+   */
+  storeNotes(): Promise<Error | undefined> | undefined {
+    const { link, unsettled, broken } = this.#shared;
+    if (unsettled.size === 0 || broken !== undefined || this.#asks.unstoredNotes.length === 0) return undefined;
+    return (async () => {
+      await this.#storing;
+      // An entry that follows a gap is on disk, but the core has not applied it.
+      const notes = this.#asks.unstoredNotes.filter(({ name }) => !this.#core.isStoredEarly(name!));
+      while (notes.length > 0) {
+        const { indexes, refusal } = await link.store(notes.slice(0, storeCountMax));
+        if (refusal !== undefined) return this.#errorOf(refusal);
+        notes.splice(0, indexes.length);
+      }
+      return undefined;
+    })();
   }
 
   /** The processor has thrown. Resolves with the error to report, once the executing steps have ended and are stored. */
@@ -162,6 +190,7 @@ export class Execution {
       this.#plan();
     });
     timer.cancel();
+    if (!this.#core.isStopped && this.#shared.broken === undefined) this.#asks.warnOfLostNotes();
     const throttle = this.#shared.broken === undefined ? this.tries.longestThrottle() : undefined;
     return { error: throttle ?? this.#asks.verdict.judged(this.#shared.broken ?? thrown) };
   }
@@ -177,7 +206,7 @@ export class Execution {
     const core = this.#core;
     const mayAct = this.#state === 'running' && this.#shared.broken === undefined;
     this.#payments?.review(!mayAct);
-    if (mayAct) this.#act();
+    if (mayAct && !this.#isHanding) this.#act();
     // A step that executes may be awaiting the outcome of another.
     else if (this.#state === 'failing' && core.executing.size > 0) this.#hand(core.nextOutcome());
     if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
@@ -188,7 +217,7 @@ export class Execution {
     this.#shared.link.executes?.(this.isInStep);
     this.#awaits.planLook(this.#state === 'ended');
     if (this.#state === 'ended' || this.#state === 'suspended' || !this.#isLinked) return;
-    if (!this.#isStoring && core.outbox.length > 0) this.#store();
+    if (this.#storing === undefined && core.outbox.length > 0) this.#store();
     if (!this.#isReading && (core.isBehind || core.shouldWatch)) this.#read();
   };
 
@@ -232,13 +261,19 @@ export class Execution {
     this.#awaits.stopLooking();
     this.#shared.attempt.flow.repeatedLines = undefined;
     this.tries.origin.handed(action.slot.dueMs);
-    this.#asks.hand(action);
+    const handing = this.#asks.hand(action);
+    if (handing === undefined) return;
+    this.#isHanding = true;
+    void handing.then(() => {
+      this.#isHanding = false;
+      this.#plan();
+    });
   }
 
   #begin(slot: Slot<Ask>): void {
     // Refuse the step here, so that its function doesn't do work that can't be stored.
     if (this.#core.storedCount >= stepsMax) {
-      const message = `this run has stored ${stepsMax} steps, which is the limit: submit a new run for the rest of the work`;
+      const message = `this run has stored ${stepsMax} steps, which is the limit: go on with restart, or submit a new run for the rest of the work`;
       if (slot.pays) this.#shared.link.payments().withdraw(slot.name);
       this.tries.failUnstored(slot, this.#errorOf({ code: ErrorCode.QUOTA, message }));
       return;
@@ -253,13 +288,14 @@ export class Execution {
   }
 
   #store(): void {
-    this.#isStoring = true;
     const steps = this.#core.outbox.slice(0, storeCountMax);
-    void this.#shared.link.store(this.#shared.spans?.marked(steps) ?? steps).then((answer) => this.#stored(answer));
+    this.#storing = this.#shared.link
+      .store(this.#shared.spans?.marked(steps) ?? steps)
+      .then((answer) => this.#stored(answer));
   }
 
   #stored({ indexes, ids, length, refusal, isDraining, defersWaits }: StoreAnswer): void {
-    this.#isStoring = false;
+    this.#storing = undefined;
     this.#core.stored(indexes, ids, length);
     if (isDraining) this.#core.isDraining = true;
     if (defersWaits) this.#core.deferWaits();

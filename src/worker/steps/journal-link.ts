@@ -10,6 +10,8 @@ import type { Clock } from '../../runtime/clock.js';
 /** `value` and `child.arguments` are bytes of any size: the link moves large ones to and from artifacts. */
 export type Step = taskd.Step.$Properties;
 
+export type SignalsRead = taskd.SignalsRead.$Properties;
+
 /** As `StepEntry`. Absent fields of `step` are null or undefined, never inherited defaults. */
 export interface JournalEntry {
   /** 0 unless a worker has stored the entry. */
@@ -154,6 +156,8 @@ export interface JournalLink {
 export interface StepHost<A> {
   readonly clock: Clock;
   readonly codec: PayloadCodec | undefined;
+  /** True if the shard's rules are older than `replayRulesMailbox`. */
+  readonly lacksMailbox?: boolean;
   /** Called at most once by an attempt, when its processor first uses a step, or is throttled. */
   linkOf(attempt: A): JournalLink;
   /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed. */

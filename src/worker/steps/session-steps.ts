@@ -11,8 +11,14 @@ import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { settingBeyond } from '../../model/needed-rules.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
-import { replayRulesNewest, replayRulesResumptions, replayRulesTogether } from '../../model/replay-rules.js';
-import type { taskd } from '../../net/wire/generated/messages.js';
+import {
+  replayRulesMailbox,
+  replayRulesNewest,
+  replayRulesResumptions,
+  replayRulesTogether,
+} from '../../model/replay-rules.js';
+import { usesMailbox } from '../../model/step-kinds.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -23,7 +29,7 @@ import { isRunning, type LeaseCore } from '../lease-core.js';
 import type { OwnerSession } from '../owner-session.js';
 import { AttemptPayments } from '../payments/attempt-payments.js';
 import type { PaymentChannel } from '../payments/payment-channel.js';
-import { schedulerTooOld } from './execution.js';
+import { mailboxTooOld, schedulerTooOld } from './execution.js';
 import type {
   JournalEntry,
   JournalLink,
@@ -130,6 +136,10 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#session = session;
     this.#payloads = payloads;
     this.#events = events;
+  }
+
+  get lacksMailbox(): boolean {
+    return (this.#session().location?.rules ?? replayRulesNewest) < replayRulesMailbox;
   }
 
   linkOf(attempt: Attempt): JournalLink {
@@ -289,6 +299,11 @@ export class SessionSteps implements StepHost<Attempt> {
         const problem = invalid(`${newer.name} needs newer schedulers: update the scheduler of an older release first`);
         return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };
       }
+      if (rules < replayRulesMailbox && usesMailbox(step)) {
+        if (steps.length > 0) break;
+        const message = mailboxTooOld('setStatus, reply, and waitFor with a list or until');
+        return { indexes: [], ids: [], length: 0, refusal: { code: ErrorCode.UNSUPPORTED_VERSION, message } };
+      }
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {
         // Store the earlier steps first, so that a refusal is that of the first step.
         if (steps.length > 0) break;
@@ -308,6 +323,7 @@ export class SessionSteps implements StepHost<Attempt> {
   async #withArtifact(lease: Lease, step: Step): Promise<Step> {
     const { child, value, app } = step;
     const digest = await this.#persist(lease, () => this.#payloads.store(child?.arguments ?? value!, app || undefined));
+    lease.attempt.flow.usedArtifact(digest);
     if (child) return { ...step, child: { ...child, arguments: null, argumentsArtifact: digest } };
     return { ...step, value: null, valueArtifact: digest };
   }
@@ -415,6 +431,7 @@ export class SessionSteps implements StepHost<Attempt> {
       for (const { step } of entries) {
         const digest = step.valueArtifact;
         if (!digest) continue;
+        lease.attempt.flow.usedArtifact(digest);
         step.value = await this.#persist(lease, () => this.#payloads.load(digest, step.app || undefined));
       }
       if (entries.length > 0) this.#stopLingering(lease.attempt);
@@ -518,6 +535,9 @@ function bytesOf({ name, value, error, errorCopy, child, traceparent }: Step): n
 
 /** Copies the value, which points into a reused receive buffer. */
 function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalEntry {
-  const { value } = step!;
-  return { id, childRun, appendMs, step: { ...step, child: null, value: value?.length ? Buffer.from(value) : null } };
+  const { kind, value } = step!;
+  const plain = { ...step, child: null, value: value?.length ? Buffer.from(value) : null };
+  // Older schedulers don't say when a signal arrived.
+  if (kind === taskd.StepKind.STEP_KIND_SIGNAL) plain.sentMs ||= appendMs;
+  return { id, childRun, appendMs, step: plain };
 }

@@ -18,6 +18,21 @@ export function waitName(signal: string, number: number): string {
   return number === 1 ? signal : fitted('', signal, ` #${number}`);
 }
 
+/** The name of a run's wait with a list of signals. It doesn't depend on the list, so that later code can add names. */
+export function listWaitName(number: number): string {
+  return `taskd.signals #${number}`;
+}
+
+/** The name of the RESULT with a run's status. `number` counts the statuses from 1. */
+export function statusName(number: number): string {
+  return `taskd.status #${number}`;
+}
+
+/** The name of the RESULT with the reply to the signal of a wait. `wait` is that wait's name in the journal. */
+export function replyName(wait: string): string {
+  return fitted('taskd.reply ', wait, '');
+}
+
 /** The name of the RESULT that stores the answer of `patched`. Its value is `true` or `false` in JSON, with any codec. */
 export function patchName(name: string): string {
   return fitted('taskd.patched ', name, '');

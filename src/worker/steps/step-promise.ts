@@ -29,6 +29,10 @@ export class StepPromise extends Promise<unknown> {
   #onAwaited: (isAwaited: boolean) => void = ignore;
   /** The engine's functions that settle this promise, or that it calls. Shared with the promises derived from it. */
   #settlers: Settle[] | undefined;
+  /** For a derived promise: the one that `create` has returned. */
+  #origin: StepPromise | undefined;
+  /** True once its outcome has reached a combinator that was not decided yet. */
+  #hasWon = false;
 
   static {
     Object.defineProperty(StepPromise.prototype, 'constructor', {
@@ -67,6 +71,11 @@ export class StepPromise extends Promise<unknown> {
     return (await Promise.all(promise.#settlers!.map(leadsToStepFunction))).includes(true);
   }
 
+  /** False for a settled promise that no code has awaited, or that has lost all its races. */
+  static wasRead(promise: StepPromise): boolean {
+    return promise.#subscriptions > 0 || promise.#hasWon;
+  }
+
   /** The subscription also ends while the result was awaited and is not any more. */
   // biome-ignore lint/suspicious/noThenProperty: this class is a promise
   override then<A = unknown, B = never>(
@@ -87,10 +96,15 @@ export class StepPromise extends Promise<unknown> {
       update(false);
       isDecided = true;
     };
+    const origin = this.#origin ?? this;
+    const arrives = (): void => {
+      if (!isDecided) origin.#hasWon = true;
+    };
     const derived = settles
-      ? this.#derive(deciding(resolved, end), deciding(rejected, end))
+      ? this.#derive(deciding(resolved, arrives, end), deciding(rejected, arrives, end))
       : this.#derive(resolved, rejected);
     derived.#onAwaited = update;
+    derived.#origin = origin;
     derived.#settlers = this.#settlers;
     if (isBuiltIn(resolved)) this.#settlers?.push(resolved);
     return derived as Promise<A | B>;
@@ -117,11 +131,12 @@ function isBuiltIn(handler: unknown): handler is (value: unknown) => unknown {
   return Function.prototype.toString.call(handler).endsWith('{ [native code] }');
 }
 
-/** Wraps `settle`, so that a call ends all subscriptions that were made with it. */
-function deciding(settle: Settle, end: () => void): (value: unknown) => unknown {
+/** Wraps `settle`, so that a call first calls `arrives`, and then ends all subscriptions that were made with it. */
+function deciding(settle: Settle, arrives: () => void, end: () => void): (value: unknown) => unknown {
   const ends = (settle[rivals] ??= []);
   ends.push(end);
   return (value) => {
+    arrives();
     for (const each of ends.splice(0)) each();
     return settle(value);
   };

@@ -1,7 +1,7 @@
-/** Checks the arguments of `step`, `sleep`, `waitFor` and `call`. Each function throws INVALID or TOO_LARGE. */
-import { invalid } from '../../base/errors.js';
+/** Checks the arguments of `step`, `sleep`, `waitFor`, `call`, `setStatus` and `reply`. Each function throws INVALID or TOO_LARGE. */
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, instantMs } from '../../base/option-values.js';
-import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
 import { checkedUses } from '../../model/budgets.js';
 import {
   aheadMsMax,
@@ -11,14 +11,15 @@ import {
   runSubmit,
   submissionNames,
 } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js';
-import { stepNameLengthMax } from '../../model/steps.js';
+import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
+import type { SignalWaitOptions } from './flow-context.js';
 import type { Step, Uses } from './journal-link.js';
-import type { ChildRun, PayingStepInfo, StepOptions, WaitOptions } from './step-context.js';
-import { waitName } from './step-keys.js';
+import type { ChildRun, PayingStepInfo, StepOptions } from './step-context.js';
+import { listWaitName, waitName } from './step-keys.js';
 
 const { StepKind } = taskd;
 
@@ -34,7 +35,7 @@ export interface StepWork {
 const stepOptions: OptionNames<StepOptions> = { retry: true, cancellable: true, uses: true };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
-const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true };
+const waitOptions: OptionNames<SignalWaitOptions> = { timeoutMs: true, until: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
 const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true };
 const once = 'leave it out, because a call submits its child only once';
@@ -82,22 +83,71 @@ export function sleepStep(name: string, duration: unknown, clock: Clock): Step {
   const kind = StepKind.STEP_KIND_SLEEP;
   const what = `the time of sleep "${name}"`;
   if (typeof duration !== 'object') return { kind, name, delayMs: durationMs(duration, what, 'a Date') };
-  const untilMs = Math.ceil(instantMs(duration, what));
-  if (untilMs - clock.wallMs() > aheadMsMax) throw invalid(`${what} is too far ahead: give at most 10 years`);
-  return { kind, name, untilMs };
+  return { kind, name, untilMs: endMs(duration, what, clock) };
 }
 
-/** `number` counts the run's waits for the signal `name`, from 1. */
-export function waitStep(name: string, number: number, options: WaitOptions = {}): Step {
-  checkOptions(options, `the second argument of waitFor "${name}"`, waitOptions);
-  const { timeoutMs } = options;
-  const delayMs = timeoutMs === undefined ? null : durationMs(timeoutMs, `timeoutMs of "${name}"`, 'leave it out');
-  return {
-    kind: StepKind.STEP_KIND_WAIT,
-    name: waitName(name, number),
-    delayMs,
-    ...(number > 1 && { signalName: name }),
-  };
+function endMs(time: unknown, what: string, clock: Clock): number {
+  const untilMs = Math.ceil(instantMs(time, what));
+  if (untilMs - clock.wallMs() > aheadMsMax) throw invalid(`${what} is too far ahead: give at most 10 years`);
+  return untilMs;
+}
+
+/** Returns a copy of the list of a `waitFor`, without repetitions. */
+export function checkedSignalNames(names: readonly unknown[]): string[] {
+  if (names.length === 0 || names.length > waitNamesMax) {
+    throw invalid(`waitFor has a list of ${names.length} names: give 1 to ${waitNamesMax}`);
+  }
+  for (const name of names) checkStepName(name, 'a name in the list of waitFor');
+  return [...new Set(names as string[])];
+}
+
+/** `number` counts from 1: the run's waits for this single signal, or all its waits with a list. */
+export function waitStep(
+  signals: string | string[],
+  number: number,
+  clock: Clock,
+  options: SignalWaitOptions = {},
+): Step {
+  const label = `"${[signals].flat().join('", "')}"`;
+  checkOptions(options, `the second argument of waitFor ${label}`, waitOptions);
+  const { timeoutMs, until } = options;
+  if (timeoutMs !== undefined && until !== undefined) {
+    throw invalid(`waitFor ${label} has both timeoutMs and until: leave one of them out`);
+  }
+  const delayMs = timeoutMs === undefined ? null : durationMs(timeoutMs, `timeoutMs of ${label}`, 'leave it out');
+  const wait: Step = { kind: StepKind.STEP_KIND_WAIT, delayMs };
+  if (until !== undefined) wait.untilMs = waitEndMs(until, `until of ${label}`, clock);
+  if (typeof signals !== 'string') return { ...wait, name: listWaitName(number), signalNames: signals };
+  return { ...wait, name: waitName(signals, number), ...(number > 1 && { signalName: signals }) };
+}
+
+function waitEndMs(until: unknown, what: string, clock: Clock): number {
+  const untilMs = endMs(until, what, clock);
+  // A delay of up to 10 years looks like a time before 1980.
+  if (typeof until !== 'number' || until === 0 || until > aheadMsMax) return untilMs;
+  throw invalid(`${what} is ${until}, which is a time before 1980: for a duration, use timeoutMs`);
+}
+
+export function statusStep(name: string, status: unknown, codec: PayloadCodec | undefined): Step {
+  const step = knownResult(name, status, 'the contents of the status', codec);
+  checkStatusSize(step.value!);
+  return { ...step, isStatus: true };
+}
+
+export function checkStatusSize({ length }: Uint8Array): void {
+  if (length <= statusBytesMax) return;
+  const problem = `the status has ${length} bytes; at most ${statusBytesMax} are allowed`;
+  throw new TaskdError(ErrorCode.TOO_LARGE, `${problem}: give setStatus a summary, and keep the rest elsewhere`);
+}
+
+/** `wait` is the id of the entry that has opened the signal's wait. */
+export function replyStep(name: string, value: unknown, wait: number, codec: PayloadCodec | undefined): Step {
+  return { ...knownResult(name, value, 'the contents of the reply', codec), repliesTo: wait };
+}
+
+function knownResult(name: string, given: unknown, what: string, codec: PayloadCodec | undefined): Step {
+  const value = encodePayload(given, what, codec);
+  return { kind: StepKind.STEP_KIND_RESULT, name, value, ...(isBytes(given) && { isBytes: true }) };
 }
 
 /** `cancellable` also counts where a step has it, because ignoring it there would leave work undone. */

@@ -105,7 +105,7 @@ export class StepSpans {
 
   #record({ opening, startMs, parent }: Wait, closing?: JournalEntry): void {
     const isSleep = opening.kind === StepKind.STEP_KIND_SLEEP;
-    const name = `${isSleep ? 'sleep' : 'waitFor'} ${opening.signalName || opening.name}`;
+    const name = `${isSleep ? 'sleep' : 'waitFor'} ${opening.signalNames?.join(', ') || opening.signalName || opening.name}`;
     const attributes = { ...this.#attributes(opening.name!), 'taskd.step.state': stateOf(isSleep, closing?.step) };
     const link = closing?.step.kind === StepKind.STEP_KIND_SIGNAL ? (closing.step.traceparent ?? '') : '';
     parent.child(name, { attributes, startMs, link }).end(Math.max(startMs, closing?.appendMs ?? this.#clock.wallMs()));

@@ -3,10 +3,12 @@
  * waits, the clock jumps to the next event, which is a timer, a signal, or the end of a child.
  */
 import { ErrorCode } from '../../base/errors.js';
+import type { OrderedWait } from '../../model/event-order.js';
 import { stepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import type { JournalEntry, JournalLink, JournalPage, Step, StoreAnswer } from '../steps/journal-link.js';
+import type { JournalEntry, JournalLink, JournalPage, SignalsRead, Step, StoreAnswer } from '../steps/journal-link.js';
+import { MemoryMailbox, type MemorySignal } from './memory-mailbox.js';
 import { MemoryPayments } from './memory-payments.js';
 
 const { StepKind } = taskd;
@@ -38,24 +40,31 @@ interface Event {
   readonly atMs: number;
   /** A signal, or an entry that closes a wait. */
   readonly step: Step;
+  readonly signal?: MemorySignal;
+}
+
+interface Wait extends OrderedWait {
+  readonly id: number;
+  readonly entry: JournalEntry;
 }
 
 export class MemoryJournal {
   readonly entries: (JournalEntry & { readonly appendMs: number })[] = [];
   readonly payments: MemoryPayments = new MemoryPayments();
+  readonly mailbox: MemoryMailbox = new MemoryMailbox();
   /** The virtual time. */
   nowMs: number;
   readonly #family: Family;
   readonly #runChild: RunChild;
   /** The open waits by their id, oldest first. */
-  readonly #waits = new Map<number, JournalEntry>();
-  readonly #inbox: Step[] = [];
+  readonly #waits = new Map<number, Wait>();
   #events: Event[] = [];
   readonly #children = new Set<Promise<void>>();
   /** For each call whose child can never end: why not. */
   readonly #stuck = new Map<number, string>();
-  /** Number of entries that executions have stored. Also the id of the last one. */
+  /** Number of entries that executions have stored since the latest restart. */
   #stored = 0;
+  #lastId = 0;
   #suspensions = 0;
   #read: { readonly from: number; resolve(page: JournalPage): void } | undefined;
   #timer: Timer | undefined;
@@ -66,8 +75,25 @@ export class MemoryJournal {
     this.#runChild = runChild;
   }
 
-  signal(name: string, value: Uint8Array, afterMs: number): void {
-    this.#events.push({ atMs: this.nowMs + afterMs, step: { kind: StepKind.STEP_KIND_SIGNAL, name, value } });
+  /** `sent` has the signal's value and its form. `index` is its place in the option `signals`. */
+  signal(name: string, sent: Step, afterMs: number, index: number): void {
+    const atMs = this.nowMs + afterMs;
+    const step = { ...sent, kind: StepKind.STEP_KIND_SIGNAL, signalName: name, sentMs: atMs };
+    this.#events.push({ atMs, step, signal: { name, appendMs: atMs, index, step } });
+  }
+
+  /** Empties the journal. The signals that the code has not read return to the inbox. */
+  restart(read: SignalsRead | null | undefined): void {
+    this.mailbox.restart(read);
+    this.entries.length = this.#stored = 0;
+    this.#waits.clear();
+    this.#events = this.#events.filter(({ signal }) => signal !== undefined);
+  }
+
+  /** The number of signals that have been sent by now, and that the code has not read. */
+  unreadSignals(read: SignalsRead | null | undefined): number {
+    const arrived = this.#events.filter(({ signal, atMs }) => signal !== undefined && atMs <= this.nowMs);
+    return this.mailbox.unread(read).length + arrived.length;
   }
 
   /** Returns the link of one execution. Call `detach` when that execution has ended. */
@@ -112,10 +138,16 @@ export class MemoryJournal {
 
   /** Describes the open waits, after `advance` has found that none can end. */
   get endlessWaits(): string {
-    const texts = [...this.#waits].map(([id, { step }]) =>
-      step.kind === StepKind.STEP_KIND_CALL
-        ? `call("${step.name}"), whose child waits for ${this.#stuck.get(id)}`
-        : `waitFor("${signalOf(step)}"), which has no timeout and gets no ${step.signalName ? 'further ' : ''}signal "${signalOf(step)}"`,
+    const texts = [...this.#waits].map(
+      ([
+        id,
+        {
+          entry: { step },
+        },
+      ]) =>
+        step.kind === StepKind.STEP_KIND_CALL
+          ? `call("${step.name}"), whose child waits for ${this.#stuck.get(id)}`
+          : endlessWaitText(step),
     );
     return texts.join(', and for ');
   }
@@ -124,16 +156,19 @@ export class MemoryJournal {
     const [indexes, ids]: [number[], number[]] = [[], []];
     for (const step of steps) {
       if (this.#stored >= stepsMax) {
-        const message = `a run may have at most ${stepsMax} steps: submit a new run for the rest of the work`;
+        const message = `a run may have at most ${stepsMax} steps: go on with restart, or submit a new run for the rest of the work`;
         return { indexes, ids, length: this.entries.length, refusal: { code: ErrorCode.QUOTA, message } };
       }
       indexes.push(this.entries.length);
-      ids.push(++this.#stored);
-      const entry = { id: this.#stored, step, ...(step.child && { childRun: this.#family.newRunId() }) };
+      this.#stored++;
+      ids.push(++this.#lastId);
+      const entry = { id: this.#lastId, step, ...(step.child && { childRun: this.#family.newRunId() }) };
       stored(step);
+      this.mailbox.stored(step);
       this.#add(entry);
       if (step.kind !== StepKind.STEP_KIND_RESULT && step.kind !== StepKind.STEP_KIND_FAILURE) this.#open(entry);
     }
+    if (steps.some(({ kind }) => kind === StepKind.STEP_KIND_WAIT)) this.#match();
     this.#changed();
     return { indexes, ids, length: this.entries.length };
   }
@@ -145,13 +180,12 @@ export class MemoryJournal {
 
   #open(entry: JournalEntry): void {
     const { id, step } = entry;
-    this.#waits.set(id, entry);
     const atMs = step.untilMs ?? (step.delayMs == null ? undefined : this.nowMs + step.delayMs);
     if (atMs !== undefined) this.#events.push({ atMs, step: { kind: StepKind.STEP_KIND_DUE, closes: id } });
-    if (step.kind === StepKind.STEP_KIND_WAIT) {
-      const at = this.#inbox.findIndex(({ name }) => name === signalOf(step));
-      if (at >= 0) this.#deliver(this.#inbox.splice(at, 1)[0]!);
-    } else if (step.kind === StepKind.STEP_KIND_CALL) {
+    const signals = { name: step.signalName || step.name!, names: step.signalNames ?? undefined };
+    const times = { dueMs: atMs ?? -1, sinceMs: step.delayMs == null ? 0 : this.nowMs };
+    this.#waits.set(id, { id, entry, kind: step.kind!, ...signals, ...times });
+    if (step.kind === StepKind.STEP_KIND_CALL) {
       const running = this.#runChild(step, entry.childRun!, this.nowMs).then((end) => {
         this.#children.delete(running);
         if (typeof end === 'string') this.#stuck.set(id, end);
@@ -172,19 +206,22 @@ export class MemoryJournal {
     const nextMs = this.#nextMs;
     const due = this.#events.filter(({ atMs }) => atMs === nextMs);
     this.#events = this.#events.filter(({ atMs }) => atMs !== nextMs);
-    for (const { step } of due) {
+    for (const { step, signal } of due) {
       if (step.closes != null && !this.#waits.has(step.closes)) continue;
       this.nowMs = Math.max(this.nowMs, nextMs);
-      this.#deliver(step);
+      if (signal === undefined) this.#close(step);
+      else this.#match(signal);
     }
   }
 
-  #deliver(step: Step): void {
-    const takes = (wait: JournalEntry): boolean =>
-      wait.step.kind === StepKind.STEP_KIND_WAIT && signalOf(wait.step) === step.name;
-    const wait = step.closes == null ? [...this.#waits.values()].find(takes) : this.#waits.get(step.closes);
-    if (wait === undefined) this.#inbox.push(step);
-    else this.#add({ ...wait, id: 0, step: { ...step, closes: wait.id } });
+  #match(arrived?: MemorySignal): void {
+    for (const [{ id }, signal] of this.mailbox.match(this.#waits.values(), this.entries.length, arrived)) {
+      this.#close({ ...(signal?.step ?? { kind: StepKind.STEP_KIND_DUE }), closes: id });
+    }
+  }
+
+  #close(step: Step): void {
+    this.#add({ ...this.#waits.get(step.closes!)!.entry, id: 0, step });
   }
 
   /** Answers the pending read, or plans the next event in real time. */
@@ -204,7 +241,9 @@ export class MemoryJournal {
   }
 }
 
-/** The name of the signal that a WAIT takes. */
-function signalOf({ name, signalName }: Step): string {
-  return signalName || name!;
+function endlessWaitText({ name, signalName, signalNames }: Step): string {
+  if (signalNames?.length)
+    return `waitFor(${JSON.stringify(signalNames)}), which has no timeout and gets no further signal`;
+  const signal = signalName || name;
+  return `waitFor("${signal}"), which has no timeout and gets no ${signalName ? 'further ' : ''}signal "${signal}"`;
 }

@@ -5,7 +5,7 @@
 
 import { invalid } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-values.js';
-import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
 import { stepList } from '../../client/jobs/step-list.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
@@ -32,43 +32,59 @@ import {
   type FlowProcessor,
   isBatch,
   isManaged,
+  type NamedContext,
   type NotBatch,
   type Processor,
   type SchemaProcessor,
   type StrictProcessor,
-  type TaskContext,
   type WithoutRun,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
+import type { Step } from '../steps/journal-link.js';
 import { type BatchTask, inlineFormOf, type TaskRunOptions } from '../task.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { memoryBatchPayment, type TestPayment } from './memory-payments.js';
 import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
 
+/** What a run has done with its mailbox. A field is absent if there is nothing to show. */
+export interface MailboxOutcome {
+  /** The latest value of `setStatus`. */
+  readonly status?: unknown;
+  /** The replies in their order. `signal` is an index in the option `signals`, and `name` is that signal's name. */
+  readonly replies?: readonly { readonly signal: number; readonly name: string; readonly value: unknown }[];
+  /** How many signals had been sent when the run ended, and were not read. */
+  readonly unreadSignals?: number;
+  /** How often the run has restarted. `steps` has only the steps since then. */
+  readonly restarts?: number;
+}
+
 /**
  * How the attempt ended. `error` is what the processor threw. `steps` is absent if it has stored none. Their times are
  * virtual. `payments` is absent if no step or batch has paid, and `used` was not called.
  */
-export type AttemptOutcome<R> = { readonly steps?: readonly RunStep[]; readonly payments?: readonly TestPayment[] } & (
-  | { readonly outcome: 'succeeded'; readonly value: R }
-  | {
-      readonly outcome: 'failed';
-      readonly error: unknown;
-      /**
-       * False if the error is a `NonRetryable`, or a `TaskdError` with the code INVALID. A real run would then become a
-       * dead letter without further attempts.
-       */
-      readonly isRetryable: boolean;
-      /**
-       * The delay, if the processor threw `RetryAfter`. Otherwise undefined, and a real run would use the delay from
-       * its retry policy.
-       */
-      readonly retryAfterMs: number | undefined;
-    }
-  /** The processor or one of its steps threw `Throttled`. A real run would wait, and use no attempt. */
-  | ({ readonly outcome: 'throttled'; readonly error: unknown } & Throttle)
-  | { readonly outcome: 'timed-out' | 'cancelled'; readonly error: unknown }
-);
+export type AttemptOutcome<R> = MailboxOutcome & {
+  readonly steps?: readonly RunStep[];
+  readonly payments?: readonly TestPayment[];
+} & (
+    | { readonly outcome: 'succeeded'; readonly value: R }
+    | {
+        readonly outcome: 'failed';
+        readonly error: unknown;
+        /**
+         * False if the error is a `NonRetryable`, or a `TaskdError` with the code INVALID. A real run would then become a
+         * dead letter without further attempts.
+         */
+        readonly isRetryable: boolean;
+        /**
+         * The delay, if the processor threw `RetryAfter`. Otherwise undefined, and a real run would use the delay from
+         * its retry policy.
+         */
+        readonly retryAfterMs: number | undefined;
+      }
+    /** The processor or one of its steps threw `Throttled`. A real run would wait, and use no attempt. */
+    | ({ readonly outcome: 'throttled'; readonly error: unknown } & Throttle)
+    | { readonly outcome: 'timed-out' | 'cancelled'; readonly error: unknown }
+  );
 
 const attemptOptions: OptionNames<AttemptOptions> = {
   attempt: true,
@@ -97,11 +113,11 @@ const attemptOptions: OptionNames<AttemptOptions> = {
 const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
 
 type AnyProcessor<A, R, O> =
-  | WithoutRun<A, R, TaskContext>
-  | NotBatch<BytesProcessor<R, TaskContext>>
-  | FlowProcessor<O, R, TaskContext>
-  | StrictProcessor<O, R, TaskContext>
-  | SchemaProcessor<A, O, R, TaskContext>
+  | WithoutRun<A, R, NamedContext>
+  | NotBatch<BytesProcessor<R, NamedContext>>
+  | FlowProcessor<O, R, NamedContext>
+  | StrictProcessor<O, R, NamedContext>
+  | SchemaProcessor<A, O, R, NamedContext>
   // For a value of the type `ProcessorOf`, which may be any kind of processor.
   | { readonly batch: BatchSettings; readonly bytes?: undefined };
 
@@ -113,7 +129,7 @@ type AnyProcessor<A, R, O> =
  * Sleeps, timeouts of waits, and delays between the tries of a step pass at once, in the order of a virtual clock.
  * `Date.now()` doesn't follow that clock. As in a real run, the processor is executed again from its first line after a
  * wait (the first 100 times), and after a cancel if it has stored steps. Rejects with INVALID if a wait can never end,
- * or if `children` lacks a processor that is called.
+ * or if `children` lacks a processor that is called. The run goes on through up to 10,000 restarts.
  *
  * Steps and batches with `uses` never wait: each budget exists and has room.
  *
@@ -132,7 +148,7 @@ export function runProcessor<A, R>(
   ...rest: TaskArguments<A, AttemptOptions>
 ): Promise<AttemptOutcome<ResultValue<R>>>;
 export function runProcessor<A, R>(
-  processor: BatchProcessor<A, R, TaskContext>,
+  processor: BatchProcessor<A, R, NamedContext>,
   items: readonly NoInfer<A>[],
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
@@ -247,8 +263,9 @@ async function runAttempt(
 ): Promise<AttemptOutcome<unknown>> {
   const { codec = testJson } = options;
   const run = TestRun.create(processor, encodePayload(args, 'the arguments', codec), options);
-  for (const { name, value, afterMs = 0 } of options.signals ?? []) {
-    run.journal.signal(name, encodePayload(value, `the contents of signal ${shown(name)}`, codec), afterMs);
+  for (const [index, { name, value, afterMs = 0 }] of (options.signals ?? []).entries()) {
+    const bytes = encodePayload(value, `the contents of signal ${shown(name)}`, codec);
+    run.journal.signal(name, { value: bytes, isBytes: isBytes(value), isEncoded: !isBytes(value) }, afterMs, index);
   }
   const ending = await run.finish();
   if (ending === undefined) {
@@ -256,7 +273,27 @@ async function runAttempt(
     throw invalid(`the processor would wait forever for ${run.journal.endlessWaits}: ${remedy}`);
   }
   const steps = stepsOf(run.journal, ending.report, codec);
-  return { ...outcomeOf(ending, codec), ...(steps.length === 0 ? {} : { steps }), ...paymentsOf(run) };
+  return {
+    ...outcomeOf(ending, codec),
+    ...(steps.length === 0 ? {} : { steps }),
+    ...paymentsOf(run),
+    ...mailboxOf(run, ending.report, codec),
+  };
+}
+
+function mailboxOf({ journal, restarts }: TestRun, { signalsRead }: Report, codec: PayloadCodec): MailboxOutcome {
+  const decoded = ({ value, isBytes }: Step): unknown => (isBytes ? value : resultValue(value!, codec));
+  const { status } = journal.mailbox;
+  const replies = journal.mailbox.replies.map(({ signal: { index, name }, reply }) => {
+    return { signal: index, name, value: decoded(reply) };
+  });
+  const unreadSignals = journal.unreadSignals(signalsRead);
+  return {
+    ...(status && { status: decoded(status) }),
+    ...(replies.length > 0 && { replies }),
+    ...(unreadSignals > 0 && { unreadSignals }),
+    ...(restarts > 0 && { restarts }),
+  };
 }
 
 function paymentsOf({ journal: { payments } }: TestRun): { readonly payments?: readonly TestPayment[] } {

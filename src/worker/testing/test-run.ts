@@ -10,7 +10,8 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { Attempt } from '../attempts/attempt.js';
-import { failureReport, type Report, ReportedFailure, resultReport } from '../attempts/report.js';
+import { failureReport, type Report, ReportedFailure } from '../attempts/report.js';
+import { AttemptStopped } from '../attempts/run-error.js';
 import { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import { batchOf } from '../processors/batch-processor.js';
@@ -20,10 +21,10 @@ import {
   decodingWith,
   hasJsonRun,
   isBatch,
+  type NamedContext,
   type Processor,
   type Related,
   type StepDefaults,
-  type TaskContext,
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
 import { inlineFormOf } from '../task.js';
@@ -80,7 +81,7 @@ export interface AttemptOptions extends Related, StepDefaults {
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-type TestChild = (args: any, context: TaskContext) => unknown;
+type TestChild = (args: any, context: NamedContext) => unknown;
 
 /** A signal that `runProcessor` sends to the run, as `runs.signal` would. */
 export interface TestSignal {
@@ -98,6 +99,9 @@ export interface TestSignal {
  */
 const stopGraceMs = 1_000;
 
+/** A run that restarts for ever must not hang its test. */
+const restartsMax = 10_000;
+
 /** How an execution has ended. `error` is what the processor threw. @internal */
 export interface Ending {
   readonly report: Report;
@@ -109,8 +113,9 @@ export class TestRun {
   readonly journal: MemoryJournal;
   /** For a batch processor. Set it before `finish`. */
   batch: LeaseBatch<HeldLease> | undefined;
+  restarts = 0;
   readonly #processor: Processor;
-  readonly #arguments: Uint8Array;
+  #arguments: Uint8Array;
   readonly #options: AttemptOptions;
   readonly #family: Family;
   readonly #createdMs: number;
@@ -146,7 +151,12 @@ export class TestRun {
       const { outcome, knownEntries } = ending.report;
       if (outcome === Outcome.OUTCOME_SUCCEEDED) this.#output.succeeded(this.#token);
       const isCancelDue = (): boolean => !isCancelled && this.#options.cancel?.aborted === true;
-      if (outcome === Outcome.OUTCOME_SUSPENDED) {
+      if (outcome === Outcome.OUTCOME_RESTARTED) {
+        if (this.#options.cancel?.aborted) {
+          return { report: { outcome: Outcome.OUTCOME_CANCELLED }, error: new AttemptStopped('cancelled') };
+        }
+        await this.#restart(ending.report);
+      } else if (outcome === Outcome.OUTCOME_SUSPENDED) {
         this.#seenEntries = knownEntries!;
         this.#output.suspended();
         await journal.childrenEnded();
@@ -155,6 +165,19 @@ export class TestRun {
       if (isCancelDue()) await journal.advance(Number.POSITIVE_INFINITY, journal.nowMs);
       isCancelled ||= isCancelDue();
     }
+  }
+
+  async #restart({ result, signalsRead }: Report): Promise<void> {
+    if (++this.restarts > restartsMax) {
+      throw invalid(
+        `the processor has restarted ${restartsMax} times: give it arguments or a signal with which it ends`,
+      );
+    }
+    this.#arguments = result!;
+    this.#seenEntries = 0;
+    this.#output.restarted();
+    await this.journal.childrenEnded();
+    this.journal.restart(signalsRead);
   }
 
   async #execute(isCancelled: boolean): Promise<Ending> {
@@ -190,7 +213,7 @@ export class TestRun {
         };
         attempt
           .execute()
-          .then((value) => ({ report: resultReport(value, codec) }))
+          .then((value) => ({ report: attempt.reportOf(value, codec) }))
           .then(resolve, reject);
       });
     } catch (error) {
@@ -211,7 +234,11 @@ export class TestRun {
     const { shard, run } = parseRunId(options.runId ?? '0:1');
     const dispatch = taskd.Dispatch.create({
       ...{ run, token: ++this.#token, processor, createdMs, arguments: this.#arguments, timeoutMs },
-      ...{ attempt: options.attempt ?? 1, job: options.job ?? '', dueMs: options.dueMs ?? this.#createdMs },
+      ...{
+        attempt: this.restarts > 0 ? 1 : (options.attempt ?? 1),
+        job: options.job ?? '',
+        dueMs: options.dueMs ?? this.#createdMs,
+      },
       attemptsMax: options.attemptsMax ?? attemptsDefault,
     });
     const attempt = new Attempt(dispatch, shard, this.#processor, {
@@ -222,12 +249,12 @@ export class TestRun {
     attempt.outputHost = this.#output;
     attempt.flow.defaults = stepDefaultsOf(options);
     attempt.app = options.app ?? 'test';
-    // With a fixed time, the idempotency keys of steps depend only on the run's id.
+    // With a fixed time, the idempotency keys of steps depend only on the run's id and its restarts.
     attempt.flow.start = {
       length: this.journal.entries.length,
       shard,
       originRun: run,
-      originMs: 1,
+      originMs: 1 + this.restarts,
       isCancelled,
       seenEntries: this.#seenEntries,
     };

@@ -168,7 +168,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   const { id: worker } = (
     await call('openWorker', { app }, { processors: ['stepper'], steps: true, announcesSteps: true })
   ).body;
-  await call('submitRun', { app }, { processor: 'stepper' });
+  const { id } = (await call('submitRun', { app }, { processor: 'stepper' })).body;
   const [{ leaseToken }] = (await call('takeRuns', { worker }, {})).body.runs;
   await call('announceStep', { worker }, { leaseToken, name: 'a' });
   await call('changePayment', { worker }, { leaseToken, name: 'a', ends: true });
@@ -184,6 +184,10 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   const [again] = (await call('takeRuns', { worker }, {})).body.runs;
   t.equal(again.steps.length, 5);
   await call('checkPatch', { worker }, { leaseToken: again.leaseToken, name: 'f', reached: ['a'] });
+  await call('signalRun', { id }, { name: 'g', value: 1 });
+  await call('openWaits', { worker }, { leaseToken: again.leaseToken, waits: [{ names: ['g', 'h'] }] });
+  await call('storeReply', { worker }, { leaseToken: again.leaseToken, wait: 'taskd.signals #1', value: 2 });
+  await call('storeStatus', { worker }, { leaseToken: again.leaseToken, number: 1, value: 3 });
   await call('throttleRuns', { worker }, { leaseToken: again.leaseToken, retryAfterMs: 1 });
   await call('reportRun', { worker }, { leaseToken: again.leaseToken });
   await call('closeWorker', { worker });

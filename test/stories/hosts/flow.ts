@@ -2,10 +2,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   AttemptStopped,
+  type FlowContext,
   NonRetryable,
   RetryAfter,
+  type SignalMessage,
+  type SignalWaitOptions,
   StepFailed,
-  type TaskContext,
   Throttled,
 } from '../../../src/worker/worker.js';
 import { poll } from '../../support/poll.js';
@@ -18,18 +20,19 @@ export const processorOptions = {
   stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
 } as const;
 
-export default function flow(script: Script, context: TaskContext): Promise<unknown> {
+export default function flow(script: Script, context: FlowContext): Promise<unknown> {
   return new Flow(script, context).execute();
 }
 
 class Flow {
   readonly #script: Script;
-  readonly #context: TaskContext;
+  readonly #context: FlowContext;
   readonly #notes: Notes;
   readonly #kept = new Map<string, unknown>();
   readonly #waits = new Map<string, number>();
+  #message: SignalMessage | undefined;
 
-  constructor(script: Script, context: TaskContext) {
+  constructor(script: Script, context: FlowContext) {
     this.#script = script;
     this.#context = context;
     this.#notes = new Notes(script.notes);
@@ -47,7 +50,10 @@ class Flow {
     for (const operation of code) {
       const name = this.#reach(operation);
       try {
-        value = plain(await this.#begin(operation));
+        const outcome = await this.#begin(operation);
+        if ('waitFor' in operation || 'oldest' in operation)
+          this.#message = (outcome as SignalMessage) ?? this.#message;
+        value = plain(outcome);
       } catch (error) {
         if (name !== undefined) this.#notes.add('got', name, `throws ${errorText(error)}`);
         throw error;
@@ -90,8 +96,14 @@ class Flow {
       const { sleep: name, hours } = op;
       return context.sleep(name, hours * hourMs);
     }
-    if ('waitFor' in op)
-      return context.waitFor(op.waitFor, op.hours === undefined ? {} : { timeoutMs: op.hours * hourMs });
+    if ('waitFor' in op) return context.waitFor(op.waitFor, this.#limitOf(op));
+    if ('oldest' in op) return context.waitFor(op.among, this.#limitOf(op));
+    if ('reply' in op) {
+      const stored = this.#message!.reply(op.reply);
+      return op.isAwaited === false ? null : stored;
+    }
+    if ('status' in op) return context.setStatus(op.bytes === undefined ? op.status : 'x'.repeat(op.bytes));
+    if ('restart' in op) return context.restart({ ...this.#script, code: op.restart });
     if ('call' in op) {
       const script = { ...this.#script, code: op.child, isChild: true, isSpared: op.cancellable === false };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
@@ -110,6 +122,11 @@ class Flow {
     if ('keep' in op) return void this.#kept.set(op.keep, this.#branch(op.promise));
     if ('join' in op) return this.#kept.get(op.join);
     return Promise.race([this.#run(op.timeLimit), this.#leftoverTimer()]);
+  }
+
+  #limitOf({ hours, untilHour }: { readonly hours?: number; readonly untilHour?: number }): SignalWaitOptions {
+    if (untilHour !== undefined) return { until: this.#context.createdMs + untilHour * hourMs };
+    return hours === undefined ? {} : { timeoutMs: hours * hourMs };
   }
 
   async #inStep(op: Step, key: string): Promise<unknown> {
@@ -173,9 +190,12 @@ function failIfDue({ fails = 0, error }: Failing, calls: number): void {
     : new DOMException('no', error);
 }
 
-/** Unwraps the value of a signal. */
+/** Unwraps the value of a signal. Only the message of a wait with a list has an enumerable name. */
 function plain(value: unknown): unknown {
-  return (typeof value === 'object' && value !== null && 'value' in value ? value.value : value) ?? null;
+  if (typeof value !== 'object' || value === null || !('value' in value)) return value ?? null;
+  return Object.keys(value).includes('name')
+    ? `${(value as SignalMessage).name}: ${value.value}`
+    : (value.value ?? null);
 }
 
 function errorText(error: unknown): string {

@@ -1,6 +1,6 @@
 /** Plays stories with `runProcessor`. */
-import { runProcessor } from '../../../src/worker/testing.js';
-import type { TaskContext } from '../../../src/worker/worker.js';
+import { type MailboxOutcome, runProcessor } from '../../../src/worker/testing.js';
+import type { FlowContext } from '../../../src/worker/worker.js';
 import { poll } from '../../support/poll.js';
 import type { Ending, Host, Play } from '../check.js';
 import { Notes } from '../notes.js';
@@ -19,7 +19,7 @@ async function play({ story, script }: Play): Promise<Ending> {
       notes.add('happened', index);
     }
   };
-  const run = (args: Script, context: TaskContext): Promise<unknown> => {
+  const run = (args: Script, context: FlowContext): Promise<unknown> => {
     context.defer(() => happen((event) => 'waitingAt' in event && notes.count('reached', event.waitingAt) > 0));
     return flow(args, context);
   };
@@ -48,5 +48,9 @@ async function play({ story, script }: Play): Promise<Ending> {
   await watching;
   const state = ended.outcome === 'failed' ? 'DEAD' : ended.outcome.toUpperCase();
   const outcome = ended.outcome === 'succeeded' ? { result: ended.value } : { error: String(ended.error) };
-  return { state, ...outcome, output: shown.map(({ value }) => value), log };
+  const { status, unreadSignals = 0, restarts = 0, replies: given = [] } = ended as MailboxOutcome;
+  const replies = script.events
+    .filter((event) => 'signal' in event && 'hour' in event)
+    .flatMap((event, index) => ('asks' in event ? [given.find(({ signal }) => signal === index)?.value ?? null] : []));
+  return { state, ...outcome, status, unreadSignals, restarts, replies, output: shown.map(({ value }) => value), log };
 }

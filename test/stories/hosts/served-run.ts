@@ -2,7 +2,7 @@
 import { type TaskdClient, TaskdError } from '../../../src/client/client.js';
 import type { Ending, Play } from '../check.js';
 import { Notes } from '../notes.js';
-import { type Event, uses } from '../story.js';
+import { type Code, type Event, type Signal, uses } from '../story.js';
 
 export class ServedRun {
   readonly play: Play;
@@ -11,6 +11,7 @@ export class ServedRun {
   readonly #notes: Notes;
   readonly #coming: Map<number, Event>;
   readonly #refused: string[] = [];
+  readonly #replies: unknown[] = [];
   /** Signals go to the first id, also after a replay. */
   #firstId = '';
   #id = '';
@@ -24,9 +25,14 @@ export class ServedRun {
   }
 
   async submit(): Promise<void> {
+    const { script } = this.play;
+    const key = uses(script.events, 'starts') ? { idempotencyKey: script.notes, idempotencyMs: 0 } : {};
+    this.#id = this.#firstId = (await this.#client.runs.submit('stories', { ...this.#work(script.code), ...key })).id;
+  }
+
+  #work(code: Code) {
     const { story, processor, script } = this.play;
-    const retry = { attemptsMax: story.attempts ?? 1, delaysMs: [1] };
-    this.#id = this.#firstId = (await this.#client.runs.submit('stories', { processor, arguments: script, retry })).id;
+    return { processor, arguments: { ...script, code }, retry: { attemptsMax: story.attempts ?? 1, delaysMs: [1] } };
   }
 
   /** Performs the events for which a step is waiting. */
@@ -66,12 +72,16 @@ export class ServedRun {
     const children: Record<string, string> = {};
     for (const name of Object.keys(expect.children ?? {}))
       children[name] = (await runs.get(await this.#childOf(name))).state;
-    const { state, value: result, error, attempt } = await runs.get(this.#id);
+    const { state, value: result, error, attempt, status, unreadSignals = 0, restarts = 0 } = await runs.get(this.#id);
     return {
       state,
       result,
       error,
       attempt,
+      status,
+      unreadSignals,
+      restarts,
+      replies: (await this.hasEnded()) ? await Promise.all(this.#replies) : [],
       children,
       log,
       output: shown.map(({ value }) => value),
@@ -94,10 +104,8 @@ export class ServedRun {
 
   async #perform(event: Event): Promise<void> {
     const { runs, dead } = this.#client;
-    if ('signal' in event) {
-      const { signal, value = signal, idempotencyKey } = event;
-      await runs.signal(this.#firstId, signal, value, idempotencyKey === undefined ? {} : { idempotencyKey });
-    } else if ('replay' in event) {
+    if ('signal' in event) await this.#signal(event);
+    else if ('replay' in event) {
       const { fromStep, code } = event;
       const script = code && JSON.parse(Buffer.from((await runs.get(this.#id)).arguments).toString());
       this.#id = (await dead.replay(this.#id, { fromStep, ...(code && { arguments: { ...script, code } }) })).id;
@@ -108,6 +116,21 @@ export class ServedRun {
       else await runs.cancel(id);
     } else if ('cancel' in event) await runs.cancel(this.#id);
     else if ('killWorker' in event) await this.#killWorker();
+  }
+
+  async #signal({ signal, value = signal, idempotencyKey, asks, starts }: Signal): Promise<void> {
+    const { runs } = this.#client;
+    if (starts !== undefined) {
+      const run = { app: 'stories', idempotencyKey: this.play.script.notes };
+      await runs.signal(run, signal, value, { submit: { ...this.#work(starts), idempotencyMs: 0 } });
+      return;
+    }
+    // A repetition with the same key shows when the signal of an ask is stored.
+    const key = asks ? `ask ${this.#replies.length}` : idempotencyKey;
+    const options = key === undefined ? {} : { idempotencyKey: key };
+    const refused = (error: TaskdError): unknown => (error.codeName === 'CONFLICT' ? null : String(error));
+    if (asks) this.#replies.push(runs.ask(this.#firstId, signal, value, options).catch(refused));
+    await runs.signal(this.#firstId, signal, value, options);
   }
 
   async #childOf(call: string): Promise<string> {

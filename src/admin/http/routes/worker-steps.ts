@@ -8,27 +8,32 @@ import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { budgetsMax } from '../../../model/budget-rules.js';
 import { checkedUsed, checkedUses } from '../../../model/budgets.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
-import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
+import { stepNameLengthMax, stepsMax, waitNamesMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { rawPayload } from '../../../text/raw-json.js';
+import { RawJson, rawPayload } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
-import { waitName } from '../../../worker/steps/step-keys.js';
+import { listWaitName, replyName, statusName, waitName } from '../../../worker/steps/step-keys.js';
+import { checkStatusSize } from '../../../worker/steps/step-requests.js';
 import { type ErrorFields, errorCopyOf, errorFields, errorFieldsOf } from '../error-fields.js';
 import type { HttpExecution } from '../http-execution.js';
-import type { ToldStep } from '../http-steps.js';
+import type { StepRequest, ToldStep } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
-import { namedObject } from '../named-shapes.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
 import { costs } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { childSubmission, payload, stepKind, stepState } from '../shapes.js';
+import { hasStandIn } from '../stand-ins.js';
 import { throttleFields, throttleIn } from '../throttle-shapes.js';
 import { jsonBytes, workOf } from '../work-body.js';
 
 const { StepKind } = taskd;
 
 const waitMsMax = 3_650 * 86_400_000;
+/** Maximum number of the waits, and of the sleeps, that begin together. */
+const groupMax = 1_000;
+const counter = z.int().min(1).max(stepsMax);
 const leaseToken = z.int().min(0);
 const name = z.string().min(1).max(stepNameLengthMax);
 const named = { leaseToken, name: name.describe('Identifies the step. A run may use each name once') };
@@ -42,6 +47,7 @@ export const workerSpan: z.ZodOptional<z.ZodString> = z
   );
 const inOrder = z.boolean().optional().describe('The worker gives its code the outcomes in the order of their "place"');
 const traced = { ...named, traceparent: workerSpan, inOrder };
+const unnamed = { leaseToken, traceparent: workerSpan, inOrder };
 const entryCount = z
   .int()
   .min(0)
@@ -68,7 +74,12 @@ export interface StoredStepJson {
   readonly idempotencyKey?: string | undefined;
   readonly child?: string | undefined;
   readonly signal?: string | undefined;
+  readonly signals?: string[] | undefined;
   readonly number?: number | undefined;
+  readonly sent?: string | undefined;
+  readonly form?: 'json' | 'bytes' | 'undecodable' | undefined;
+  readonly valueBase64?: string | undefined;
+  readonly repliesTo?: string | undefined;
   readonly started?: string | undefined;
   readonly ended?: string | undefined;
   readonly traceparent?: string | undefined;
@@ -88,8 +99,23 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   isDue: z.boolean().optional().describe('With "tries": the next try may begin'),
   idempotencyKey: z.string().optional().describe('With "tries": the key of the first try, which later tries keep'),
   child: z.string().optional().describe("For a call: the child's id, once it is known"),
-  signal: z.string().optional().describe('For a wait: the name of its signal'),
-  number: z.int().optional().describe('For a wait: its number among the waits for that signal'),
+  signal: z
+    .string()
+    .optional()
+    .describe('For a wait: the name of its signal. With "signals", only once it has got one'),
+  signals: z.array(z.string()).optional().describe('For a wait with "names": those names'),
+  number: z
+    .int()
+    .optional()
+    .describe('For a wait: its number among the waits for that signal, or among those with "names"'),
+  sent: z.iso.datetime().optional().describe('For a wait: when its signal arrived'),
+  form: namedEnum('SignalForm', ['json', 'bytes', 'undecodable'])
+    .optional()
+    .describe(
+      'How that signal was sent. "undecodable": a codec has made something other than JSON, so the code must get an error. Absent for senders up to 0.4.0',
+    ),
+  valueBase64: z.string().optional().describe('With the form "bytes": the exact bytes, unless they are large'),
+  repliesTo: z.string().optional().describe('For a reply: the name of its wait'),
   started: z.iso
     .datetime()
     .optional()
@@ -101,7 +127,16 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   place: z.number().optional().describe('Of several steps that have ended, the one with the lowest place wins a race'),
 });
 
-export function storedStepJson({ step, outcome, wait, failure, retry, isSeen, order }: ToldStep): StoredStepJson {
+export function storedStepJson({
+  step,
+  outcome,
+  wait,
+  failure,
+  retry,
+  repliesTo,
+  isSeen,
+  order,
+}: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
   const value = outcome === undefined ? null : rawPayload(outcome.value);
   return {
@@ -110,13 +145,26 @@ export function storedStepJson({ step, outcome, wait, failure, retry, isSeen, or
     state,
     value,
     error,
-    ...definedFields({ child: child?.runId, errorFields: failure && errorFieldsOf(failure) }),
+    ...definedFields({ child: child?.runId, repliesTo, errorFields: failure && errorFieldsOf(failure) }),
     ...wait,
+    ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, value)),
     ...retry,
     ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
     isSeen,
     ...order,
   };
+}
+
+/** `json` is the result of `rawPayload` for the signal's value. */
+function signalJson(
+  { value, sentMs, isBytes, isEncoded }: taskd.Step,
+  json: unknown,
+): Pick<StoredStepJson, 'sent' | 'form' | 'valueBase64'> {
+  const sent = new Date(sentMs).toISOString();
+  if (isEncoded) return { sent, form: value.length === 0 || json instanceof RawJson ? 'json' : 'undecodable' };
+  if (!isBytes) return { sent };
+  const bytes = Buffer.from(value);
+  return { sent, form: 'bytes', ...(!hasStandIn(bytes) && { valueBase64: bytes.toString('base64') }) };
 }
 
 /** What a worker needs for the span of a wait. An entry that this server has just stored has the time 0. */
@@ -132,19 +180,83 @@ function withExecution<T>(
   return workers.use(path['worker']!, token, (worker) => worker.withSteps(body.leaseToken, work));
 }
 
-async function add(
-  call: ApiCall<
-    unknown,
-    { leaseToken: number; name: string; traceparent?: string | undefined; inOrder?: boolean | undefined }
-  >,
-  kind: StoredStepJson['kind'],
+type StepCall = ApiCall<
+  unknown,
+  { leaseToken: number; traceparent?: string | undefined; inOrder?: boolean | undefined }
+>;
+
+/** Adds the fields that all requests for steps have. */
+function marked({ body }: StepCall, { step, ...request }: StepRequest): StepRequest {
+  return {
+    ...request,
+    step: { ...step, traceparent: body.traceparent ?? null, ...(body.inOrder && { inOrder: true }) },
+  };
+}
+
+async function addOne(call: StepCall, request: StepRequest): Promise<StoredStepJson> {
+  const { kind, step, number } = marked(call, request);
+  return storedStepJson(await withExecution(call, (execution) => execution.add(kind, step, number)));
+}
+
+/** The step has the name in the call's body, unless it has its own. */
+function add(
+  call: StepCall & { body: { name?: string } },
+  kind: StepRequest['kind'],
   step: Step,
-  number = 1,
 ): Promise<StoredStepJson> {
-  const name = step.name ?? call.body.name;
-  const traceparent = call.body.traceparent ?? null;
-  const named = { ...step, name, traceparent, ...(call.body.inOrder && { inOrder: true }) };
-  return storedStepJson(await withExecution(call, (execution) => execution.add(kind, named, number)));
+  return addOne(call, { kind, step: { ...step, name: step.name ?? call.body.name! }, number: 1 });
+}
+
+function resultOf(value: unknown): Step {
+  return { kind: StepKind.STEP_KIND_RESULT, value: value === undefined ? new Uint8Array(0) : jsonBytes(value) };
+}
+
+function untilMsOf(until: string | undefined): number | undefined {
+  const untilMs = until === undefined ? undefined : Math.max(0, Date.parse(until));
+  if ((untilMs ?? 0) > Date.now() + waitMsMax) throw invalidBody('until may be at most 10 years ahead');
+  return untilMs;
+}
+
+const sleepFields = {
+  name: named.name,
+  delayMs: duration.optional().describe('How long to sleep, counted from when the sleep is first stored'),
+  until: instant.optional().describe('When the sleep ends, instead of delayMs'),
+};
+const groupedSleep = namedObject('GroupedSleep', sleepFields);
+
+function sleepRequest({ name, delayMs, until }: z.infer<typeof groupedSleep>): StepRequest {
+  if ((delayMs === undefined) === (until === undefined)) throw invalidBody('send either delayMs or until');
+  const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
+  return { kind: 'sleep', step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times }, number: 1 };
+}
+
+const waitFields = {
+  name: name.optional().describe('The name of the signal'),
+  names: z
+    .array(name)
+    .min(1)
+    .max(waitNamesMax)
+    .nullish()
+    .describe('Instead of "name": the wait takes the oldest signal that has one of these names'),
+  number: counter
+    .default(1)
+    .describe(
+      'Counts the waits for this name, or all waits with "names". The same number gives the same wait, and the next one takes the next signal',
+    ),
+  timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
+  until: instant.optional().describe('Instead of timeoutMs. The wait still takes a signal that arrived before then'),
+};
+const groupedWait = namedObject('GroupedWait', waitFields);
+
+function waitRequest({ name, names, number, timeoutMs: delayMs, until }: z.infer<typeof groupedWait>): StepRequest {
+  if ((name === undefined) === (names == null)) throw invalidBody('send either name or names');
+  if (delayMs !== undefined && until !== undefined) throw invalidBody('send timeoutMs or until, but not both');
+  const signals =
+    name === undefined
+      ? { name: listWaitName(number), signalNames: [...new Set(names)] }
+      : { name: waitName(name, number), ...(number > 1 && { signalName: name }) };
+  const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
+  return { kind: 'waitFor', step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...times }, number };
 }
 
 function invalidBody(remedy: string): HttpProblem {
@@ -243,8 +355,7 @@ export const workerStepRoutes: readonly Route[] = [
       if (error == null) {
         if ((errorFields ?? retryAfterMs) !== undefined)
           throw invalidBody('errorFields and retryAfterMs need an error');
-        const value = result === undefined ? new Uint8Array(0) : jsonBytes(result);
-        return add(call, 'step', { kind: StepKind.STEP_KIND_RESULT, value });
+        return add(call, 'step', resultOf(result));
       }
       if (result != null) throw invalidBody('send either a result or an error');
       const text = withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
@@ -265,47 +376,75 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/sleeps',
     id: 'openSleep',
     summary: 'Begin a sleep of a run, or get its state.',
-    body: namedObject('SleepRequest', {
-      ...traced,
-      delayMs: duration.optional().describe('How long to sleep, counted from when the sleep is first stored'),
-      until: instant.optional().describe('When the sleep ends, instead of delayMs'),
-    }),
+    body: namedObject('SleepRequest', { ...traced, ...sleepFields }),
     status: 200,
     answer: storedStep,
-    handle: async (call) => {
-      const { delayMs, until } = call.body;
-      if ((delayMs === undefined) === (until === undefined)) throw invalidBody('send either delayMs or until');
-      const untilMs = until === undefined ? undefined : Math.max(0, Date.parse(until));
-      if ((untilMs ?? 0) > Date.now() + waitMsMax) throw invalidBody('until may be at most 10 years ahead');
-      return add(call, 'sleep', { kind: StepKind.STEP_KIND_SLEEP, ...definedFields({ delayMs, untilMs }) });
-    },
+    handle: async (call) => addOne(call, sleepRequest(call.body)),
   }),
   route({
     method: 'POST',
     path: '/workers/{worker}/waits',
     id: 'openWait',
-    summary: 'Begin to wait for the signal with this name, or get the state of the wait.',
-    body: namedObject('WaitRequest', {
-      leaseToken,
-      name: name.describe('The name of the signal'),
-      traceparent: workerSpan,
-      inOrder,
-      number: z
-        .int()
-        .min(1)
-        .max(stepsMax)
-        .default(1)
-        .describe(
-          'Counts the waits for this name. The same number gives the same wait, and the next one takes the next signal',
-        ),
-      timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
+    summary: 'Begin to wait for a signal with this name, or with one of these names, or get the state of the wait.',
+    body: namedObject('WaitRequest', { ...unnamed, ...waitFields }),
+    status: 200,
+    answer: storedStep,
+    handle: async (call) => addOne(call, waitRequest(call.body)),
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/wait-groups',
+    id: 'openWaits',
+    summary: 'Begin several waits and sleeps together, so that they end in the order of their signals and times.',
+    body: namedObject('WaitGroupRequest', {
+      ...unnamed,
+      waits: z.array(groupedWait).max(groupMax).nullish(),
+      sleeps: z.array(groupedSleep).max(groupMax).nullish(),
+    }),
+    status: 200,
+    answer: namedObject('WaitGroup', { steps: z.array(storedStep).describe('The waits, and then the sleeps') }),
+    handle: async (call) => {
+      const requests = [...(call.body.waits ?? []).map(waitRequest), ...(call.body.sleeps ?? []).map(sleepRequest)];
+      const told = await withExecution(call, (execution) =>
+        execution.addTogether(requests.map((each) => marked(call, each))),
+      );
+      return { steps: told.map(storedStepJson) };
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/statuses',
+    id: 'storeStatus',
+    summary: 'Set the status of a run. It is stored as the step "taskd.status #NUMBER".',
+    body: namedObject('StatusRequest', {
+      ...unnamed,
+      number: counter.describe("Counts the run's statuses. One that is stored already changes nothing"),
+      value: z.unknown().optional().describe('Any JSON value, limited to 64 KiB'),
     }),
     status: 200,
     answer: storedStep,
-    handle: (call) => {
-      const { name, number, timeoutMs: delayMs } = call.body;
-      const names = number === 1 ? {} : { name: waitName(name, number), signalName: name };
-      return add(call, 'waitFor', { kind: StepKind.STEP_KIND_WAIT, ...names, ...definedFields({ delayMs }) }, number);
+    handle: async (call) => {
+      const result = resultOf(call.body.value);
+      checkStatusSize(result.value!);
+      return add(call, 'step', { ...result, name: statusName(call.body.number), isStatus: true });
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/replies',
+    id: 'storeReply',
+    summary: 'Reply to the signal that has ended a wait. The reply is stored as a step with "repliesTo".',
+    body: namedObject('ReplyRequest', {
+      ...unnamed,
+      wait: name.describe('The name that the wait has in "steps"'),
+      value: z.unknown().optional().describe('Any JSON value'),
+    }),
+    status: 200,
+    answer: storedStep,
+    handle: async (call) => {
+      const { wait, value } = call.body;
+      const repliesTo = await withExecution(call, ({ steps }) => steps.signalledWait(wait));
+      return add(call, 'step', { ...resultOf(value), name: replyName(wait), repliesTo });
     },
   }),
   route({

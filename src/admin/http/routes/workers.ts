@@ -2,15 +2,17 @@ import { z } from 'zod';
 import { withoutUrlLogins } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
+import { stepsMax } from '../../../model/steps.js';
 import { rawPayload } from '../../../text/raw-json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
+import { Restart } from '../../../worker/attempts/restart.js';
 import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { FailureFacts } from '../http-steps.js';
-import type { HttpFailure, HttpRun } from '../http-worker.js';
+import type { HttpFailure, HttpRun, HttpSuccess } from '../http-worker.js';
 import { checkedDefaults, runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
 import { costs, partCounts, partOf, labels as runLabels } from '../policy-shapes.js';
@@ -174,6 +176,9 @@ function journalJson(context: HttpRun['context']): {
 interface ReportBody extends ThrottleBody, FailureFacts {
   readonly leaseToken: number;
   readonly result?: unknown;
+  readonly restart?: boolean | undefined;
+  readonly arguments?: unknown;
+  readonly unreadWaits?: readonly string[] | null | undefined;
   readonly errorFields?: ErrorFields | undefined;
   readonly traceparent?: string | undefined;
   readonly final?: boolean | undefined;
@@ -182,6 +187,21 @@ interface ReportBody extends ThrottleBody, FailureFacts {
 const report: z.ZodType<ReportBody> = namedObject('Report', {
   leaseToken,
   result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
+  restart: z
+    .boolean()
+    .optional()
+    .describe('Instead of "result". The run begins again, with no steps and no attempts used'),
+  arguments: z
+    .unknown()
+    .optional()
+    .describe('Only with "restart". The new arguments: any JSON value, limited to 64 MiB'),
+  unreadWaits: z
+    .array(z.string())
+    .max(stepsMax)
+    .nullish()
+    .describe(
+      'With a result or "restart": the names in "steps" of the waits from which the code has read no signal, such as open waits and the losers of races. Default: it has read each signal that has ended a wait',
+    ),
   error: z.string().nullish().describe('Why the attempt failed'),
   errorFields,
   traceparent: workerSpan,
@@ -197,9 +217,16 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   ...throttleFields,
 });
 
-function endOf(body: ReportBody): Uint8Array | HttpFailure {
-  const { result, error, errorFields, final = false, retryAfterMs, traceparent } = body;
+const payloadOf = (value: unknown): Uint8Array => (value === undefined ? new Uint8Array(0) : jsonBytes(value));
+
+function endOf(body: ReportBody): HttpSuccess | HttpFailure {
+  const { result, error, errorFields, final = false, retryAfterMs, traceparent, restart } = body;
+  const unreadWaits = body.unreadWaits ?? undefined;
   const throttle = throttleIn(body);
+  if (restart ? (result ?? error ?? throttle) != null : body.arguments !== undefined) {
+    const remedy = 'send "arguments" only with "restart": true, and that without a result, an error or a throttle';
+    throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
+  }
   if (throttle !== undefined && (result != null || final)) {
     throw new HttpProblem(400, 'INVALID', 'the body is invalid: a throttled run has neither a result nor "final"');
   }
@@ -214,7 +241,8 @@ function endOf(body: ReportBody): Uint8Array | HttpFailure {
       throttle,
     };
   if (error == null && !final && retryAfterMs === undefined) {
-    return result === undefined ? new Uint8Array(0) : jsonBytes(result);
+    if (restart) return { result: new Restart(payloadOf(body.arguments)), unreadWaits };
+    return unreadWaits === undefined ? payloadOf(result) : { result: payloadOf(result), unreadWaits };
   }
   const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
   throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
@@ -404,15 +432,13 @@ export const workerRoutes: readonly Route[] = [
     method: 'POST',
     path: '/workers/{worker}/reports',
     id: 'reportRun',
-    summary: 'Report the result or the error of a run.',
+    summary: 'Report the result, the restart or the error of a run.',
     body: report,
     status: 204,
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, async (worker) => {
         const end = endOf(body);
-        await (end instanceof Uint8Array
-          ? worker.succeeded(body.leaseToken, end)
-          : worker.failed(body.leaseToken, end));
+        await ('error' in end ? worker.failed(body.leaseToken, end) : worker.succeeded(body.leaseToken, end));
       }),
   }),
   route({

@@ -36,6 +36,8 @@ const inPayments = { testedIn: 'admin/http/worker-payments' };
 const inStories = { testedIn: 'stories/python' };
 const inServices = { testedIn: 'admin/http/worker-services' };
 
+const inMailbox = { testedIn: 'admin/http/worker-mailbox' };
+
 const line = { text: { value: 'halfway' }, progress: { value: 0.5 } };
 const output = {
   ...within('values.0', {
@@ -114,7 +116,15 @@ export const workerOperations: readonly Operation[] = [
     at: 'Reports.reports',
     ...ownRun,
     given: lease,
-    rows: { leaseToken, ...report, trail: inStories, failedStep: inStories },
+    rows: {
+      leaseToken,
+      ...report,
+      trail: inStories,
+      failedStep: inStories,
+      restart: inMailbox,
+      arguments: inMailbox,
+      unreadWaits: inMailbox,
+    },
   },
   {
     id: 'exchangeRuns',
@@ -126,6 +136,9 @@ export const workerOperations: readonly Operation[] = [
       ...within('reports.0', { leaseToken: { value: '{leaseToken}', at: 'token' }, ...report }),
       'reports.0.trail': inStories,
       'reports.0.failedStep': inStories,
+      'reports.0.restart': inMailbox,
+      'reports.0.arguments': inMailbox,
+      'reports.0.unreadWaits': inMailbox,
       givenUp: {
         value: ['{leaseToken}'],
         with: { 'reports.0.leaseToken': undefined, givenUp: ['{leaseToken}'] },
@@ -227,7 +240,27 @@ export const workerOperations: readonly Operation[] = [
       ...stepRows,
       number: { value: 2, with: { name: 'charge' }, refusal: /wait 1 for the signal/ },
       timeoutMs: { value: 7_200_500, at: 'delayMs' },
+      names: inMailbox,
+      until: inMailbox,
     },
+  },
+  {
+    id: 'openWaits',
+    ...step,
+    given: { ...lease, 'waits.0.name': '{fresh}' },
+    rows: { ...except(stepRows, 'name'), waits: inMailbox, sleeps: inMailbox },
+  },
+  {
+    id: 'storeStatus',
+    ...step,
+    given: { ...lease, number: 1 },
+    rows: { ...except(stepRows, 'name'), number: { value: 3, at: 'name', as: 'taskd.status #3' }, value: payload },
+  },
+  {
+    id: 'storeReply',
+    ...step,
+    given: { ...lease, wait: 'paid' },
+    rows: { leaseToken: inMailbox, traceparent: inMailbox, inOrder: inMailbox, wait: inMailbox, value: inMailbox },
   },
   {
     id: 'openCall',
