@@ -252,7 +252,8 @@ export const workerOperations: readonly Operation[] = [
   },
   {
     id: 'storeStatus',
-    ...step,
+    at: step.at,
+    ...ownRun,
     given: { ...lease, number: 1 },
     rows: { ...except(stepRows, 'name'), number: { value: 3, at: 'name', as: 'taskd.status #3' }, value: payload },
   },
