@@ -180,6 +180,8 @@ class RunSearch {
       return;
     }
     this.#bytes += value.length + (await withPayloads(ended, block, row, this.#query));
+    // The runs that a search finds in a shard have no status either.
+    ended.run!.status = null;
     this.#runs.push({ run: ended.run!, argumentsBytes: ended.argumentsBytes, resultBytes: ended.resultBytes });
   }
 

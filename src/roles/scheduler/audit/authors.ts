@@ -8,6 +8,7 @@ import { BatchBuilder } from '../../../storage/batch/builder.js';
 import { type BatchHeader, batchClass, headerBytes, readHeader } from '../../../storage/batch/header.js';
 import { type RecordHeader, readRecords, type StoredRecord } from '../../../storage/batch/record.js';
 import { isAuditedCommand } from '../core/audit/audit-recorder.js';
+import { noBytes, tryDecode } from '../core/hot-records.js';
 
 /** The headers that name `peer` as the author. `via` is what the client says about itself. */
 export function headersOf({ principal, clientId }: Peer, via = ''): RecordHeader[] {
@@ -19,8 +20,11 @@ export function headersOf({ principal, clientId }: Peer, via = ''): RecordHeader
 }
 
 /** True if `withAuthor` would change the record. */
-export function needsAuthor({ type, headers }: StoredRecord): boolean {
-  return headers.length > 0 || (type !== taskd.RecordType.RUN_SUBMIT && isAuditedCommand(type));
+export function needsAuthor({ type, headers, value = noBytes }: StoredRecord): boolean {
+  if (headers.length > 0) return true;
+  // A signal by key is routine, like a submission.
+  if (type === taskd.RecordType.RUN_SIGNAL) return tryDecode(taskd.RunSignal, value)?.appId == null;
+  return type !== taskd.RecordType.RUN_SUBMIT && isAuditedCommand(type);
 }
 
 /**

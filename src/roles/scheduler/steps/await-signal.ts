@@ -22,7 +22,7 @@ type Call = ServerCall<taskd.IAwaitSignalResponse>;
 export function answerAwaitSignal(
   parts: Parts,
   driver: ShardDriver,
-  { atLeast, wait }: taskd.AwaitSignalRequest,
+  { atLeast, wait, waitMs }: taskd.AwaitSignalRequest,
   call: Call,
 ): void {
   const { apps, queries } = parts;
@@ -38,8 +38,8 @@ export function answerAwaitSignal(
     const { run, isDuplicate, receipt, isOpen } = signal;
     const appId = receipt?.appId ?? views.appOf(run);
     if (appId !== undefined) queries.checkMayView(appId, call.peer);
-    if (!wait || (isOpen && !mayWait)) call.reply({ run, isDuplicate });
-    else if (isOpen) awaitChange(queries, driver, receipt!.at, call, answer);
+    if (!wait || (isOpen && !mayWait)) call.reply({ run, isDuplicate, firstAt: receipt?.at ?? atLeast });
+    else if (isOpen) awaitChange(queries, driver, receipt!.at, waitMs ?? waitMsMax, call, answer);
     else if (receipt?.replyAt == null) throw noReply(driver, receipt);
     else {
       const head = { run: receipt.run, isDuplicate, app: apps.nameOf(receipt.appId) };
@@ -57,6 +57,7 @@ function awaitChange(
   { clock }: QueryService,
   driver: ShardDriver,
   at: number,
+  waitMs: number,
   call: Call,
   then: (mayWait: boolean) => void,
 ): void {
@@ -68,7 +69,7 @@ function awaitChange(
     forget();
     waiterOf(call, () => then(mayWait)).done(error);
   };
-  const timer = clock.timer(Math.min(waitMsMax, Math.max(0, waitShare * call.remainingMs())), () => end(false));
+  const timer = clock.timer(Math.min(waitMs, waitMsMax, Math.max(0, waitShare * call.remainingMs())), () => end(false));
   const stop = driver.waiters.awaitDecided(at, { done: (error) => end(true, error) });
   forgetOnCancel(call, forget);
   driver.core.watchReceipt(at);

@@ -292,8 +292,9 @@ function hurried(state: ShardState, { run }: taskd.RunHurry): Changes | undefine
 function signalled(
   state: ShardState,
   { run, appId, name, value }: taskd.RunSignal,
-  { offset }: StoredRecord,
+  { offset, headers }: StoredRecord,
 ): Changes | undefined {
+  if (appId != null && headers.length === 0) return undefined;
   const after = { signal: name, ...payloadValue(value) };
   // The run of a key is known only when the record is applied.
   if (appId != null) {

@@ -60,7 +60,6 @@ const noActivity = (): Activity => ({ workers: [], waiting: 0, dueMs: Number.POS
 
 export type DeadlockOf = (run: number) => OwnReason | undefined;
 
-/** Answers queries from a shard's state. Changes nothing. */
 export interface SignalView {
   readonly run: number;
   readonly isDuplicate: boolean;
@@ -69,6 +68,7 @@ export interface SignalView {
   readonly isOpen: boolean;
 }
 
+/** Answers queries from a shard's state. Changes nothing. */
 export class Views {
   readonly #state: ShardState;
   readonly #currentOwner: () => Owner;
@@ -376,7 +376,6 @@ export class Views {
     return job === undefined ? 0 : backfillEndMs(job, this.logTimeMs(monoMs));
   }
 
-  /** Returns the run that holds an idempotency key. */
   /** What has become of the accepted RunSignal at `offset`. Undefined if that is no longer known. */
   signal(offset: number): SignalView | undefined {
     const { receipts, signalledRuns, repeatedSignals } = this.#state;
@@ -392,6 +391,7 @@ export class Views {
     };
   }
 
+  /** Returns the run that holds an idempotency key. */
   runWithKey(appId: number, key: string): number | undefined {
     const { queues, logClock, uncommittedFrom } = this.#state;
     const run = queues.apps.get(appId)?.idempotencyKeys?.find(key, logClock.nowMs);

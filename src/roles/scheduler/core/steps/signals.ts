@@ -106,7 +106,7 @@ export class SignalMachine {
       if (typeof started !== 'number') return started;
       row = started;
     }
-    if (row === 0) return isByKey ? noHolder(signal, holder) : noRun;
+    if (row === 0) return isByKey ? noHolder(this.#state, signal, holder) : noRun;
     if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
     if (journals.edit(row)?.signalKeys?.has(signal.idempotencyKey))
       return this.#repeated(offset, runs.id.get(row), offset);
@@ -206,9 +206,11 @@ function settingsOf(signal: taskd.RunSignal): Uint8Array {
 const noRun: Refusal = { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
 
 /** `holder` is a run that the shard has forgotten. */
-function noHolder({ runKey }: taskd.RunSignal, holder: number | undefined): Refusal {
+function noHolder({ queues }: State, { appId, runKey }: taskd.RunSignal, holder: number | undefined): Refusal {
   if (holder !== undefined) {
-    const message = 'the run has ended, and still has the idempotency key: use another key to start a new run';
+    const state = queues.apps.get(appId!)!.idempotencyKeys!.finalState(runKey);
+    const how = state === 0 ? '' : ` as ${RunState[state]}`;
+    const message = `the run has ended${how}, and still has the idempotency key: use another key to start a new run`;
     return { code: ErrorCode.CONFLICT, message };
   }
   const message = `no run of the app has the idempotency key ${JSON.stringify(runKey)}: check the key, or submit the run first`;
