@@ -24,6 +24,7 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['OutputOf', "$0[$1]['output']"],
   ['ProcessorName', 'P'],
   ['ResultValue', '$0'],
+  ['SignalArguments', '[value: $0, options?: $1]'],
   ['StepValue', 'Json<$0>'],
   ['SubmissionFor', 'Submission'],
   ['TaskArguments', '[args: $0, options?: $1]'],

@@ -6,13 +6,15 @@ import { ClusterDialer } from '../discovery/cluster-dialer.js';
 import { brokerService, type Instance, schedulerService } from '../discovery/instance.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
 import { lookupRetryMs, Registry } from '../discovery/registry.js';
+import type { Deadline } from '../link/deadline.js';
 import { LeadingBroker } from '../link/leading-broker.js';
 import { Producer } from '../link/producer/producer.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
 import type { SchedulerNetwork } from '../link/schedulers.js';
-import { type BrokerNetwork, type BrokerSource, TopicDirectory } from '../link/topic-directory.js';
+import { type BrokerNetwork, type BrokerSource, TopicDirectory, type TopicMetadata } from '../link/topic-directory.js';
 import { checkName } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
+import { jobsTopicName } from '../model/system-topics.js';
 import type { ClientIdentity } from '../net/rpc/connection.js';
 import { Connections } from '../net/rpc/connections.js';
 import { throughInterruptions } from '../net/rpc/interruptions.js';
@@ -91,6 +93,8 @@ export interface ClientNetwork extends SchedulerNetwork {
   readonly sender: RecordSender;
   readonly topics: TopicSource;
   readonly artifacts: ArtifactBrokers;
+  /** Asks a broker for the topic of the shards. Absent if the client may write to it only through a scheduler. */
+  readonly jobsTopic?: ((deadline: Deadline) => Promise<TopicMetadata | undefined>) | undefined;
   /** Access to brokers for producers and consumers. */
   brokerNetwork(): BrokerNetwork;
   /** Retries for `retryMs` after timeouts and lost connections. */
@@ -106,6 +110,7 @@ export class ClusterNetwork implements ClientNetwork {
   readonly topics: TopicDirectory;
   readonly artifacts: TopicDirectory;
   readonly sender: Producer;
+  readonly jobsTopic: ClientNetwork['jobsTopic'];
   readonly dialer: ClusterDialer;
   readonly #runtime: Runtime;
   readonly #servers: readonly Address[];
@@ -147,6 +152,10 @@ export class ClusterNetwork implements ClientNetwork {
     this.artifacts = new TopicDirectory(runtime, this.#connections, artifactServers, this.#leading);
     if (self.credentials === undefined) {
       this.sender = new Producer(runtime, this.#connections, this.topics, sending);
+      this.jobsTopic = (deadline) =>
+        this.topics.knowsName(jobsTopicName)
+          ? this.topics.named(jobsTopicName)
+          : this.topics.find(jobsTopicName, deadline);
     } else {
       const relay = new SchedulerRelay(this, this.topics, this.#leading);
       this.sender = new Producer(runtime, relay, relay, sending);

@@ -26,7 +26,9 @@ import { DeadLetters } from './jobs/dead-letters.js';
 import { Jobs } from './jobs/jobs.js';
 import { Runs } from './jobs/runs.js';
 import { ShardLog } from './jobs/shard-log.js';
+import type { ReplyOptions, TaskSignalOptions } from './jobs/signal-message.js';
 import { TaskRuns } from './jobs/task-runs.js';
+import { type SentSignal, type SignalArguments, TaskSignals } from './jobs/task-signals.js';
 import { codecOf } from './logger-option.js';
 import { OutboxLink } from './outbox/outbox-link.js';
 import { cancelDelivery } from './topics/delayed.js';
@@ -141,10 +143,11 @@ export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { RunDiscard, RunOutput, WatchOptions } from './jobs/run-output.js';
 export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
-export type { KeyedRun, SignalOptions } from './jobs/run-steps.js';
 export type { RunEvent } from './jobs/run-watch.js';
 export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
+export type { KeyedRun, ReplyOptions, SignalOptions, TaskSignalOptions } from './jobs/signal-message.js';
 export { RunFailed } from './jobs/task-runs.js';
+export type { SentSignal, SignalArguments } from './jobs/task-signals.js';
 export type { AnyLogger } from './logger-option.js';
 export type {
   GroupDescription,
@@ -216,6 +219,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly #consumers = new Set<Consumer>();
   readonly #codec: PayloadCodec | undefined;
   readonly #tasks: TaskRuns;
+  readonly #signals: TaskSignals;
   #groups: Groups | undefined;
   #deadRecords: DeadRecords | undefined;
 
@@ -237,8 +241,9 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     const controls = new Controls(network.clock, schedulers);
     this.jobs = new Jobs(schedulers, log, controls, this.payloads, this.#codec);
     const sources = { clock: network.clock, schedulers, brokers: network.topics, payloads: this.payloads };
-    this.runs = new Runs({ ...sources, codec: this.#codec }, log);
+    this.runs = new Runs({ ...sources, jobsTopic: network.jobsTopic, codec: this.#codec }, log);
     this.#tasks = new TaskRuns(this.runs, schedulers, this.#codec);
+    this.#signals = new TaskSignals(this.runs.signals, this.#codec);
     this.dead = new DeadLetters(schedulers, log, this.runs, { codec: this.#codec, payloads: this.payloads });
     this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
     this.calendars = new Calendars(schedulers, log);
@@ -285,6 +290,36 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     return this.#tasks.submitMany(task, list, options) as Promise<
       PromiseSettledResult<SubmittedTask<TaskValue<R, T>>>[]
     >;
+  }
+
+  /**
+   * Sends a signal to the flow of a task. The task's `idempotencyKey` for `args` names the run. If no run has that key, the
+   * same record starts one, as `submit(task, args)` would. Resolves once the signal is on disk and accepted. Signals are
+   * stored in the order of the calls, and the audit trail doesn't list them.
+   *
+   * Rejects with INVALID if the task has no key, if its `signals` lack the name, or if the value or the arguments don't match
+   * their schema. Nothing is stored then. Otherwise it rejects like `runs.signal`.
+   */
+  signal<A, R, S, N extends keyof S & string>(
+    task: DeclaredTask<A, R, S>,
+    args: NoInfer<A>,
+    name: N,
+    ...rest: SignalArguments<S[N], TaskSignalOptions>
+  ): Promise<SentSignal<TaskValue<R, T>>> {
+    return this.#signals.signal(task, args, name, rest[0], rest[1]) as Promise<SentSignal<TaskValue<R, T>>>;
+  }
+
+  /**
+   * Sends a signal as `signal` does, and resolves with the value that the flow passes to the message's `reply`. It waits
+   * and rejects like `runs.ask`.
+   */
+  ask<A, R, S, N extends keyof S & string>(
+    task: DeclaredTask<A, R, S>,
+    args: NoInfer<A>,
+    name: N,
+    ...rest: SignalArguments<S[N], TaskSignalOptions & ReplyOptions>
+  ): Promise<unknown> {
+    return this.#signals.ask(task, args, name, rest[0], rest[1]);
   }
 
   /**

@@ -73,29 +73,31 @@ export async function pastRun(brokers: Ask, id: string): Promise<PastRun | undef
 }
 
 /**
- * Returns the run of an entry with its whole arguments and result. If the history has only the start of one of them,
- * the run has its full size and a `warning`.
+ * Returns the run of an entry with its whole arguments, result and status. If the history has only the start of the
+ * first two, the run has their full size. If anything is missing, it has a `warning`.
  * @internal
  */
 export async function wholeRun(
   brokers: Ask,
-  entry: Pick<taskd.EndedRun, 'run' | 'argumentsBytes' | 'resultBytes'>,
+  entry: Pick<taskd.EndedRun, 'run' | 'argumentsBytes' | 'resultBytes'> & { readonly statusBytes?: number },
   deadline?: Deadline,
 ): Promise<Run> {
-  const { argumentsBytes, resultBytes } = entry;
+  const { argumentsBytes, resultBytes, statusBytes = 0 } = entry;
   const view = entry.run as taskd.RunView;
   const run = runOf(view);
-  if (argumentsBytes === 0 && resultBytes === 0) return run;
+  if (argumentsBytes + resultBytes + statusBytes === 0) return run;
   const piece = await readPiece(brokers, view, 0, deadline);
   if (piece === undefined) {
     const what = [argumentsBytes > 0 ? 'the arguments' : [], resultBytes > 0 ? 'the result' : []].flat().join(' and ');
-    const warning = `the history has only the first 8 KiB of ${what}: ${detailsRemedy}`;
+    const losses = [what && `only the first 8 KiB of ${what}`, statusBytes > 0 && 'dropped the large status'];
+    const warning = `the history has ${losses.filter(Boolean).join(', and has ')}: ${detailsRemedy}`;
     return { ...run, ...(argumentsBytes > 0 && { argumentsBytes }), ...(resultBytes > 0 && { resultBytes }), warning };
   }
   return {
     ...run,
     ...(argumentsBytes > 0 && { arguments: new Uint8Array(piece.arguments) }),
     ...(resultBytes > 0 && { result: new Uint8Array(piece.result) }),
+    ...(statusBytes > 0 && { encodedStatus: new Uint8Array(piece.status) }),
   };
 }
 

@@ -110,6 +110,7 @@ export class Schedulers implements Paging {
   readonly #network: SchedulerNetwork;
   readonly #owners: Map<number, Address> = new Map<number, Address>();
   readonly #apps: Map<string, App> = new Map<string, App>();
+  readonly #rules: Map<number, number> = new Map<number, number>();
   readonly #changeMs: number;
   #isClosed = false;
   #commands = 0;
@@ -170,6 +171,15 @@ export class Schedulers implements Paging {
     return this.#apps.get(name);
   }
 
+  /** The replay rules that a scheduler has last named for the shard, or 0. The shard may have newer ones by now. */
+  rulesOf(shard: number): number {
+    return this.#rules.get(shard) ?? 0;
+  }
+
+  noteRules(shard: number, rules: number): void {
+    this.#rules.set(shard, rules);
+  }
+
   /** Evicts the app from the cache, so that its next use looks it up again. */
   forget(name: string): void {
     this.#apps.delete(name);
@@ -211,6 +221,7 @@ export class Schedulers implements Paging {
         endMs ??= this.#lastTryMs(callDeadlineMs, replacedPauseMs, deadline);
         if (clock.monotonicMs() >= endMs) throw error;
         this.#apps.clear();
+        this.#rules.clear();
         // Give the schedulers time to notice that the folder was replaced.
         await elapse(clock, replacedPauseMs);
       }
@@ -291,6 +302,7 @@ export class Schedulers implements Paging {
       mark: appendMs === 0 ? undefined : { topicId, partition: 0, offset, appendMs, startId: undefined },
       rules: answer.rules,
     };
+    this.noteRules(app.shard, app.rules);
     const endpoint = answer.owner as taskd.Endpoint | null | undefined;
     const owner = endpoint?.host ? { host: endpoint.host, port: endpoint.port } : undefined;
     if (owner !== undefined) this.#owners.set(app.shard, owner);

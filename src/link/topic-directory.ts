@@ -127,8 +127,8 @@ export class TopicDirectory {
   }
 
   /** Looks a topic up by name without creating it; undefined if it does not exist. */
-  async find(name: string): Promise<TopicMetadata | undefined> {
-    const { topics } = await this.ask(describeTopics, { names: [name] });
+  async find(name: string, limit?: Limit): Promise<TopicMetadata | undefined> {
+    const { topics } = await this.ask(describeTopics, { names: [name] }, limit);
     return this.#learn(topics)[0];
   }
 

@@ -120,11 +120,22 @@ export interface Run extends RunLinks {
    * stays through retries and after the end. Absent until the first one, and while a scheduler of 0.3.0 or older runs.
    */
   readonly progress?: number;
+  /**
+   * The latest value that the flow has passed to `setStatus`, decoded like a result. It stays through retries and restarts,
+   * and after the end. Use `runs.get` or `runs.result`: lists and searches don't have it. Absent until the first one.
+   */
+  readonly status?: unknown;
+  /** @internal */
+  readonly encodedStatus?: Uint8Array;
+  /** The number of accepted signals that the run has ended without reading. Its log names them. Absent if there are none. */
+  readonly unreadSignals?: number;
+  /** How often the flow has begun again with `restart`. Absent if it never has. */
+  readonly restarts?: number;
   /** The number of values and discards in the output, in all attempts. Absent if there are none. */
   readonly outputCount?: number;
   /** Set if the run was erased. It then has no arguments, result, error, key, labels, settings, steps, log or output. */
   readonly isErased?: true;
-  /** A message for the user. Set if `arguments` or `result` is empty or cut, because it is no longer stored. */
+  /** A message for the user. Set if `arguments`, `result` or `status` is missing or cut, because it is no longer stored. */
   readonly warning?: string;
 }
 
@@ -137,9 +148,10 @@ export interface RunWithValue<R = unknown> extends Run {
   readonly value: R | undefined;
 }
 
-/** Adds `value` to `run`. `R` is what the caller knows about the run's state and result. @internal */
+/** Adds `value` and `status` to `run`. `R` is what the caller knows about the run's state and result. @internal */
 export function withValue<R extends RunWithValue = RunWithValue>(run: Run, codec: PayloadCodec | undefined): R {
   const hasValue = run.state === 'SUCCEEDED' && run.resultBytes === undefined;
+  if (run.encodedStatus !== undefined) Object.assign(run, { status: resultValue(run.encodedStatus, codec) });
   return Object.assign(run, { value: hasValue ? resultValue(run.result, codec) : undefined }) as R;
 }
 
@@ -228,6 +240,9 @@ export function runOf(view: taskd.RunView): Run {
   const settings = settingsIn(view);
   if (settings !== undefined) run.settings = settings;
   if (view.progress != null) run.progress = view.progress;
+  if (view.status != null) run.encodedStatus = new Uint8Array(view.status);
+  if (view.unreadSignals) run.unreadSignals = view.unreadSignals;
+  if (view.restarts) run.restarts = view.restarts;
   if (view.outputCount) run.outputCount = view.outputCount;
   if (view.hasSupersededCaller) run.hasSupersededCaller = true;
   if (view.isErased) run.isErased = true;

@@ -47,6 +47,12 @@ export interface RunStep {
   readonly error?: string;
   /** For a step: how often its function was called and its outcome stored. */
   readonly tries?: number;
+  /** For a `waitFor` with a list: the names that it takes. */
+  readonly signals?: readonly string[];
+  /** For a `waitFor` with a list: the name of the signal that it has got. */
+  readonly signal?: string;
+  /** Set for a step that `setStatus` or a message's `reply` has stored. */
+  readonly role?: 'status' | 'reply';
   /** For `call`: the child's processor, and its id once it is known. */
   readonly child?: { readonly processor: string; readonly runId?: string };
 }

@@ -57,6 +57,7 @@ export const chosen: Calls = {
   'runs.signal submitting': (c) => c.runs.signal({ app, idempotencyKey: 'k' }, 'go', 1, { submit: work }),
   'runs.result': (c, { id, limitMs }) => c.runs.result(id, limitMs),
   'client.submit': (c) => c.submit(task({ app, name: 'p' })),
+  'client.signal': (c) => c.signal(task({ app, name: 'p', idempotencyKey: 'k' }), undefined, 'go'),
   'client.submitMany': (c) => c.submitMany(task<number>({ app, name: 'p' }), [1, 2]).then(last),
   'jobs.put': (c) => c.jobs.put(app, 'job', work),
   'jobs.update': (c) => c.jobs.update(app, 'job', { priority: 1, paused: true }),

@@ -7,7 +7,8 @@ import { app, type Calls, Cluster, chosen, fixed, last, record, work } from './p
 
 /** The other methods, by the reason why they have no row. */
 const others = {
-  'wait through outages': 'runs.watch client.run consumer.run consumer.runBatch consumer.records producer.room',
+  'wait through outages':
+    'runs.watch runs.ask client.ask client.run consumer.run consumer.runBatch consumer.records producer.room',
   'send nothing': 'client.decode client.producer client.consumer consumer.pause consumer.resume',
   'have their own test below': 'client.nodes client.close producer.close consumer.close consumer.commit',
   'calls jobs.get, put, list and remove, each with its own limit': 'jobs.sync',

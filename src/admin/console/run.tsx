@@ -93,6 +93,7 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
       />
       <Facts of={run} throttles={flow.value?.timeline.throttles} />
       {run.parts && <Parts id={run.id} counts={run.parts} isOver={isOver(run)} place={place} />}
+      {run.status !== undefined && <Block title={text('flowStatus')} value={run.status} />}
       <section class="timeline" aria-label={text('timeline')}>
         <header class="subtitle">
           <h2>{text('timeline')}</h2>
@@ -121,7 +122,11 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
 
 function awaitedSignals({ timeline: { steps } }: Flow): string[] {
   return [
-    ...new Set(steps.flatMap(({ kind, state, name }) => (kind === 'waitFor' && state === 'waiting' ? name : []))),
+    ...new Set(
+      steps.flatMap(({ kind, state, name, signals }) =>
+        kind === 'waitFor' && state === 'waiting' ? (signals ?? name) : [],
+      ),
+    ),
   ];
 }
 
@@ -150,6 +155,8 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
         </Pair>
       )}
       {run.progress !== undefined && <Pair title={text('progress')}>{Math.floor(run.progress * 100)} %</Pair>}
+      {run.restarts !== undefined && <Pair title={text('restarts')}>{count(run.restarts)}</Pair>}
+      {run.unreadSignals !== undefined && <Pair title={text('unreadSignals')}>{count(run.unreadSignals)}</Pair>}
       {throttles && (
         <Pair title={text('throttled')}>
           <span title={shortError(throttles.error)}>{text('throttledTimes', count(throttles.count))}</span>{' '}

@@ -246,7 +246,14 @@ function columnsOf(rows: readonly TreeRow[], zeroMs: number, onUnfold: TimelineP
   ];
 }
 
-const kinds = { step: 'kindStep', sleep: 'kindSleep', waitFor: 'kindWait', call: 'kindCall' } as const;
+const kinds = {
+  step: 'kindStep',
+  sleep: 'kindSleep',
+  waitFor: 'kindWait',
+  call: 'kindCall',
+  status: 'kindStatus',
+  reply: 'kindReply',
+} as const;
 
 function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['onUnfold'] }): VNode {
   const isInner = row.kind === 'step' || row.kind === 'inbox';
@@ -258,7 +265,9 @@ function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['on
       <span class={isInner ? 'line name' : 'line'} title={titleOf(row)}>
         {titleOf(row)}
       </span>
-      {isInner && <small class="kind">{text(row.kind === 'step' ? kinds[row.step.kind] : 'kindSignal')}</small>}
+      {isInner && (
+        <small class="kind">{text(row.kind === 'step' ? kinds[row.step.role ?? row.step.kind] : 'kindSignal')}</small>
+      )}
       {child && <RunLink id={child} />}
       <Outcome of={row} />
     </div>
@@ -273,6 +282,7 @@ function Outcome({ of: row }: { of: TreeRow }): VNode | null {
     row.kind === 'attempt' && row.past && shortError(messageText(row.past.error)),
     step?.child?.processor !== step?.name && step?.child?.processor,
     (step?.tries ?? 0) > 1 && text('tries', step!.tries!),
+    step?.signal !== undefined && text('gotSignal', step.signal),
     step && messageText(step.outcome),
     typeof row.child === 'string' && row.child,
   ];

@@ -57,6 +57,7 @@ export function clusterApi(
         client.payloads.runsThrough = runStandIns(pools);
         client.payloads.pageBytesMax = heldBytesMax;
       }
+      client.runs.signals.sender.keepsOrder = false;
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },

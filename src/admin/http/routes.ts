@@ -23,6 +23,7 @@ import { runSearchRoutes } from './routes/run-search.js';
 import { runRoutes } from './routes/runs.js';
 import { serviceRoutes } from './routes/services.js';
 import { sessionRoutes } from './routes/sessions.js';
+import { signalRoutes } from './routes/signals.js';
 import { stepRoutes } from './routes/steps.js';
 import { tokenRoutes } from './routes/tokens.js';
 import { topicRoutes } from './routes/topics.js';
@@ -36,6 +37,7 @@ export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
     ...runRoutes,
     ...failureRoutes,
     ...partRoutes,
+    ...signalRoutes,
     ...stepRoutes,
     ...runLogRoutes,
     ...runHistoryRoutes,

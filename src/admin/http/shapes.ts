@@ -258,6 +258,9 @@ export const run: z.ZodObject = namedObject('Run', {
     .optional()
     .describe('All settings that do not have their defaults, as in a submission. Absent if there are none'),
   progress: z.number().optional().describe('The latest progress that the processor has reported, 0 to 1'),
+  status: payload.optional().describe('The latest status that the flow has set. Lists and searches lack it'),
+  unreadSignals: count.optional().describe('The number of signals that the run has ended without reading, if any'),
+  restarts: count.optional().describe('How often the flow has restarted, if it has'),
   outputCount: count.optional().describe('The number of values and discards in the output, if there are any'),
   isErased: z.boolean().optional().describe('Set if the arguments, result, error, steps, log and labels were erased'),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),

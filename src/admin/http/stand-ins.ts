@@ -21,7 +21,7 @@ const mark = randomBytes(12).toString('hex');
 const standIns = new RegExp(`"${mark} ([^"]+)"`);
 
 /** The app is in hex, because its name may contain spaces and quotes. */
-const standIn = (app: string, digest: string, bytes: number): Buffer =>
+export const standIn = (app: string, digest: string, bytes: number): Buffer =>
   Buffer.from(`"${mark} ${Buffer.from(app).toString('hex')} ${digest} ${bytes}"`);
 
 /** A large payload is loaded here too, and dropped. If it is damaged, only its own run fails, and not a whole take. */

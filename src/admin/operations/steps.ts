@@ -1,6 +1,7 @@
 /** The steps of a run as JSON. */
 
 import { errorLine } from '../../base/error-text.js';
+import { definedFields } from '../../base/options.js';
 import type { StoredStep } from '../../client/jobs/run-steps.js';
 import type { RunStep } from '../../model/steps.js';
 import { counted } from '../../text/quantities.js';
@@ -14,11 +15,11 @@ const outcomeLengthMax = 200;
 
 /** A step without its value and error. */
 export function stepHeadJson(step: RunStep): Record<string, unknown> {
-  const { name, kind, state, tries, child } = step;
+  const { name, kind, state, tries, signals, signal, role, child } = step;
   return {
     ...{ name, kind, state },
     ...{ started: isoInstant(step.startedMs), ended: isoInstant(step.endedMs), due: isoInstant(step.dueMs) },
-    ...(tries === undefined ? {} : { tries }),
+    ...definedFields({ tries, signals, signal, role }),
     ...(child === undefined ? {} : { child: { processor: child.processor, id: child.runId ?? null } }),
   };
 }

@@ -102,7 +102,8 @@ export class EventIterator implements AppEvents {
     if (!this.#isOver()) {
       const entry = shard!.first!;
       const view = entry.run as taskd.RunView;
-      if (view.resultArtifact === '' && entry.argumentsBytes === 0 && entry.resultBytes === 0) run = runOf(view);
+      if (view.resultArtifact === '' && entry.argumentsBytes + entry.resultBytes + entry.statusBytes === 0)
+        run = runOf(view);
       else {
         const { brokers, payloads } = this.#deps;
         this.#inBackground(this.#patiently(async () => (run = await payloads.run(await wholeRun(brokers, entry)))));

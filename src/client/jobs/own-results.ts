@@ -126,8 +126,9 @@ export class OwnResults {
     const settle = (run: number, view?: taskd.RunView): void => {
       const { own, resolve } = waiting.get(run)!;
       waiting.delete(run);
-      // After the broker was restored from a copy, the id can belong to another run. An erased run has no arguments.
-      const isOwn = view?.createdMs === own.createdMs && !view.isErased;
+      // After the broker was restored from a copy, the id can belong to another run. An erased run has no arguments,
+      // and one that has restarted has others.
+      const isOwn = view?.createdMs === own.createdMs && !view.isErased && view.restarts === 0;
       if (isOwn) view.arguments = own.arguments;
       resolve(isOwn ? view : undefined);
     };

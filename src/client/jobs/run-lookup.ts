@@ -10,7 +10,7 @@ import type { taskd } from '../../net/wire/generated/messages.js';
 import { checkShardMarks, getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
-import type { TopicSource } from '../client-network.js';
+import type { ClientNetwork, TopicSource } from '../client-network.js';
 import { isFromLostLog, type RunFolders, type RunRange } from './run-folders.js';
 
 /** How many times `result` asks again for a missing run while the scheduler may still be reading a replaced broker. */
@@ -22,6 +22,7 @@ export interface RunSources {
   readonly clock: Clock;
   readonly schedulers: Schedulers;
   readonly brokers: Pick<TopicSource, 'ask'>;
+  readonly jobsTopic?: ClientNetwork['jobsTopic'];
   readonly payloads: LargePayloads;
   readonly folders: RunFolders;
   readonly codec: PayloadCodec | undefined;

@@ -87,7 +87,7 @@ export class RunWatch {
         const next = this.#next(run, round.signal);
         next.then(endRound, endRound);
         const isExecuting = run.state === 'RUNNING' || run.state === 'CANCELLING';
-        const hasStarted = run.startedMs > 0 || run.lost > 0 || run.stops !== undefined;
+        const hasStarted = run.startedMs > 0 || run.lost > 0 || (run.stops ?? run.restarts) !== undefined;
         // The output and the lines of an attempt come before the state that follows it.
         while (!isExecuting && output.index < (run.outputCount ?? 0)) yield* await this.#values(output, stop);
         if (hasStarted && !isExecuting) yield* this.#lines(stop);
@@ -239,7 +239,7 @@ async function* merged<T>(...sources: AsyncIterator<T>[]): AsyncGenerator<T, voi
 }
 
 function isNews(run: Run, shown: Run): boolean {
-  if (endedParts(run.parts) !== endedParts(shown.parts)) return true;
+  if (endedParts(run.parts) !== endedParts(shown.parts) || run.restarts !== shown.restarts) return true;
   // A run that waits in a worker's queue is still READY, but already has the number of its next attempt.
   return run.state !== shown.state || (run.attempt !== shown.attempt && run.state !== 'READY');
 }

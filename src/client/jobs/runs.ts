@@ -67,10 +67,12 @@ import {
   type RunSearchPage,
   type RunSearchPageOptions,
 } from './run-search.js';
-import { type KeyedRun, RunSteps, type SignalOptions, type StoredTimeline } from './run-steps.js';
+import { RunSteps, type StoredTimeline } from './run-steps.js';
 import { type EncodedEvent, type RunEvent, RunWatch } from './run-watch.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
+import { type KeyedRun, type ReplyOptions, replyNames, type SignalOptions, signalNames } from './signal-message.js';
+import { Signals } from './signals.js';
 import { checkManyRuns, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
 
@@ -109,6 +111,7 @@ export interface PartsOptions extends AbortOptions {
 }
 
 const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
+const askNames = { ...signalNames, ...replyNames };
 const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
 const watchNames: OptionNames<WatchOptions> = { after: true, signal: true };
 const filterNames: OptionNames<RunFilter> = {
@@ -171,6 +174,8 @@ export type SubmissionFor<T extends TaskMap<T>, P extends ProcessorName<T>> = P 
 
 /** Submits, finds, cancels and erases runs, and waits for their results. */
 export class Runs<T extends TaskMap<T> = AnyTasks> {
+  /** @internal */
+  readonly signals: Signals;
   readonly #sources: RunSources;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
@@ -186,7 +191,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     this.#log = log;
     this.#results = new OwnResults(sources.clock, sources.schedulers);
     this.#submitter = this.#submitterTo(log);
-    this.#steps = new RunSteps(this.#sources, log);
+    this.#steps = new RunSteps(this.#sources);
+    this.signals = new Signals(this.#sources, log, this.#submitter);
   }
 
   #submitterTo(log: ShardLog): Submitter {
@@ -314,8 +320,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Returns a run with its arguments, its result, and the result's decoded `value`. If the history has had to drop the
-   * rest of large arguments or of a large result, only their first 8 KiB are returned.
+   * Returns a run with its arguments, its `status`, its result, and the result's decoded `value`. If the history has had
+   * to drop the rest of large arguments or of a large result, only their first 8 KiB are returned.
    *
    * Rejects with NOT_FOUND if the run doesn't exist, ended too long ago, or was lost in the restore of a backup. If this
    * client submitted the run, rejects with DATA_REPLACED in two cases:
@@ -572,17 +578,37 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * signals for its replay, and after a replay, signals to its id reach the new run. With `submit`, the run is created
    * if no run has the key.
    *
+   * A client stores its signals in the order of the calls, also if you don't await each. Without a token, it stores a
+   * signal while no scheduler is up. If none returns in time, the call rejects with OUTCOME_UNKNOWN, and says that the
+   * signal is stored.
+   *
    * Rejects with NOT_FOUND if the run is unknown, with CONFLICT if it has ended, and with QUOTA if its inbox is full.
    */
-  signal(
+  async signal(
     run: string | KeyedRun,
     name: string,
     value?: Payload,
     options: SignalOptions<SubmissionFor<T, ProcessorName<T>>> = {},
   ): Promise<void> {
-    return this.#steps.signal(run, name, value, options, (app, submission, deadline) =>
-      this.#submitter.submitWithin(app, this.#recordOf(submission), deadline),
-    );
+    checkOptions(options, 'runs.signal', signalNames);
+    return this.signals.sender.send(this.signals.message(run, name, value, options));
+  }
+
+  /**
+   * Sends a signal as `signal` does, and resolves with the value that the flow passes to the message's `reply`. It follows
+   * the signal through restarts and to the next run, and waits through outages of the servers. A repeated call with the
+   * same `idempotencyKey` gets the same reply, for a day.
+   *
+   * Rejects like `signal`, with CONFLICT if the run ends without a reply, and with DEADLINE after `timeoutMs`.
+   */
+  async ask<R = unknown>(
+    run: string | KeyedRun,
+    name: string,
+    value?: Payload,
+    options: SignalOptions<SubmissionFor<T, ProcessorName<T>>> & ReplyOptions = {},
+  ): Promise<R> {
+    checkOptions(options, 'runs.ask', askNames);
+    return this.signals.ask(() => this.signals.message(run, name, value, options), options, false) as Promise<R>;
   }
 
   /**

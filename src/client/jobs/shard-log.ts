@@ -33,13 +33,17 @@ export interface RecordSender {
   ): Promise<readonly (Stored | TaskdError)[]>;
 }
 
+/** The log of a shard. `mark` is set if the record names an app. */
+export type LogPlace = Pick<App, 'jobsTopicId' | 'shard' | 'mark'>;
+
 /** Appends a client's commands to the log of a shard. */
 export class ShardLog {
   /** What this client says about itself in the audit trail. */
   via: string;
   readonly #sender: RecordSender;
   readonly #schedulers: Schedulers;
-  #isByHand = false;
+  /** Whether the audit trail lists the records. Undefined: that depends on their type. */
+  #isListed: boolean | undefined;
 
   constructor(sender: RecordSender, schedulers: Schedulers, via: string) {
     this.via = via;
@@ -49,21 +53,30 @@ export class ShardLog {
 
   /** Returns a log whose submissions are listed in the audit trail too. */
   byHand(): ShardLog {
+    return this.#listing(true);
+  }
+
+  /** Returns a log whose signals by key are left out of the audit trail. */
+  routine(): ShardLog {
+    return this.#listing(false);
+  }
+
+  #listing(isListed: boolean): ShardLog {
     const log = new ShardLog(this.#sender, this.#schedulers, this.via);
-    log.#isByHand = true;
+    log.#isListed = isListed;
     return log;
   }
 
   /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */
   send(
-    { jobsTopicId, shard, mark }: App,
+    { jobsTopicId, shard, mark }: LogPlace,
     type: number,
     value: Uint8Array,
     sinceMs?: number,
     findRun?: boolean,
   ): Promise<Stored> {
-    const isRoutine = type === RecordType.RUN_SUBMIT ? !this.#isByHand : type === RecordType.OUTBOX_RELEASE;
-    const record = isRoutine ? { type, value } : { type, value, headers: authorHeaders({ via: this.via }) };
+    const isListed = this.#isListed ?? (type !== RecordType.RUN_SUBMIT && type !== RecordType.OUTBOX_RELEASE);
+    const record = isListed ? { type, value, headers: authorHeaders({ via: this.via }) } : { type, value };
     return this.#sender.send(jobsTopicId, shard, record, BatchClass.CLIENT, sinceMs, mark, findRun);
   }
 
@@ -82,7 +95,13 @@ export class ShardLog {
    * Resolves once the record is on disk. Rejects with DATA_REPLACED if `app` is stale: the broker's data folder was
    * replaced, and the new one lacks the app or its topic. `findRun` asks for `Stored.run`.
    */
-  async append(app: App, type: number, value: Uint8Array, deadline?: Deadline, findRun?: boolean): Promise<Stored> {
+  async append(
+    app: LogPlace,
+    type: number,
+    value: Uint8Array,
+    deadline?: Deadline,
+    findRun?: boolean,
+  ): Promise<Stored> {
     try {
       const stored = await this.send(app, type, value, deadline?.sinceMs, findRun);
       if (deadline !== undefined) deadline.mayHaveChanged = true;

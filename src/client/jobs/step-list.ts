@@ -42,6 +42,8 @@ function begun({ appendMs }: taskd.StepEntry, stored: taskd.Step): ListedStep {
   const kind = waitKinds.get(stored.kind) ?? 'step';
   const step: Draft = { name: stored.name, kind, state: 'waiting', startedMs: appendMs - stored.ranMs };
   if (kind === 'call') step.child = { processor: stored.child?.processor ?? '' };
+  if (stored.signalNames.length > 0) step.signals = stored.signalNames;
+  if (stored.isStatus || stored.repliesTo != null) step.role = stored.isStatus ? 'status' : 'reply';
   return { step, outcome: undefined };
 }
 
@@ -53,6 +55,7 @@ function apply(listed: ListedStep, { appendMs, childRun }: taskd.StepEntry, stor
   };
   if (step.child !== undefined && childRun !== '') step.child = { ...step.child, runId: childRun };
   if (step.kind === 'step' && stored.closes == null && !stored.isCancel) step.tries = (step.tries ?? 0) + 1;
+  if (step.signals !== undefined && stored.kind === StepKind.STEP_KIND_SIGNAL) step.signal = stored.signalName;
   if (stored.error !== '') step.error = stored.error;
   const dueMs = stored.untilMs ?? (stored.delayMs == null ? undefined : appendMs + stored.delayMs);
   if (dueMs === undefined) delete step.dueMs;

@@ -15,6 +15,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { pageSize } from '../../runtime/paging.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import type { KeyTurns, Turn } from './key-turns.js';
+import { warnOfOwnDuplicate } from './own-duplicate.js';
 import type { OwnResults } from './own-results.js';
 import { RunFinder } from './run-finder.js';
 import type { RunFolders } from './run-folders.js';
@@ -133,7 +134,11 @@ export class Submitter {
     isUpdate = false,
   ): Submitted {
     const id = formatRunId(app.shard, run);
-    if (run !== stored.offset) return isUpdate ? { id } : { id, isDuplicate: true };
+    if (run !== stored.offset) {
+      if (isUpdate) return { id };
+      warnOfOwnDuplicate(app.name, id);
+      return { id, isDuplicate: true };
+    }
     this.#folders.add(app, stored);
     if (!needsArtifact(record)) this.#results.keep(id, app, stored, record);
     return { id };

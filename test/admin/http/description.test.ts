@@ -5,7 +5,7 @@ import { routes } from '../../../src/admin/http/routes.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmOutlet } from '../../../src/model/alarm-rules.js';
 import { payloadBytesMax } from '../../../src/model/artifact-limits.js';
-import { NonRetryable, Throttled, Worker } from '../../../src/worker/worker.js';
+import { NonRetryable, Throttled, task, Worker } from '../../../src/worker/worker.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import { openProvider } from '../../support/oidc-provider.js';
 import { poll } from '../../support/poll.js';
@@ -360,6 +360,42 @@ t.test('steps and signals are answered as described', async (t) => {
   t.match((await call('getRun', { id: rest.steps[1].child.id })).body, { caller: replay.id });
   t.match((await call('getTimeline', { id: replay.id })).body.steps[3], { outcome: /^"x{198}…$/ });
   t.equal((await server.ask('POST', `/runs/${replay.id}/signals`, paid)).status, 409);
+});
+
+t.test('messages, asks and the status are answered as described', async (t) => {
+  const echo = task({
+    app: 'mail',
+    name: 'echo',
+    async run({ round }: { round: number }, { waitFor, setStatus, restart }) {
+      const message = await waitFor(['echo', 'end']);
+      if (message.name === 'end') return round;
+      await setStatus({ round });
+      await message.reply(message.value);
+      return restart({ round: round + 1 });
+    },
+  });
+  const run = { app: 'mail', key: 'k' };
+  const submit = { processor: 'echo', arguments: { round: 0 } };
+  const first = { name: 'echo', value: [1], idempotencyKey: 'once', submit };
+  const { id, ticket, ...rest } = (await call('askRunWithKey', run, first)).body;
+  t.strictSame(rest, { isDuplicate: false, isReplied: false });
+  t.strictSame((await call('getReply', { ticket, waitMs: '1' })).body, { isReplied: false });
+  t.strictSame((await call('sendMessage', run, { name: 'spare', byHand: true })).body, { id, isDuplicate: false });
+  const worker = new Worker({ servers, tasks: [echo] });
+  await worker.start();
+  t.teardown(() => worker.stop());
+  const wait = { waitMs: '30000' };
+  t.strictSame((await call('getReply', { ticket, ...wait })).body, { isReplied: true, value: [1] });
+  t.match((await call('askRunWithKey', run, first)).body, { id, isDuplicate: true, isReplied: true, value: [1] });
+  const value = 'x'.repeat(1_100_000);
+  t.ok((await call('askRun', { id, ...wait }, { name: 'echo', value })).body.value === value);
+  t.equal((await server.ask('POST', `/runs/${id}/asks?waitMs=30000`, { body: { name: 'end' }, headers })).status, 409);
+  t.equal((await server.ask('GET', '/replies/none', { headers })).status, 400);
+  t.match((await call('getRun', { id })).body, { status: { round: 1 }, restarts: 2, unreadSignals: 1 });
+  t.match((await call('getTimeline', { id })).body.steps, [{ signals: ['echo', 'end'], signal: 'end' }]);
+  const client = new TaskdClient({ servers });
+  t.teardown(() => client.close());
+  t.equal((await client.audit.list({ app: 'mail' })).entries.length, 3, 'two by id, and one by hand');
 });
 
 t.test('alarms are answered as described', async (t) => {

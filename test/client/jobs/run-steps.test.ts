@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import { replayRulesSteps } from '../../../src/model/replay-rules.js';
+import { replayRulesSteps, replayRulesTasks } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { encoded, failure, inTurn, scripted, view } from './scripted-runs.js';
@@ -7,6 +7,7 @@ import { encoded, failure, inTurn, scripted, view } from './scripted-runs.js';
 const { STEP_KIND_RESULT, STEP_KIND_WAIT } = taskd.StepKind;
 const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
 const head = { app: 'shop', rules: replayRulesSteps };
+const olderApp = { 'scheduler.resolveApp': () => ({ appId: 7, shard: 3, jobsTopicId: 9, rules: replayRulesTasks }) };
 const entry = (name: string, more: object = {}) => ({ appendMs: 9, step: { name, kind: STEP_KIND_RESULT, ...more } });
 
 t.test('a timeline has the same fields from the pages of a shard and from the pieces of the history', async (t) => {
@@ -82,31 +83,45 @@ t.test("a signal is stored and confirmed in its run's shard, with a value of any
   await runs.signal('4:1', 'paid');
   await runs.signal('4:1', 'paid', false, options);
   await runs.signal('4:1', 'paid', 'x'.repeat(100_000), options);
+  await runs.signal('4:1', 'paid', Buffer.from('raw'));
   const signal = { shard: 4, run: 1, name: 'paid' };
   t.same(records(taskd.RunSignal), [
     signal,
-    { ...signal, ...options, value: '#false' },
-    { ...signal, ...options, valueArtifact: 'uploaded' },
+    { ...signal, ...options, value: '#false', isEncoded: true },
+    { ...signal, ...options, valueArtifact: 'uploaded', isEncoded: true },
+    { ...signal, value: 'raw', isBytes: true },
   ]);
   t.match(
     requests('scheduler.appSettings'),
-    [40, 41, 42].map((atLeast) => ({ shard: 4, atLeast })),
+    [40, 41, 42, 43].map((atLeast) => ({ shard: 4, atLeast })),
   );
 });
 
 t.test("a run that a signal submits is in the signal's trace, unless it names its own", async (t) => {
   for (const own of [{}, { traceparent: traceparent.replace('a', 'c') }]) {
-    const { runs, network } = scripted({ 'scheduler.readSteps': () => head, 'scheduler.findRun': () => ({ run: 40 }) });
-    const submit = { processor: 'p', arguments: 0, ...own };
-    await runs.signal({ app: 'shop', idempotencyKey: 'order' }, 'paid', 1, { submit, traceparent });
-    const [run, signal] = network.sent.map(({ record }) => record.value!);
-    t.has(taskd.RunSubmit.decode(run!), { idempotencyKey: 'order', arguments: encoded(0), traceparent, ...own });
+    const send = async (handlers = {}): Promise<Uint8Array[]> => {
+      const { runs, network } = scripted(handlers);
+      const submit = { processor: 'p', arguments: 0, ...own };
+      await runs.signal({ app: 'shop', idempotencyKey: 'order' }, 'paid', 1, { submit, traceparent });
+      return network.sent.map(({ record }) => record.value!);
+    };
+    const start = { idempotencyKey: 'order', arguments: encoded(0), traceparent, ...own };
+    const records = (await send()).map((bytes) => taskd.RunSignal.decode(bytes));
+    t.has(records, [{ appId: 7, runKey: 'order', traceparent, start }]);
+    t.equal(records.length, 1);
+    const [run, signal] = await send({
+      ...olderApp,
+      'scheduler.readSteps': () => head,
+      'scheduler.findRun': () => ({ run: 40 }),
+    });
+    t.has(taskd.RunSubmit.decode(run!), start, 'older rules need two records');
     t.has(taskd.RunSignal.decode(signal!), { run: 40, idempotencyKey: '', traceparent });
   }
 });
 
-t.test('a signal that no run can take is not stored', async (t) => {
+t.test('after a lookup, a signal that no run can take is not stored', async (t) => {
   const { runs, network } = scripted({
+    ...olderApp,
     'scheduler.readSteps': inTurn({ ...head, rules: replayRulesSteps - 1 }, failure('NOT_FOUND')),
     'scheduler.findRun': inTurn(failure('NOT_FOUND')),
     'history.search': inTurn({}, { runs: [{ run: view(1, 'CANCELLED') }] }),
@@ -115,5 +130,12 @@ t.test('a signal that no run can take is not stored', async (t) => {
   await t.rejects(runs.signal('3:1', 'paid'), { code: ErrorCode.NOT_FOUND });
   await t.rejects(runs.signal('3:1', 'paid'), { code: ErrorCode.CONFLICT, message: /already CANCELLED/ });
   await t.rejects(runs.signal({ app: 'shop', idempotencyKey: 'k' }, 'paid'), { message: /submit the run first/ });
+  t.same(network.sent, []);
+});
+
+t.test('under older rules, an ask is refused before anything is stored', async (t) => {
+  const { runs, network, finish } = scripted({ ...olderApp, 'scheduler.readSteps': () => head });
+  for (const run of ['3:1', { app: 'shop', idempotencyKey: 'k' }])
+    await t.rejects(finish(runs.ask(run, 'paid')), { code: ErrorCode.NOT_READY, message: /needs newer schedulers/ });
   t.same(network.sent, []);
 });

@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import { Submitter } from '../../../src/client/jobs/submitter.js';
+import { parseRelease, type Release } from '../../../src/model/releases.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -26,22 +27,25 @@ for (const isSplit of [false, true]) {
   );
 }
 
-t.test('if the run ends and frees its key during the call, a new run gets the signal', (t) =>
-  onStage(async ({ client: { runs } }) => {
-    const brief = { ...submit, idempotencyKey: 'order-1', idempotencyMs: 0 };
-    const { id } = await runs.submit('a', brief);
-    const real = Submitter.prototype.submitWithin;
-    Submitter.prototype.submitWithin = async function (this: Submitter, ...given) {
-      Submitter.prototype.submitWithin = real;
-      const submitted = await real.apply(this, given);
-      await runs.cancel(id);
-      return submitted;
-    };
-    await runs.signal(key, 'paid', 1, { submit: brief });
-    const next = (await runs.withKey('a', 'order-1'))!;
-    t.not(next.id, id);
-    t.match((await runs.timeline(next.id)).inbox, [{ name: 'paid' }]);
-  }),
+t.test('under older rules, if the run ends and frees its key during the call, a new run gets the signal', (t) =>
+  onStage(
+    async ({ client: { runs } }) => {
+      const brief = { ...submit, idempotencyKey: 'order-1', idempotencyMs: 0 };
+      const { id } = await runs.submit('a', brief);
+      const real = Submitter.prototype.submitWithin;
+      Submitter.prototype.submitWithin = async function (this: Submitter, ...given) {
+        Submitter.prototype.submitWithin = real;
+        const submitted = await real.apply(this, given);
+        await runs.cancel(id);
+        return submitted;
+      };
+      await runs.signal(key, 'paid', 1, { submit: brief });
+      const next = (await runs.withKey('a', 'order-1'))!;
+      t.not(next.id, id);
+      t.match((await runs.timeline(next.id)).inbox, [{ name: 'paid' }]);
+    },
+    { release: parseRelease('0.4.0') as Release },
+  ),
 );
 
 t.test('an invalid call creates no run', (t) =>

@@ -1,16 +1,13 @@
 import { z } from 'zod';
-import { definedFields } from '../../../base/options.js';
 import { stepsMax } from '../../../model/steps.js';
 import { pageSize } from '../../../runtime/paging.js';
 import { jsonText } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { stepHeadJson, stepJson, stepOutcome } from '../../operations/steps.js';
 import { instant } from '../instant-shape.js';
-import { namedObject } from '../named-shapes.js';
-import { type ApiCall, type Route, route } from '../route.js';
-import { payload, signalSubmission, stepKind, stepState } from '../shapes.js';
-import { submissionOf } from '../submissions.js';
-import { jsonBytes } from '../work-body.js';
+import { namedEnum, namedObject } from '../named-shapes.js';
+import { type Route, route } from '../route.js';
+import { payload, stepKind, stepState } from '../shapes.js';
 
 /** A page ends once its steps total at least this many characters. */
 const pageLengthMax = 4 * 1024 * 1024;
@@ -25,6 +22,11 @@ const stepHead = {
   ...{ started: time, ended: time },
   due: time.describe('While it waits: when the sleep ends, the wait times out, or the next try is due'),
   tries: z.int().optional().describe('For a step: how many of its tries are stored'),
+  signals: z.array(text).optional().describe('For a waitFor with a list: the names that it takes'),
+  signal: text.optional().describe('For a waitFor with a list: the name of the signal that it has got'),
+  role: namedEnum('StepRole', ['status', 'reply'])
+    .optional()
+    .describe('Set for a step that stores a status or a reply'),
   child: namedObject('StepChild', { processor: text, id: text.nullable().describe('Null until the child exists') })
     .optional()
     .describe('For call: the child run'),
@@ -38,49 +40,7 @@ const step = namedObject('Step', {
   valueBytes: z.int().optional().describe('Full size of a value above 1 MiB, which is truncated to 8 KiB'),
 });
 
-const signal = namedObject('Signal', {
-  name: text.describe("The name of the signal, as in the processor's waitFor"),
-  value: z.unknown().optional().describe('Any JSON value'),
-  idempotencyKey: text.optional().describe('Of several signals to a run with this key, only the first takes effect'),
-  submit: signalSubmission
-    .optional()
-    .describe('Only if the path names the run by its key: submitted first, if no run has that key'),
-});
-
-async function send(
-  { client, body, traceparent }: ApiCall<unknown, z.infer<typeof signal>>,
-  run: string | { app: string; idempotencyKey: string },
-): Promise<void> {
-  const { name, value, idempotencyKey } = body;
-  const submit = body.submit && submissionOf(body.submit, traceparent);
-  await client.runs.signal(
-    run,
-    name,
-    value === undefined ? undefined : jsonBytes(value),
-    definedFields({ idempotencyKey, submit, traceparent }),
-  );
-}
-
 export const stepRoutes: readonly Route[] = [
-  route({
-    method: 'POST',
-    path: '/runs/{id}/signals',
-    id: 'signalRun',
-    summary:
-      "Send a signal to a run. It is on disk when the answer arrives, and is kept until the run's waitFor takes it.",
-    body: signal,
-    status: 204,
-    handle: (call) => send(call, call.path['id']!),
-  }),
-  route({
-    method: 'POST',
-    path: '/apps/{app}/idempotency-keys/{key}/signals',
-    id: 'signalRunWithKey',
-    summary: 'Send a signal to the run that has an idempotency key. With "submit", create the run if there is none.',
-    body: signal,
-    status: 204,
-    handle: (call) => send(call, { app: call.path['app']!, idempotencyKey: call.path['key']! }),
-  }),
   route({
     method: 'GET',
     path: '/runs/{id}/steps',

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { stepJson, stepOutcome } from '../../../admin/operations/steps.js';
 import { errorLine } from '../../../base/error-text.js';
 import type { StoredStep } from '../../../client/jobs/run-steps.js';
+import { asEncoded } from '../../../client/jobs/signal-message.js';
 import type { RunStep } from '../../../model/steps.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseKey } from '../../../text/job-settings.js';
@@ -96,7 +97,7 @@ If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
       if (submit !== undefined && id !== undefined) {
         return signal.error('error: --submit needs --app and --idempotency-key instead of an id');
       }
-      const value = text === undefined ? undefined : parsed('the value', text, parseArguments);
+      const value = text === undefined ? undefined : asEncoded(parsed('the value', text, parseArguments));
       return withSession(async ({ client, output }) => {
         const target = id ?? { app: await appName(client, app!), idempotencyKey: idempotencyKey! };
         const processor = submit === undefined ? undefined : await processorName(client, app!, submit);
@@ -134,7 +135,7 @@ function parsed<T>(what: string, text: string, parse: (text: string) => T): T {
 function stepColumns(nowMs: number): Column<StoredStep>[] {
   return [
     ['NAME', (step) => step.name],
-    ['KIND', (step) => step.kind],
+    ['KIND', (step) => step.role ?? step.kind],
     ['STATE', (step) => step.state],
     ['STARTED', (step) => pastDistance(step.startedMs, nowMs)],
     ['TOOK', (step) => (step.endedMs === undefined ? '-' : duration(Math.max(0, step.endedMs - step.startedMs)))],
@@ -143,9 +144,10 @@ function stepColumns(nowMs: number): Column<StoredStep>[] {
   ];
 }
 
-function details({ tries = 0, child, dueMs }: RunStep, nowMs: number): string {
+function details({ tries = 0, child, signals, signal, dueMs }: RunStep, nowMs: number): string {
   const all = [
     child && `${child.processor} ${child.runId ?? ''}`.trim(),
+    signal === undefined ? signals && `takes ${cut(signals.join(' or '), 60)}` : `got ${signal}`,
     tries > 1 && `${tries} tries`,
     dueMs !== undefined && `due ${distance(dueMs, nowMs)}`,
   ];

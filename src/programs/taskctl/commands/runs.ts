@@ -356,6 +356,7 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     ...runJson(run),
     arguments: payloadValue(run.arguments),
     result: payloadValue(run.result),
+    status: run.encodedStatus && payloadValue(run.encodedStatus),
     argumentsBase64: '',
     waitReason: '',
     ordered: run.ordered && 'yes',

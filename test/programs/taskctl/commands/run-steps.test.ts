@@ -2,7 +2,7 @@ import type { ControlClient } from '../../../../src/admin/operations/control-cli
 import { silentLogger } from '../../../../src/base/logger.js';
 import { control } from '../../../../src/programs/taskctl/control.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
-import { NonRetryable } from '../../../../src/worker/worker.js';
+import { NonRetryable, task } from '../../../../src/worker/worker.js';
 import { onStage, type Stage } from '../../../roles/scheduler/policy-world.js';
 import { lines } from '../../../support/fake-control-client.js';
 import { noNameServers } from '../../../support/fake-name-servers.js';
@@ -102,5 +102,32 @@ t.test('a signal can submit its run, and an odd name is sent with a warning', (t
     }
     t.match(await signal('paid\r 1'), { code: 0, err: /spaces around it/ });
     for (const rest of ['2fa', 'nullify', '17 true']) t.match(await signal(rest), { code: 0, err: /^$/ }, rest);
+  }),
+);
+
+t.test('a flow shows its status, restarts and unread signals, and what its waits take', (t) =>
+  onStage(async (stage) => {
+    const flow = task({
+      app: 'a',
+      name: 'flow',
+      async run(isRestarted: boolean, { waitFor, setStatus, restart }) {
+        if (!isRestarted) return restart(true);
+        const message = await waitFor(['yes', 'no']);
+        await setStatus(`got ${message.value} \u001b]0;x`);
+        await message.reply(1);
+        return waitFor(['up', 'down']);
+      },
+    });
+    await stage.worker({}, { tasks: [flow] } as object);
+    const { id } = await stage.client.submit(flow, false);
+    for (const signal of ['no 7', 'spare']) await taskctl(stage, `runs signal ${id} ${signal}`);
+    await stage.elapse(5_000);
+    const steps = (await taskctl(stage, `runs steps ${id}`)).out;
+    for (const line of [/ waitFor .* got no /, / status +succeeded/, / reply +succeeded/, /takes up or down/])
+      t.match(steps, line);
+    await stage.client.runs.signal(id, 'up');
+    await stage.client.runs.result(id);
+    const { out } = await taskctl(stage, `runs get ${id}`);
+    for (const line of [/^status:? +got 7 �\]0;x$/m, /^restarts:? +1$/m, /^unread ?signals:? +1$/im]) t.match(out, line);
   }),
 );

@@ -19,6 +19,31 @@ const signal: Record<string, Row> = {
   traceparent: { ...traceparent, at: 'RunSignal.traceparent' },
 };
 
+const start = within('submit', runSettings, {
+  taskctl: no('it submits only a processor with its arguments and labels'),
+});
+const signalByKey = {
+  at: 'RunSignal.start',
+  before: budget,
+  beforeEach: async (_, { app, fresh }) => ({ key: fresh, runKey: { RunKey: [app, fresh] } }),
+  given: { name: 's', value: 1, 'submit.processor': 'p' },
+  rows: {
+    ...signal,
+    ...start,
+    'submit.processor': { value: 'other', taskctl: 'submit' },
+    'submit.arguments': args,
+    'submit.labels': runSettings['labels']!,
+    'submit.idempotencyKey': { value: 'another', refusal: /idempotencyKey/, taskctl: no('it has one key') },
+  },
+} satisfies Partial<Operation>;
+const messageRows = { ...signalByKey.rows, byHand: { value: true, at: 'Record.headers.name', as: /author/ } };
+const replyWait = { waitMs: { testedIn: 'admin/http/description' } };
+const onlyHttp = (library: string) => ({
+  library: no(library),
+  taskctl: no('it only sends plain signals'),
+  python: no('it only sends plain signals'),
+});
+
 const byId = { given: { id: '{id}' }, rows: { id: { value: '{id}', at: 'run', as: '{offset}' } } };
 const afterCursor: Row = { value: '{cursor}', effect: omits('value-1') };
 const onlyForStreams = no('only a browser sends this header');
@@ -92,23 +117,27 @@ export const runOperations: readonly Operation[] = [
   },
   {
     id: 'signalRunWithKey',
-    at: 'RunSubmit',
-    before: budget,
-    beforeEach: async (_, { app, fresh }) => ({ key: fresh, runKey: { RunKey: [app, fresh] } }),
-    given: { name: 's', value: 1, 'submit.processor': 'p' },
+    ...signalByKey,
     library: ({ runs }, { name, value, ...options }, { app, key }) =>
       runs.signal({ app, idempotencyKey: key }, name, value, options),
     taskctl: 'runs signal --app {app} --idempotency-key {key} {name} {value}',
     python: 'signal {runKey}',
-    rows: {
-      ...signal,
-      ...within('submit', runSettings, { taskctl: no('it submits only a processor with its arguments and labels') }),
-      'submit.processor': { value: 'other', taskctl: 'submit' },
-      'submit.arguments': args,
-      'submit.labels': runSettings['labels']!,
-      'submit.idempotencyKey': { value: 'another', refusal: /idempotencyKey/, taskctl: no('it has one key') },
-    },
   },
+  { id: 'sendMessage', ...signalByKey, ...onlyHttp('it takes the settings from a task'), rows: messageRows },
+  {
+    id: 'askRun',
+    before: waitingRun,
+    given: { name: 's', value: 1 },
+    ...onlyHttp('its ask needs a flow that replies'),
+    rows: { ...signal, ...replyWait, submit: { value: { processor: 'p' }, refusal: /submit/ } },
+  },
+  {
+    id: 'askRunWithKey',
+    ...signalByKey,
+    ...onlyHttp('its ask needs a flow that replies'),
+    rows: { ...messageRows, ...replyWait },
+  },
+  { id: 'getReply', ...onlyHttp('its ask waits by itself'), rows: replyWait },
   {
     id: 'getRun',
     before: succeededRun,

@@ -1,0 +1,106 @@
+/** Sends signals to the flows of tasks: `client.signal` and `client.ask`. */
+import { invalid } from '../../base/errors.js';
+import { checkOptions, isBytes } from '../../base/options.js';
+import { checkTask, type DeclaredTask, partsOf, submissionOf, type TaskRunId } from '../../model/declared-task.js';
+import type { Submission } from '../../model/job-definition.js';
+import { encodePayload, type PayloadCodec } from '../../model/payload.js';
+import { signalPayload } from '../../model/task-signals.js';
+import {
+  asEncoded,
+  type ReplyOptions,
+  replyNames,
+  type SignalMessage,
+  type TaskSignalOptions,
+  taskSignalNames,
+} from './signal-message.js';
+import type { Signals } from './signals.js';
+
+/** The parameters that follow the name of a signal. Its value is optional if it may be undefined. */
+export type SignalArguments<V, Options> = undefined extends V
+  ? [value?: NoInfer<V>, options?: Options]
+  : [value: NoInfer<V>, options?: Options];
+
+/** The result of `client.signal`. `V` is the type of the run's result. */
+export interface SentSignal<V = unknown> {
+  /** The run that has got the signal. If it succeeds without reading the signal, the next run may get it. */
+  readonly id: TaskRunId<V>;
+  /** True if an earlier signal had the same `idempotencyKey`. This one has then changed nothing. */
+  readonly isDuplicate: boolean;
+}
+
+const askNames = { ...taskSignalNames, ...replyNames };
+
+/** @internal */
+export class TaskSignals {
+  readonly #signals: Signals;
+  readonly #codec: PayloadCodec | undefined;
+
+  constructor(signals: Signals, codec: PayloadCodec | undefined) {
+    this.#signals = signals;
+    this.#codec = codec;
+  }
+
+  async signal(
+    task: DeclaredTask,
+    args: unknown,
+    name: string,
+    value: unknown,
+    options: TaskSignalOptions = {},
+  ): Promise<SentSignal> {
+    checkTask(task, 'client.signal', "to signal by a run's id or key, use client.runs.signal");
+    checkOptions(options, 'client.signal', taskSignalNames);
+    const message = this.#message(task, args, name, value, options);
+    const { id, isDuplicate } = await this.#signals.sender.deliver(message, { isRoutine: true });
+    return { id: id as TaskRunId<unknown>, isDuplicate };
+  }
+
+  async ask(
+    task: DeclaredTask,
+    args: unknown,
+    name: string,
+    value: unknown,
+    options: TaskSignalOptions & ReplyOptions = {},
+  ): Promise<unknown> {
+    checkTask(task, 'client.ask', "to ask by a run's id or key, use client.runs.ask");
+    checkOptions(options, 'client.ask', askNames);
+    return this.#signals.ask(() => this.#message(task, args, name, value, options), options, true);
+  }
+
+  /** Reads all its arguments before it waits for a schema. */
+  async #message(
+    task: DeclaredTask,
+    args: unknown,
+    name: string,
+    value: unknown,
+    { idempotencyKey, traceparent }: TaskSignalOptions,
+  ): Promise<SignalMessage> {
+    const noKey = (problem: string, remedy: string): Error =>
+      invalid(`task "${task.name}" ${problem}, so a signal can't find its run: ${remedy}`);
+    if (partsOf(task).submission['idempotencyKey'] === undefined) {
+      throw noKey(
+        'has no idempotencyKey',
+        "declare one, or give the run's id to client.runs.signal or client.runs.ask",
+      );
+    }
+    const [payload, submit] = await Promise.all([
+      promised(() => signalPayload(task, name, value, this.#codec)),
+      promised(() => encodedSubmission(task, args, this.#codec)),
+    ]);
+    if (submit.idempotencyKey === undefined) {
+      throw noKey('has no idempotencyKey for these arguments', 'let its function return a key for them');
+    }
+    const target = { app: task.app, idempotencyKey: submit.idempotencyKey };
+    const given = isBytes(value) ? payload : asEncoded(payload);
+    return this.#signals.message(target, name, given, { idempotencyKey, traceparent, submit });
+  }
+}
+
+/** Turns a throw into a rejection, so that `Promise.all` handles the rejection of the other check too. */
+const promised = async <V>(make: () => V | Promise<V>): Promise<V> => make();
+
+/** Without a schema, a submission still has the caller's arguments, which may change while the signal waits. */
+function encodedSubmission(task: DeclaredTask, args: unknown, codec?: PayloadCodec): Submission | Promise<Submission> {
+  const submission = submissionOf(task, args, undefined, codec);
+  if (submission instanceof Promise || submission.arguments !== args) return submission;
+  return { ...submission, arguments: encodePayload(args, 'the arguments', codec, task.name) };
+}
