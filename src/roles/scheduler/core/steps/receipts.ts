@@ -10,7 +10,8 @@ import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { signalKeyMs } from '../../../../model/steps.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Section } from '../checkpoints/section.js';
-import type { Tables } from '../shard-state.js';
+import type { RunTable } from '../runs/run-table.js';
+import type { Journals } from './journals.js';
 
 /** A sender that waits has at least this long to fetch the outcome. */
 const askedMs = 600_000;
@@ -56,7 +57,10 @@ class Queue {
   }
 }
 
-type State = Tables<'runs' | 'journals'>;
+interface State {
+  readonly runs: RunTable;
+  readonly journals: Journals;
+}
 
 export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
   /** Called once for each `watch`, when the signal's outcome may have changed. */
