@@ -38,7 +38,8 @@ export const clientSubjects: readonly Subject[] = [
     file: 'client-runs.md',
     title: 'Client: managing runs',
     introduction: 'Begin with [`Runs`](#runs), [`DeadLetters`](#deadletters) or [`Bulk`](#bulk).',
-    names: /^(Run|Bulk|DeadLetters|Keyed|Part$|Parts|Replay|Result|Selection|Signal|Watch|Wiped)|[rR]unEvents/,
+    names:
+      /^(Run|Bulk|DeadLetters|Keyed|Part$|Parts|Repl(ay|yOptions)|Result|Selection|(Sent|Task)?Signal|Watch|Wiped)|[rR]unEvents/,
   },
   {
     file: 'client-jobs.md',

@@ -128,6 +128,7 @@ t.test('a flow shows its status, restarts and unread signals, and what its waits
     await stage.client.runs.signal(id, 'up');
     await stage.client.runs.result(id);
     const { out } = await taskctl(stage, `runs get ${id}`);
-    for (const line of [/^status:? +got 7 �\]0;x$/m, /^restarts:? +1$/m, /^unread ?signals:? +1$/im]) t.match(out, line);
+    for (const line of [/^status:? +got 7 �\]0;x$/m, /^restarts:? +1$/m, /^unread ?signals:? +1$/im])
+      t.match(out, line);
   }),
 );
