@@ -27,6 +27,7 @@ const pages = [
   'guide/batches.md',
   'guide/budgets.md',
   'guide/callbacks.md',
+  'guide/children.md',
   'guide/commands.md',
   'guide/consuming.md',
   'guide/cron.md',

@@ -1,4 +1,4 @@
-/** Children: docs/guide/signals.md. */
+/** Children: docs/guide/children.md. */
 import type { Story } from '../story.js';
 
 export const children: readonly Story[] = [
