@@ -47,6 +47,8 @@ export class LeaseBatch<L> {
   /** Told of each lease that leaves. It must not call the core. */
   listener: { left(lease: L): void } | undefined;
   payment: BatchPayment<L> | undefined;
+  /** True once the processor has returned its list. From then on, each lease ends by itself. */
+  hasReturned = false;
 
   /** From this time on, the batch waits only for a slot. */
   get readyMs(): number {

@@ -40,7 +40,8 @@ export class WaitReports {
     let room = waitsMax;
     for (const attempt of this.#running()) {
       const waits = endlessWaitsOf(attempt);
-      if (!waits?.size) continue;
+      // It is unknown which entry of a returned list waits, and the others may end and make room.
+      if (!waits?.size || (attempt.batch?.hasReturned && attempt.batch.leases.size > 1)) continue;
       if (waiting.has(waits)) waiting.get(waits)!.push(attempt);
       else if (waits.size <= room) {
         room -= waits.size;

@@ -132,6 +132,8 @@ function callWhenPaid<A>(name: string, run: BatchRun<A>, members: readonly Membe
 /** The first attempt stands for the call when `drain` or the search for deadlocks asks who is calling. */
 function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]): void {
   const scope: HandlerScope = { handler: members[0]!.attempt };
+  const { batch } = members[0]!.attempt;
+  if (batch !== undefined) batch.hasReturned = false;
   const failAll = (error: unknown): void => {
     scope.handler = undefined;
     // The refusal of a value may be final, but the other runs can succeed without that run.
@@ -151,7 +153,8 @@ function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]):
       ),
     returned: (_, list) => {
       if (Array.isArray(list) && list.length === members.length) {
-        const last = members[0]!.attempt.batch?.payment?.lastToEnd(members.map(({ attempt }) => attempt));
+        if (batch !== undefined) batch.hasReturned = true;
+        const last = batch?.payment?.lastToEnd(members.map(({ attempt }) => attempt));
         const settled = members.map((member, index) =>
           settle(member, member.attempt === last ? Promise.allSettled(list).then(() => list[index]) : list[index]),
         );

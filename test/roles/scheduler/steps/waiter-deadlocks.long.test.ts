@@ -70,6 +70,7 @@ async function startWorker(stage: SplitStage, slots: number): Promise<void> {
     batch('batchPays', one, async (items) => items),
     batch('batchPaysOther', other, async (items) => items),
     batch('batchAwaits', {}, awaitAll),
+    batch('itemAwaits', {}, async (items) => items.map((each, i) => (i === 0 ? result(each) : work()))),
     batch('paidBatchAwaits', three(2), awaitAll),
   ];
   await stage.worker(processors as never, { tasks, slots } as never);
@@ -166,6 +167,7 @@ const delays: Record<string, Situation> = {
   'a payment that races a sleep': [run('awaits', one, run('paysOrSleeps'))],
   'parallel steps': [run('paysTwice')],
   'a working step beside it': [run('besideStep', {}, one)],
+  'working items of its batch, which end by themselves': thrice(run('itemAwaits', three(1), three(1))),
   'the one payment of a batch': [...thrice(run('paidBatchAwaits', {}, three(1))), run('work', three(1))],
 };
 

@@ -8,6 +8,7 @@ import { type Hold, Stage } from './hold.js';
 
 /** The earlier runs of the same key and tenant, which have yielded their permits: see runs/tenant-lines.ts. */
 export const tenantHold: Hold = {
+  label: 'budget',
   stages: Stage.UNQUEUED,
   reason(state, owner, row) {
     const [earlier] = blockedLine(state, row)?.yielded.keys() ?? [];

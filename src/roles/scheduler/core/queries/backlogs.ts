@@ -1,6 +1,7 @@
 /**
- * Finds the oldest runs that holds keep back, and the runs in their way. It visits only the first run of each line, and a
- * bounded number of lines. If there are more, the next look goes on from there, and keeps the oldest runs of this one.
+ * Finds the oldest runs that holds keep back, and the runs in their way. A *look* visits the first run of each line, which is
+ * usually the oldest. It also visits the other due runs outside the queues, because they may belong to other processors. Each
+ * source gets a bounded number of steps. The next look goes on from there, and keeps the oldest runs of this one.
  */
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -11,6 +12,7 @@ import type { Hold } from '../holds/hold.js';
 import { holds, labelledHoldOf } from '../holds/holds.js';
 import { addShares } from '../holds/waiters.js';
 import type { Owner } from '../owner.js';
+import { Place } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 
 /** For one source in one look. A line takes one step, and the search for its blockers `blockerSteps` more. */
@@ -20,6 +22,8 @@ const blockerSteps = 10;
 const stepsPerMs = 20;
 const cheapSteps = 200;
 const blockersMax = 1_000;
+/** Passing this many other rows counts as one step. */
+const rowsPerStep = 64;
 /** Addresses with this shard are in the same one. */
 const here = -1;
 
@@ -52,7 +56,12 @@ export class Backlogs {
 
   constructor(state: ShardState) {
     this.#state = state;
-    const sources = [firstInQueues, firstInValueLines, ...holds.flatMap(({ firstRuns }) => firstRuns ?? [])];
+    const sources = [
+      firstInQueues,
+      firstInValueLines,
+      outsideQueues,
+      ...holds.flatMap(({ firstRuns }) => firstRuns ?? []),
+    ];
     this.#sources = sources.map((firstRuns) => ({ firstRuns, oldest: [] }));
   }
 
@@ -83,13 +92,14 @@ export class Backlogs {
 
   /** Undefined if the backlog waits for a time, or for a run that is about to start. */
   blockage(owner: Owner, { hold, row, sinceMs }: Omit<Backlog, 'queue'>, search: Search): Blockage | undefined {
-    const { runs, journals } = this.#state;
+    const { runs, queues, journals } = this.#state;
     let first: Blockage | undefined;
     let [movedMs, count] = [sinceMs, 0];
     for (const { shard, run } of hold.blockers?.(this.#state, owner, row, search)?.runs ?? []) {
       const other = shard === here && run >= 0 ? runs.find(run) : 0;
       if (other === 0 || ++count > blockersMax) return undefined;
-      if (runs.state.get(other) === taskd.RunState.READY && !journals.isUnderway(other)) return undefined;
+      const isReady = runs.state.get(other) === taskd.RunState.READY && !journals.isUnderway(other);
+      if (isReady && owner.router.isServed(queues.of(other))) return undefined;
       const startedMs = journals.startedMs(other);
       if (first === undefined || startedMs < first.sinceMs) first = { run, sinceMs: startedMs };
       movedMs = Math.max(movedMs, startedMs);
@@ -152,6 +162,13 @@ function* firstInQueues({ runs, queues }: ShardState): Generator<number> {
     for (const queue of busy) yield queue.oldest(runs);
     for (const { suspects } of suspectQueues) yield suspects.head;
     for (const { aside } of asideQueues) yield aside.head;
+  }
+}
+
+function* outsideQueues({ runs }: ShardState): Generator<number> {
+  for (let row = 1; runs.policies.size > 0 && row < runs.rowsUsed; row++) {
+    if (runs.id.get(row) >= 0 && runs.hasPlace(row, Place.AT_GATE | Place.HELD)) yield row;
+    else if (row % rowsPerStep === 0) yield 0;
   }
 }
 

@@ -315,6 +315,11 @@ export class RunTable {
     });
   }
 
+  /** No run has this row or a higher one. */
+  get rowsUsed(): number {
+    return this.#used;
+  }
+
   /** Visits the runs with `id < before`, highest id first, until the callback returns false. */
   walkDown(before: number, each: (row: number) => boolean): void {
     this.#index.walkDown(before, each);

@@ -51,6 +51,39 @@ for (const [hold, costs, policy, isRate] of limits) {
   });
 }
 
+const behindOthers: Record<string, (shard: Shard) => number> = {
+  'another processor at its key': (shard) => {
+    const policy = { key: 'k', concurrency: 1 };
+    return ['q', 'q', 'p'].map((processor) => shard.submit({}, { processor, policy }))[0]!;
+  },
+  'a delayed run of its ordered key': (shard) => {
+    const policy = { key: 'k', ordered: true };
+    return [0, 60_000, 0].map((delayMs) => shard.submit({}, { delayMs, policy }))[0]!;
+  },
+  'a run without a worker': (shard) => {
+    const policy = { key: 'k', concurrency: 1 };
+    return ['typo', 'p'].map((processor) => shard.submit({}, { processor, policy }))[0]!;
+  },
+};
+
+for (const [name, arrange] of Object.entries(behindOthers)) {
+  t.test(`a run behind ${name} has an age`, async (t) => {
+    const shard = new Shard({});
+    const run = arrange(shard);
+    shard.wait(5_000);
+    t.match(figures(shard), { oldestHeldMs: 5_000, blocker: { run } });
+  });
+}
+
+t.test("a run behind another processor in its tenant's line has an age", async (t) => {
+  const shard = new Shard(budgets);
+  const policy = { key: 'k', concurrency: 1 };
+  for (const processor of ['q', 'q', 'p']) shard.submitFor('a', { quota: 1 }, { processor, policy });
+  shard.end(shard.started()[0]!);
+  shard.wait(5_000);
+  t.match(figures(shard), { ages: [['budget', 5_000]], oldestHeldMs: 5_000 });
+});
+
 t.test('a run that waits for a worker or its time is not held', async (t) => {
   const shard = new Shard(budgets, { capacity: 1 });
   for (const delayMs of [0, 0, 60_000]) shard.submit({}, { delayMs, policy: { key: 'k', concurrency: 5 } });
