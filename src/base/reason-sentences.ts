@@ -44,6 +44,7 @@ const ofRunsAndJobs = {
   rate: 'the rate of {of}, {limit} ({counts})',
   appConcurrency: "its app's concurrency limit, {limit} at a time",
   appRate: 'the rate limit of its app, {limit}',
+  appShards: "its turn under its app's limits, which the shards of the split app share",
   budgetRate: 'the rate of the budget {"budget"}[ for {"value"}], {limit} (spent: {spent}, its cost: {cost})',
   budgetConcurrency:
     'the concurrency of the budget {"budget"}[ for {"value"}], {limit} at a time (in use: {inUse}, its cost: {cost})',

@@ -36,6 +36,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   rate: '{of}的速率名额，{limit}（{counts}）',
   appConcurrency: '应用的并发名额，最多同时 {limit} 个',
   appRate: '应用的速率名额，{limit}',
+  appShards: '应用限额的轮次（拆分应用的各分片共用这些限额）',
   budgetRate: '预算 {"budget"}[（{"value"}）] 的速率额度，{limit}（已用：{spent}，本运行的成本：{cost}）',
   budgetConcurrency:
     '预算 {"budget"}[（{"value"}）] 的并发额度，最多同时 {limit}（占用中：{inUse}，本运行的成本：{cost}）',

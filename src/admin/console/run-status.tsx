@@ -168,6 +168,7 @@ function causeOf(reason: Reason, run: KnownRun, steps: readonly TimelineStep[]):
       return [['showLimited', linkTo(['runs'], key === undefined ? { app, job: job ?? '' } : { app, key })]];
     case 'appConcurrency':
     case 'appRate':
+    case 'appShards':
       return [['showLimits', linkTo(['apps', app, 'settings'])]];
     case 'parts':
     case 'partsStop':

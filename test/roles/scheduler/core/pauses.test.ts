@@ -123,3 +123,12 @@ t.test('a pause waits until the worker has held the steps of its attempts', (t) 
   t.same(shard.core.views.unconfirmed({ appId }).mayStep, []);
   t.end();
 });
+
+t.test("a run that waits for its app's other shards says so", async (t) => {
+  const h = new Harness({ allowance: () => 0 });
+  h.acquire();
+  h.worker('w', { announces: true });
+  const run = h.client(encode.submit({}));
+  t.same(h.take('dispatch'), []);
+  t.same(h.core.views.run(run)?.waitReason, { code: 'appShards' });
+});

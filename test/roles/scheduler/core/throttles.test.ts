@@ -63,6 +63,13 @@ t.test('throttles ahead of their reports need the lease, and a storm of them tak
   t.end();
 });
 
+t.test('throttled runs ask an autoscaler for no worker', async (t) => {
+  const h = new TwinShard();
+  throttle(h, h.start({}), dayMs);
+  for (let i = 0; i < 5; i++) h.client(encode.submit({}));
+  t.same([...h.core.views.demands()], [[appId, 0]]);
+});
+
 t.test('a run without a key holds its processor, and uses not even its only attempt', async (t) => {
   const h = new TwinShard();
   const lease = h.start({ retry: { attemptsMax: 1 } });

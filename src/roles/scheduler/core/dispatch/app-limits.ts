@@ -37,6 +37,11 @@ export class AppLimits {
     return most - leasing;
   }
 
+  /** True if the app's other shards left this one no lease in the last round of decisions. Changes nothing. */
+  isLeftNothing(app: App): boolean {
+    return (this.#leasingMax.get(app) ?? Number.POSITIVE_INFINITY) <= this.#sessions.leasing(app.id);
+  }
+
   /** The limit that forbids another lease now. */
   reached(app: App): 'concurrency' | 'rate' | undefined {
     if (app.limits === undefined) return undefined;

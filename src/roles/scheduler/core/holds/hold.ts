@@ -45,9 +45,12 @@ export type LeaseCheck = 'start' | 'moved' | 'wait';
 export interface Hold {
   // May the run start?
 
-  /** Asked in every process when a run becomes due. A hold that keeps it must later call `RunWaiting.reconsider`. */
+  /**
+   * Asked in every process when a run with a policy, a job or a debounce key becomes due. A hold that keeps the run must
+   * later call `RunWaiting.reconsider`.
+   */
   keeps?(state: ShardState, row: number): Keeping | undefined;
-  /** Asked once in a round of decisions. Only if this is true, the next five methods are called for the queue. */
+  /** The next five methods need this one, and are called for a queue only if it returns true. Must be cheap. */
   concerns?(state: ShardState, owner: Owner, queue: ReadyQueue): boolean;
   /** True if none of the queue's runs may start, even with room everywhere. They then keep no turn and reserve no worker. */
   closes?(state: ShardState, owner: Owner, queue: ReadyQueue): boolean;
@@ -64,7 +67,10 @@ export interface Hold {
 
   /** The bits of `Stage` in which `reason` is asked. */
   readonly stages: number;
-  /** Undefined if this hold doesn't hold the run. `later` returns the reason of the holds after this one. */
+  /**
+   * Undefined if this hold doesn't hold the run. Is asked whatever `concerns` says. `later` returns the reason of the holds
+   * after this one.
+   */
   reason(state: ShardState, owner: Owner, row: number, later: () => OwnReason | undefined): OwnReason | undefined;
 
   // Which runs are in its way?

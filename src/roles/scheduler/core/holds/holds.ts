@@ -19,8 +19,7 @@ import { leaseWriteHold, noWorkerHold, slotHold } from './worker-holds.js';
 const { RunState } = taskd;
 
 /**
- * The first hold that has an answer gives it: as the run's `waitsFor`, as its blockers, and just before its lease. The list
- * has room for 31.
+ * The first hold that has an answer gives it: as the run's `waitsFor`, as its blockers, and just before its lease.
  */
 // biome-ignore format: one hold in each line
 export const holds: readonly Hold[] = [
@@ -51,6 +50,11 @@ const keepers = holds.filter(({ keeps }) => keeps !== undefined);
 const closers = holds.filter(({ closes }) => closes !== undefined);
 const checkers = holds.filter(({ concerns }) => concerns !== undefined);
 const labelled = holds.filter(({ label }) => label !== undefined);
+
+for (const { concerns, closes, isFull, skipsSuspect, check, granted } of holds) {
+  if (!concerns && (closes ?? isFull ?? skipsSuspect ?? check ?? granted)) throw new Error('a hold lacks `concerns`');
+}
+if (checkers.length > 31) throw new Error('a mask has room for 31 holds with `concerns`');
 
 export const holdLabels: readonly string[] = [...new Set(labelled.map(({ label }) => label!))];
 

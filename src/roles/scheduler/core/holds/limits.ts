@@ -24,7 +24,8 @@ export const appLimitHold: Hold = {
     const { limits } = queues.of(row).app;
     const limit = limitOf(owner, queues.of(row));
     if (limit === 'concurrency') return { code: 'appConcurrency', limit: limits!.concurrency };
-    return limit && { code: 'appRate', limit: rateReason(limits!.rate as taskd.Rate) };
+    if (limit === 'rate') return { code: 'appRate', limit: rateReason(limits!.rate as taskd.Rate) };
+    return owner.appLimits.isLeftNothing(queues.of(row).app) ? { code: 'appShards' } : undefined;
   },
   blockers: appBlockers,
 };

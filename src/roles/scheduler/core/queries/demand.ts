@@ -1,8 +1,8 @@
 /** An app's *demand* is the number of worker slots that its runs could use now. Autoscalers read it as a metric. */
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Budget, Charge } from '../budgets/budget.js';
-import type { AppLimits } from '../dispatch/app-limits.js';
 import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
+import type { Owner } from '../owner.js';
 import type { Tally } from '../runs/processor-tallies.js';
 import { Place } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
@@ -15,16 +15,16 @@ const sampledLinesMax = 256;
 /** Yields the demand of each app in this shard. Doesn't visit the runs of a backlog. */
 export function* demands(
   state: Tables<'runs' | 'queues' | 'detached' | 'logClock' | 'budgets' | 'relations'>,
-  limits: AppLimits,
+  owner: Owner,
 ): Iterable<readonly [appId: number, slots: number]> {
   const { runs, queues, detached } = state;
   const unsplit = unsplitRuns(state, (queue) => queue.app);
   const outside = new Map<App, number>();
   for (let row = detached.all.head; row !== 0; row = runs.next.get(row)) increment(outside, queues.of(row).app);
   for (const app of queues.apps.values()) {
-    const leases = limits.leasesOf(app);
+    const leases = owner.appLimits.leasesOf(app);
     const room = Math.max(0, (app.limits?.concurrency || Number.POSITIVE_INFINITY) - leases);
-    const waiting = startable(state, app, new Set([...app.busy, ...app.suspectQueues]), unsplit.get(app) ?? 0);
+    const waiting = startable(state, owner, app, new Set([...app.busy, ...app.suspectQueues]), unsplit.get(app) ?? 0);
     const slots = leases - (outside.get(app) ?? 0) + Math.min(room, waiting);
     // Detached leases use no slot, but one worker must stay to receive their callbacks.
     yield [app.id, Math.max(slots, Number(outside.has(app)))];
@@ -37,6 +37,7 @@ export function* demands(
  */
 export function processorDemand(
   state: Tables<'runs' | 'queues' | 'logClock' | 'budgets'>,
+  owner: Owner,
   app: App,
   { counts, detached }: Tally,
   queues: ReadonlySet<ReadyQueue>,
@@ -44,7 +45,7 @@ export function processorDemand(
 ): number {
   const leases = counts[RunState.RUNNING]! + counts[RunState.CANCELLING]!;
   const room = Math.max(0, (app.limits?.concurrency || Number.POSITIVE_INFINITY) - leases);
-  const slots = leases - detached + Math.min(room, startable(state, app, queues, unsplit));
+  const slots = leases - detached + Math.min(room, startable(state, owner, app, queues, unsplit));
   const isQueued = [...queues].some(({ isPaused, size, suspects }) => !isPaused && size + suspects.size > 0);
   return Math.max(slots, Number(detached > 0 || isQueued));
 }
@@ -66,9 +67,10 @@ function increment<K>(counts: Map<K, number>, key: K): void {
   counts.set(key, (counts.get(key) ?? 0) + 1);
 }
 
-/** The due runs that no pause, budget or rate of the app holds back. Runs that wait at a gate are in no queue. */
+/** The due runs that no pause, throttle, budget or rate of the app holds back. Runs that wait at a gate are in no queue. */
 function startable(
   state: Tables<'runs' | 'queues' | 'logClock' | 'budgets'>,
+  owner: Owner,
   { limits }: App,
   queues: ReadonlySet<ReadyQueue>,
   unsplit: number,
@@ -76,8 +78,8 @@ function startable(
   let [fresh, resumed] = [unsplit, 0];
   const taken = new Map<Budget, number>();
   for (const queue of queues) {
-    const { isPaused, route, size, suspects } = queue;
-    if (isPaused) continue;
+    if (owner.isClosed(queue)) continue;
+    const { route, size, suspects } = queue;
     const count = route?.budgets === undefined ? size + suspects.size : withinBudgets(state, queue, taken);
     if (route?.steps === 'resumed') resumed += count;
     else fresh += count;

@@ -113,7 +113,7 @@ export function processorPage(
       oldestReadyMs: Number.isFinite(waitingSinceMs) ? ageOf(waitingSinceMs) : null,
       oldestHeldMs: heldSinceMs === undefined ? null : ageOf(heldSinceMs),
       blocker: blockage ? { run: blockage.run, forMs: ageOf(blockage.sinceMs) } : null,
-      demand: processorDemand(state, app, tally, own, broadcasts),
+      demand: processorDemand(state, owner, app, tally, own, broadcasts),
       workers,
       isPaused: app.pauses?.covers(name) === true,
       isUnserved: lacksWorker && !owner.router.mayReconnect(owner.monoMs),

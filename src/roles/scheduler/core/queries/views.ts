@@ -444,7 +444,7 @@ export class Views {
   }
 
   demands(): Iterable<readonly [appId: number, slots: number]> {
-    return demands(this.#state, this.#owner.appLimits);
+    return demands(this.#state, this.#owner);
   }
 
   jobStats(): Iterable<JobStats> {
