@@ -38,6 +38,8 @@ class Taskd:
         self._command += ["--security", "on"]
         self.start()
         admin = (folder / "security" / "admin").read_text()
+        self.connection = admin.strip()
+        """The connection string for the Node.js client."""
         authority = re.search(r"BEGIN CERTIFICATE-+(.*?)-", (folder / "security" / "authority.pem").read_text(), re.S)
         token = re.search("//([^@]+)@", admin)
         assert authority and token

@@ -90,6 +90,9 @@ class FakeServer:
         body = json.loads(request.body if isinstance(request.body, bytes) else encode(request.body or {}))
         self.requests.append((operation, now(), body))
         assert len(self.requests) < 2_000
+        return await self._answer(operation, body)
+
+    async def _answer(self, operation: str, body: Json) -> Any:
         answer = (self._answers.get(operation) or [{}]).pop(0)
         if isinstance(answer, Exception):
             raise answer
@@ -101,6 +104,8 @@ class FakeServer:
                 await self._latest.wait()
         if operation == "changes" and not answer:
             return await asyncio.sleep(5, {"steps": [], "entries": body["knownEntries"]})
+        if operation == "wait-groups":
+            return {"steps": [await self._answer(kind, each) for kind in ("waits", "sleeps") for each in body[kind]]}
         if operation == "updates":
             return {name: [{"roomBytes": 2**24}] * len(items) for name, items in body.items()} | answer
         kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")

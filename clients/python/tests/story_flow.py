@@ -7,6 +7,7 @@ import json
 import time
 from collections import Counter
 from collections.abc import Callable, Coroutine
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -60,12 +61,19 @@ async def _outcome(value: Any) -> Any:
     return await value if inspect.isawaitable(value) else value
 
 
+async def _or_timeout(begin: Callable[[Any], Any], op: object) -> Any:
+    """A wait that times out gives None, as in Node.js. This surrounds a whole race, whose waits stay bare."""
+    with contextlib.suppress(taskd.WaitTimeout):
+        return await _outcome(begin(op))
+
+
 class Flow:
     def __init__(self, ctx: Any, script: Json) -> None:
         self._ctx, self._script, self._notes = ctx, script, Notes(script["notes"])
         self._is_async = isinstance(ctx, taskd.AsyncContext)
         self._kept: dict[str, asyncio.Future[Any]] = {}
         self._waits: Counter[str] = Counter()
+        self._message: Any = None
 
     async def execute(self) -> Any:
         code = self._script["code"]
@@ -79,7 +87,7 @@ class Flow:
         for op in code:
             name = self._reach(op)
             try:
-                value = await _outcome(self._begin(op))
+                value = self._plain(await _or_timeout(self._begin, op), op)
             except Exception as error:
                 if name is not None:
                     self._notes.add("got", name, f"throws {_error_text(error)}")
@@ -118,7 +126,19 @@ class Flow:
             case {"sleep": name, "hours": hours}:
                 return ctx.sleep(name, hours * HOUR)
             case {"waitFor": name}:
-                return self._wait_for(name, op["hours"] * HOUR if "hours" in op else None)
+                # Only a wait with a list gives a message.
+                has_replies = '"reply":' in json.dumps(self._script["code"])
+                return ctx.wait_for([name] if has_replies else name, **self._limit_of(op))
+            case {"oldest": _, "among": names}:
+                return ctx.wait_for(names, **self._limit_of(op))
+            case {"reply": text, "isAwaited": False}:
+                self._message.reply(text).close()
+            case {"reply": text}:
+                return self._message.reply(text)
+            case {"status": text}:
+                return ctx.set_status("x" * op["bytes"] if "bytes" in op else text)
+            case {"restart": code}:
+                return ctx.restart({**self._script, "code": code})
             case {"call": name, "child": code}:
                 script = {**self._script, "code": code, "isChild": True}
                 return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **spared)
@@ -166,9 +186,17 @@ class Flow:
         _fail_if_due(op, calls)
         return op.get("returns", op["step"])
 
-    async def _wait_for(self, name: str, timeout: float | None) -> Any:
-        with contextlib.suppress(taskd.WaitTimeout):
-            return await _outcome(self._ctx.wait_for(name, timeout=timeout))
+    def _limit_of(self, op: Json) -> Json:
+        if "untilHour" in op:
+            created = datetime.fromisoformat(self._ctx.raw["created"].replace("Z", "+00:00"))
+            return {"until": created + timedelta(hours=op["untilHour"])}
+        return {"timeout": op["hours"] * HOUR} if "hours" in op else {}
+
+    def _plain(self, value: Any, op: Json) -> Any:
+        if not isinstance(value, taskd.Message | taskd.AsyncMessage):
+            return value
+        self._message = value
+        return value.value if "waitFor" in op else f"{value.name}: {value.value}"
 
     async def _emit(self, words: str) -> None:
         for word in words.split():
@@ -194,7 +222,8 @@ class Flow:
             async with turn:
                 return await self._branch(branch)
 
-        branches = map(queued if "queued" in op else self._branch, op["all"])
+        begin = queued if "queued" in op else self._branch
+        branches = [_or_timeout(begin, each) if _is_wait(each) else begin(each) for each in op["all"]]
         values = await asyncio.gather(*branches, return_exceptions="settled" in op)
         for each in values:
             if isinstance(each, BaseException):
@@ -205,6 +234,10 @@ class Flow:
         tasks = [asyncio.ensure_future(self._branch(each)) for each in branches]
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return next(each for each in tasks if each in done).result()
+
+
+def _is_wait(branch: Json | list[Json]) -> bool:
+    return isinstance(branch, dict) and ("waitFor" in branch or "oldest" in branch)
 
 
 def _fail_if_due(op: Json, calls: int) -> None:
@@ -229,7 +262,7 @@ def _error_text(error: BaseException | None) -> str:
         case taskd.StepFailed():
             return f"StepFailed of {_error_text(error.cause)}"
         case taskd.InvalidRequest():
-            return "INVALID"
+            return error.code or "INVALID"
         case Declined() if (str(error), error.code) != ("no", 51):
             return "a damaged copy of Declined"
     return type(error).__name__

@@ -49,7 +49,7 @@ class KitPlay:
     def ending(self) -> Json:
         events = self._happen(lambda event: "signal" in event and "hour" in event)
         signals = [Signal(each["signal"], each.get("value", each["signal"]), each["hour"] * HOUR) for each in events]
-        output: list[Any] = []
+        lists: Json = {name: [] for name in ("output", "statuses", "replies", "unread_signals", "restarts")}
         log = logging.handlers.BufferingHandler(sys.maxsize)
         logging.getLogger("taskd.run").handlers = [log]
         threading.Thread(target=self._during_steps).start()
@@ -61,7 +61,7 @@ class KitPlay:
                 children={"flow": _child},
                 cancel=self._cancel,
                 middleware=[self._after_execution],
-                output=output,
+                **lists,
             )
             outcome = {"state": "SUCCEEDED", "result": result}
         except taskd.Cancelled:
@@ -70,7 +70,16 @@ class KitPlay:
             outcome = {"state": "REJECTED" if isinstance(error, AssertionError) else "DEAD", "error": repr(error)}
         finally:
             self._ended.set()
-        return {**outcome, "output": output, "log": [each.getMessage() for each in log.buffer]}
+        replies = {each["signal"]: each["value"] for each in lists["replies"]}
+        return {
+            **outcome,
+            "output": lists["output"],
+            "log": [each.getMessage() for each in log.buffer],
+            "status": [None, *lists["statuses"]][-1],
+            "replies": [replies.get(index) for index, each in enumerate(events) if "asks" in each],
+            "unreadSignals": len(lists["unread_signals"]),
+            "restarts": len(lists["restarts"]),
+        }
 
     def _during_steps(self) -> None:
         while not self._ended.wait(0.02):

@@ -13,8 +13,8 @@ from typing import Any
 
 import taskd
 
-ONLY_FOR_TASKS = ("run", "sync_jobs")
-"""The table has no tasks. test_tasks.py covers these methods."""
+ONLY_FOR_TASKS = ("run", "sync_jobs", "ask")
+"""The table has no tasks, and no flow that replies. test_tasks.py and test_mailbox.py cover these methods."""
 
 
 def revived(fields: dict[str, Any]) -> Any:
@@ -38,7 +38,7 @@ def parameters_of(method: Any) -> Iterator[str]:
     for name, parameter in inspect.signature(method).parameters.items():
         if parameter.kind is parameter.VAR_KEYWORD:
             yield from method.__globals__[parameter.annotation.removeprefix("Unpack[")[:-1]].__annotations__
-        else:
+        elif parameter.kind is not parameter.VAR_POSITIONAL:
             yield name
 
 

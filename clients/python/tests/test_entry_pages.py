@@ -21,6 +21,7 @@ def test_the_guide_on_tasks(server: Taskd, tmp_path: Path) -> None:
     "page, printed",
     [
         ("docs/move/celery.md", "13.50"),
+        ("docs/guide/python-signals.md", "2 2"),
         ("clients/python/README.md", "hello you"),
         ("docs/guide/python-events.md", "export gave up at attempt 2: the disk is full"),
     ],

@@ -1,6 +1,7 @@
 """Checked by mypy, never executed. With `--strict`, mypy fails if a line with `type: ignore` has no such error."""
 
 from decimal import Decimal
+from typing import Any
 
 from typing_extensions import assert_type
 
@@ -56,3 +57,28 @@ async def use_tasks(client: taskd.Client, async_client: taskd.AsyncClient) -> No
     weigh.run(1)  # type: ignore[arg-type]
     report.submit(days="2")  # type: ignore[arg-type]
     worker.task(atempts_max=3)  # type: ignore[call-overload]
+
+
+@worker.task(idempotency_key=lambda user: user, signals={"add": Decimal, "checkout": None})
+def cart(ctx: taskd.Context, user: str) -> list[Decimal]:
+    message = assert_type(ctx.wait_for(["add", "checkout"]), taskd.Message)
+    assert_type(ctx.wait_for("add"), Any)
+    message.reply(1)
+    return ctx.restart({"user": user})
+
+
+@worker.task
+async def chat(ctx: taskd.AsyncContext) -> object:
+    message = assert_type(await ctx.wait_for(("say",), timeout=1), taskd.AsyncMessage)
+    await message.reply()
+    await ctx.set_status(message.sent)
+    return ctx.restart()
+
+
+async def use_signals(client: taskd.Client, async_client: taskd.AsyncClient) -> None:
+    assert_type(cart.signal({"user": "ann"}, "checkout"), taskd.SentSignal)
+    assert_type(await async_client.signal(cart, {"user": "ann"}, "add", 1), taskd.SentSignal)
+    assert_type(client.signal(run="0:1", name="add", value=1), None)
+    client.ask(taskd.RunKey("shop", "ann"), "add", 1, timeout=5)
+    await cart.aask({"user": "ann"}, "add", 1, returns=int)
+    client.signal(cart, {"user": "ann"}, "add", submit={"processor": "cart"})  # type: ignore[call-overload]

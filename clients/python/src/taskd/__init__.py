@@ -28,12 +28,14 @@ from ._errors import (
 from ._events import Attempt, current_run
 from ._job_sync import Synced
 from ._many_runs import Retention, RunCount
+from ._messages import AsyncMessage, Message
 from ._middleware import Middleware
 from ._model import Job, RunKey
 from ._pool.processes import ProcessPool
 from ._processor import Processor
 from ._retry import Retry
 from ._run import Run
+from ._signal_calls import SentSignal
 from ._submissions import EndedRunId, Submission, SubmitManyFailed
 from ._task import Task, declare_task
 from ._watch import RunEvent
@@ -42,6 +44,7 @@ from ._worker import Worker
 __all__ = [
     "AsyncClient",
     "AsyncContext",
+    "AsyncMessage",
     "Attempt",
     "AttemptStopped",
     "Batch",
@@ -56,6 +59,7 @@ __all__ = [
     "Interrupted",
     "InvalidRequest",
     "Job",
+    "Message",
     "Middleware",
     "NonRetryable",
     "NotAllowed",
@@ -72,6 +76,7 @@ __all__ = [
     "RunEvent",
     "RunFailed",
     "RunKey",
+    "SentSignal",
     "StepFailed",
     "Submission",
     "SubmitManyFailed",

@@ -11,17 +11,44 @@ import gc
 import inspect
 import itertools
 import sys
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator
 from contextvars import Context, ContextVar
-from types import MethodType
-from typing import Any
+from types import CodeType, MethodType
+from typing import Any, TypeVar
 
 Task = asyncio.Task[Any]
+F = TypeVar("F", bound=Callable[..., Any])
 
 _TURNS_MAX = 100
 """A task that spins on `asyncio.sleep(0)` never comes to rest."""
 
 branches_here: ContextVar[Branches | None] = ContextVar("taskd branches", default=None)
+_watched: set[CodeType] = set()
+
+
+class WatchedTask(Task):
+    """Knows whether any code has looked at its outcome. No code looks at the loser of a race."""
+
+    was_read = False
+
+    def done(self) -> bool:
+        is_done = super().done()
+        self.was_read |= is_done
+        return is_done
+
+    def result(self) -> Any:
+        self.done()
+        return super().result()
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        self.done()
+        return super().__await__()
+
+
+def watched(function: F) -> F:
+    """A branch that consists only of a call of this `async` function becomes a `WatchedTask`."""
+    _watched.add(function.__code__)
+    return function
 
 
 class Branches:
@@ -63,7 +90,7 @@ class Branches:
 
     def at_work(self, waiting: Collection[Task | None]) -> set[Task]:
         """Returns the branches that are not `waiting` for taskd, and await something else than other branches."""
-        working = {each for each in self.tasks if not (each in waiting or each.done() or self._joins(each))}
+        working = {each for each in self.tasks if not (each in waiting or asyncio.Task.done(each) or self._joins(each))}
         if queued := {each: gate for each in working if (gate := _gate_of(each)) is not None}:
             held = {id(gate) for each in self.tasks - working for gate in _gates_held_by(each)}
             working -= {each for each, gate in queued.items() if id(gate) in held}
@@ -158,7 +185,7 @@ def _note_tasks_of(loop: asyncio.AbstractEventLoop) -> None:
 
 
 class _Factory:
-    """Notes the tasks that branches create. The loop's earlier factory still makes them."""
+    """Notes the tasks that branches create. The loop's earlier factory still makes them, except a `WatchedTask`."""
 
     def __init__(self, earlier: Callable[..., Any] | None) -> None:
         self._create: Callable[..., Task] = earlier or (
@@ -174,7 +201,10 @@ class _Factory:
             return self._create(loop, coroutine, **options)
         branches.creating += 1
         try:
-            task = self._create(loop, coroutine, **options)
+            if getattr(coroutine, "cr_code", None) in _watched:
+                task: Task = WatchedTask(coroutine, loop=loop, **options)
+            else:
+                task = self._create(loop, coroutine, **options)
         finally:
             branches.creating -= 1
         branches.add(task)

@@ -12,7 +12,7 @@ from urllib.parse import quote
 from weakref import WeakValueDictionary
 
 from ._budgets import AsyncBudgets, Budgets
-from ._early_ids import resolve
+from ._early_ids import resolve, run_path
 from ._endless_waits import endless_wait
 from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
@@ -49,6 +49,7 @@ from ._model import (
     seconds,
 )
 from ._run import Run
+from ._signal_calls import ReplyWait, SentSignal, outgoing
 from ._submissions import ManySubmissions, Submission, body_of, submitted_id
 from ._submittable import Submittable
 from ._watch import RunEvent, watch
@@ -115,7 +116,8 @@ class Client:
         With `overlap="skip"`, returns the id of the key's unfinished run, if there is one.
         If the run with the `idempotency_key` has expired, the id is an `EndedRunId`, which has its `state`.
         """
-        return submitted_id(self._send(_submit(*_submission(app, processor, arguments, idempotency_key, options))))
+        app, run = _submission(app, processor, arguments, idempotency_key, options)
+        return submitted_id(app, self._send(_submit(app, run)))
 
     @overload
     def run(
@@ -171,7 +173,7 @@ class Client:
         return many.ids()
 
     def get(self, run: str | RunKey) -> Run:
-        return run_of(self._send(Request("GET", self._perform(_run_path(run)), repeatable=True)))
+        return run_of(self._send(Request("GET", self._perform(run_path(run)), repeatable=True)))
 
     def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
         """Waits for the run's end, and returns its result. Raises `RunFailed`, or `ResultTimeout`.
@@ -197,6 +199,7 @@ class Client:
                 else:
                     yield step
 
+    @overload
     def signal(
         self,
         run: str | RunKey,
@@ -205,16 +208,88 @@ class Client:
         *,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
-    ) -> None:
-        """Sends a value to the run's `wait_for(name)`. It is kept if the run doesn't wait yet.
+    ) -> None: ...
+    @overload
+    def signal(
+        self,
+        task: Submittable[Any],
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> SentSignal: ...
+    def signal(
+        self,
+        run: str | RunKey | Submittable[Any],
+        name: Any,
+        value: Any = None,
+        *rest: Any,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+    ) -> SentSignal | None:
+        """Sends a value to the run's `wait_for`. It is kept if the run doesn't wait yet.
 
         If `run` is a `RunKey` that no run has, `submit` is submitted with that key first.
+
+        With a task and its arguments, the signal goes to the run that has their `idempotency_key`, and starts one if
+        the key is free. A signal that doesn't fit the task's `signals` raises `InvalidRequest`, and nothing is stored.
         """
-        self._send(_signal(self._perform(_run_path(run)), name, value, idempotency_key, submit))
+        signal = self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        return signal.sent(self._send(signal.request()))
+
+    @overload
+    def ask(
+        self,
+        run: str | RunKey,
+        name: str,
+        value: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any: ...
+    @overload
+    def ask(
+        self,
+        task: Submittable[Any],
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any: ...
+    def ask(
+        self,
+        run: str | RunKey | Submittable[Any],
+        name: Any,
+        value: Any = None,
+        *rest: Any,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Like `signal`, but waits for the flow's `reply`, and returns its value as `returns`.
+
+        It follows the signal to the run that reads it, and raises `Conflict` if that ends without replying. After
+        `timeout`, it raises `ResultTimeout`, and the signal stays. With the same `idempotency_key`, another call
+        sends no second signal, and gets the first one's reply for a day.
+        """
+        signal = self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        with ReplyWait(signal, timeout) as wait:
+            while not wait.is_over(answer := self._send(wait.request())):
+                pass
+        return wait.reply(answer, returns)
 
     def cancel(self, run_id: str) -> Run:
         """Cancels a run. A second cancel also ends its compensation."""
-        path = self._perform(_run_path(run_id))
+        path = self._perform(run_path(run_id))
         return run_of(self._send(Request("POST", f"{path}/cancel")))
 
     def replay(
@@ -229,7 +304,7 @@ class Client:
 
         `arguments` replaces those of the dead letter, and `labels` are added to its own.
         """
-        path = self._perform(_run_path(run_id))
+        path = self._perform(run_path(run_id))
         return str(self._send(_start(f"{path}/replay", arguments, labels, from_step))["id"])
 
     def search(
@@ -391,10 +466,10 @@ class AsyncClient:
         app, run = _submission(app, processor, arguments, idempotency_key, options)
         request = _submit(app, run)
         if not (run.get("ordered") or run.get("overlap")):
-            return submitted_id(await self._send(request))
+            return submitted_id(app, await self._send(request))
         # Requests on separate connections can overtake each other, so those of one key take turns.
         async with self._turns.setdefault((asyncio.get_running_loop(), app, str(run.get("key"))), asyncio.Lock()):
-            return submitted_id(await self._send(request))
+            return submitted_id(app, await self._send(request))
 
     @overload
     async def run(
@@ -439,7 +514,7 @@ class AsyncClient:
         return many.ids()
 
     async def get(self, run: str | RunKey) -> Run:
-        return run_of(await self._send(Request("GET", await self._perform(_run_path(run)), repeatable=True)))
+        return run_of(await self._send(Request("GET", await self._perform(run_path(run)), repeatable=True)))
 
     async def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
         with _ResultWait(await self._perform(resolve(run_id)), timeout) as wait:
@@ -456,6 +531,7 @@ class AsyncClient:
                 else:
                     yield step
 
+    @overload
     async def signal(
         self,
         run: str | RunKey,
@@ -464,11 +540,74 @@ class AsyncClient:
         *,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
-    ) -> None:
-        await self._send(_signal(await self._perform(_run_path(run)), name, value, idempotency_key, submit))
+    ) -> None: ...
+    @overload
+    async def signal(
+        self,
+        task: Submittable[Any],
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        /,
+        *,
+        idempotency_key: str | None = None,
+    ) -> SentSignal: ...
+    async def signal(
+        self,
+        run: str | RunKey | Submittable[Any],
+        name: Any,
+        value: Any = None,
+        *rest: Any,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+    ) -> SentSignal | None:
+        signal = await self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        return signal.sent(await self._send(signal.request()))
+
+    @overload
+    async def ask(
+        self,
+        run: str | RunKey,
+        name: str,
+        value: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any: ...
+    @overload
+    async def ask(
+        self,
+        task: Submittable[Any],
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        /,
+        *,
+        idempotency_key: str | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any: ...
+    async def ask(
+        self,
+        run: str | RunKey | Submittable[Any],
+        name: Any,
+        value: Any = None,
+        *rest: Any,
+        idempotency_key: str | None = None,
+        submit: Submission | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any:
+        signal = await self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        with ReplyWait(signal, timeout) as wait:
+            while not wait.is_over(answer := await self._send(wait.request())):
+                pass
+        return wait.reply(answer, returns)
 
     async def cancel(self, run_id: str) -> Run:
-        path = await self._perform(_run_path(run_id))
+        path = await self._perform(run_path(run_id))
         return run_of(await self._send(Request("POST", f"{path}/cancel")))
 
     async def replay(
@@ -479,7 +618,7 @@ class AsyncClient:
         labels: Mapping[str, str] | None = None,
         from_step: str | None = None,
     ) -> str:
-        path = await self._perform(_run_path(run_id))
+        path = await self._perform(run_path(run_id))
         return str((await self._send(_start(f"{path}/replay", arguments, labels, from_step)))["id"])
 
     async def search(
@@ -628,18 +767,8 @@ class _ResultWait(ExitStack):
         return True
 
 
-def _run_path(run: str | RunKey) -> Generator[Request, Any, str]:
-    if isinstance(run, RunKey):
-        return path_of("apps", run.app, "idempotency-keys", run.idempotency_key)
-    return path_of("runs", (yield from resolve(run)))
-
-
 def _job_path(app: str, name: str) -> str:
     return path_of("apps", app, "jobs", name)
-
-
-def _keyed_post(path: str, body: dict[str, Any], key: str | None) -> Request:
-    return Request("POST", path, body if key is None else {**body, "idempotencyKey": key}, repeatable=bool(key))
 
 
 def _checked_task(task: object) -> Submittable[Any]:
@@ -674,11 +803,6 @@ def _put_job(app: str, name: str, processor: str | Submittable[Any], options: Ma
         processor._check_app(app, "put_job")
         return _put_job(app, name, processor.name, processor._job_options(options))
     return _write_job("PUT", app, name, {"processor": processor, **options})
-
-
-def _signal(run_path: str, name: str, value: Any, key: str | None, submit: Submission | None) -> Request:
-    body = {"name": name, "value": value} | ({} if submit is None else {"submit": body_of(submit)})
-    return _keyed_post(f"{run_path}/signals", body, key)
 
 
 def _write_job(method: str, app: str, name: str, options: Mapping[str, Any]) -> Request:

@@ -8,28 +8,34 @@ import contextlib
 import inspect
 import logging
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
-from functools import cached_property
-from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, get_args, get_origin, overload
 
 from ._annotations import result_type
+from ._branches import watched
 from ._costs import checked_used, checked_uses
 from ._errors import Interrupted, InvalidRequest
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
+from ._messages import AsyncMessage, Message, signal_value
 from ._model import Duration, Json, RunOptions, fields_of, run_fields_of, time_of
 from ._payments import correct_batch
 from ._processor import Processor
+from ._restart import Restart
 from ._retry import Retry, checked_retry
+from ._signal_types import check_signal_name
 from ._suspension import calling_thread, is_unwinding
 from ._turns import Ask
-from ._values import UnknownClass, from_json
+from ._values import UnknownClass, from_json, to_json
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 T = TypeVar("T")
+
+_WAIT_NAMES_MAX = 100
 
 
 class _BaseContext:
@@ -66,6 +72,38 @@ class _BaseContext:
         In a batch, it raises only when that holds for all runs.
         """
         self._lease.check()
+
+    def restart(self, arguments: Any = None) -> NoReturn:
+        """Write `return ctx.restart(arguments)`. The run then begins again with these arguments, usually a dict.
+
+        It has no steps and no attempts used, and its steps get new idempotency keys. It keeps its id, key, labels,
+        status and unread signals. Open calls are cancelled. Arguments that don't fit raise `InvalidRequest`. If the
+        processor returns anything else after this call, the run becomes a dead letter.
+        """
+        self._journal.check_outside_steps("restart")
+        self._processor._as_arriving(arguments)
+        self._journal.has_called_restart = True
+        return Restart(to_json(arguments))  # type: ignore[misc]  # `NoReturn` fits the processor's own return type.
+
+    def _signals_of(self, given: str | Sequence[str]) -> str | list[str]:
+        """Checks the first argument of `wait_for`."""
+        if not isinstance(given, Sequence) or not (isinstance(given, str) or 0 < len(given) <= _WAIT_NAMES_MAX):
+            what = f"a list of {len(given)} names" if isinstance(given, Sequence) else repr(given)
+            raise InvalidRequest(f"wait_for got {what}: give a name, or a list of 1 to {_WAIT_NAMES_MAX}")
+        for name in [given] if isinstance(given, str) else given:
+            check_signal_name(name)
+            if self._processor._signals is not None:
+                self._processor._signals.check_name(name)
+        return given if isinstance(given, str) else list(dict.fromkeys(given))
+
+    def _received(self, signals: str | list[str], stored: Json, returns: Any) -> Any:
+        """Returns the value of the signal that has closed a wait."""
+        try:
+            value = signal_value(stored, signals, self._processor._signals, is_typed=returns is not None)
+        except InvalidRequest as refusal:
+            self._lease.warn(f"wait_for has failed: {refusal}")
+            raise
+        return value if returns is None else self._typed(stored.get("signal", signals), stored["value"], returns)
 
     def _correction(self, totals: Mapping[str, int], step: str | None) -> Coroutine[Any, Any, None]:
         """Runs on the caller's thread, and returns the part for the event loop."""
@@ -167,10 +205,48 @@ class Context(_BaseContext):
         """Sleeps for a duration or until a time, without a slot."""
         self._on_loop(self._journal.wait("sleep", name, _sleep(duration)))
 
-    def wait_for(self, name: str, *, timeout: Duration | None = None, returns: Any = None) -> Any:
-        """Waits for the next signal with this name, without a slot. Returns its value, or raises `WaitTimeout`."""
-        value = self._on_loop(self._journal.wait("waitFor", name, _wait(timeout)))
-        return self._typed(name, value, returns)
+    @overload
+    def wait_for(
+        self, name: str, *, timeout: Duration | None = None, until: datetime | None = None, returns: Any = None
+    ) -> Any: ...
+    @overload
+    def wait_for(
+        self,
+        name: Sequence[str],
+        *,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        returns: Any = None,
+    ) -> Message: ...
+    def wait_for(
+        self,
+        name: str | Sequence[str],
+        *,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Waits for the next signal with this name, without a slot. Returns its value, or raises `WaitTimeout`.
+
+        With a list, it takes the oldest signal that has one of these names, and returns a `Message`. Such waits are
+        identified by their order in the run, so later code may add names to a list. With `until` instead of `timeout`,
+        a wait still gets a signal that arrived before that time, even if the time has passed.
+
+        Raises `InvalidRequest` if the task's `signals` lack a name, or if the signal can't be decoded or doesn't fit.
+        """
+        signals = self._signals_of(name)
+        stored = self._on_loop(self._journal.receive(signals, _wait(timeout, until)))
+        value = self._received(signals, stored, returns)
+        if isinstance(signals, str):
+            return value
+        return Message(stored["signal"], value, _sent(stored), partial(self._note, self._journal.reply, stored))
+
+    def set_status(self, status: object) -> None:
+        """Sets the run's `status`, which clients read without a worker. Returns when it is on disk.
+
+        It counts as a step. Above 64 KiB of JSON, it raises `InvalidRequest`.
+        """
+        self._note(self._journal.status, status)
 
     def call(
         self,
@@ -191,6 +267,12 @@ class Context(_BaseContext):
         child = _call(processor, arguments, app, options)
         value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable))
         return self._typed(name, value, returns, processor)
+
+    def _note(self, take: Callable[..., Awaitable[None]], *given: object) -> None:
+        async def store() -> None:
+            await take(*given)
+
+        self._on_loop(store())
 
     def _on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
         if not (self._lease.batch or self._lease).is_abandoned:
@@ -261,9 +343,38 @@ class AsyncContext(_BaseContext):
     async def sleep(self, name: str, duration: Duration | datetime) -> None:
         await self._journal.wait("sleep", name, _sleep(duration))
 
-    async def wait_for(self, name: str, *, timeout: Duration | None = None, returns: Any = None) -> Any:
-        value = await self._journal.wait("waitFor", name, _wait(timeout))
-        return self._typed(name, value, returns)
+    @overload
+    async def wait_for(
+        self, name: str, *, timeout: Duration | None = None, until: datetime | None = None, returns: Any = None
+    ) -> Any: ...
+    @overload
+    async def wait_for(
+        self,
+        name: Sequence[str],
+        *,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        returns: Any = None,
+    ) -> AsyncMessage: ...
+    @watched
+    async def wait_for(
+        self,
+        name: str | Sequence[str],
+        *,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        returns: Any = None,
+    ) -> Any:
+        signals = self._signals_of(name)
+        stored = await self._journal.receive(signals, _wait(timeout, until))
+        value = self._received(signals, stored, returns)
+        if isinstance(signals, str):
+            return value
+        return AsyncMessage(stored["signal"], value, _sent(stored), partial(self._journal.reply, stored))
+
+    def set_status(self, status: object) -> Coroutine[Any, Any, None]:
+        """The status is stored even if this is not awaited."""
+        return self._journal.status(status)
 
     async def call(
         self,
@@ -285,8 +396,20 @@ def _sleep(duration: Duration | datetime) -> Json:
     return fields_of({"until" if isinstance(duration, datetime) else "delay": duration})
 
 
-def _wait(timeout: Duration | None) -> Json:
-    return {} if timeout is None else fields_of({"timeout": timeout})
+def _wait(timeout: Duration | None, until: datetime | None) -> Json:
+    if until is None:
+        return {} if timeout is None else fields_of({"timeout": timeout})
+    if timeout is not None:
+        raise InvalidRequest("wait_for has both timeout and until: leave one of them out")
+    if not isinstance(until, datetime):
+        raise InvalidRequest(f"until is {until!r}: give a datetime, or use timeout for a duration")
+    return fields_of({"until": until})
+
+
+def _sent(stored: Json) -> datetime:
+    sent = time_of(stored["sent"])
+    assert sent
+    return sent
 
 
 def _call(

@@ -12,9 +12,9 @@ from collections.abc import Generator
 from typing import Any
 
 from ._errors import NotFound
-from ._http import Request
+from ._http import Request, path_of
 from ._many_runs import search_page
-from ._model import Json
+from ._model import Json, RunKey
 
 LABEL = "django-id"
 _FORM = re.compile(r"django-[0-9a-f]{32}")
@@ -30,6 +30,13 @@ def new_early_id(app: str, idempotency_key: str | None) -> str:
 def early_id_of(run: Json) -> str | None:
     """Children and parts only inherit the label."""
     return None if "caller" in run or "part" in run else run.get("labels", {}).get(LABEL)
+
+
+def run_path(run: str | RunKey) -> Generator[Request, Any, str]:
+    """Like `resolve`, but returns the run's path in the HTTP API."""
+    if isinstance(run, RunKey):
+        return path_of("apps", run.app, "idempotency-keys", run.idempotency_key)
+    return path_of("runs", (yield from resolve(run)))
 
 
 def resolve(run_id: str) -> Generator[Request, Any, str]:

@@ -51,11 +51,11 @@ class CertificateError(TaskdError):
 
 
 class ResultTimeout(TaskdError, TimeoutError):
-    """The `timeout` of `result` has passed. The run continues."""
+    """The `timeout` of `result` or `ask` has passed. The run continues."""
 
 
 class WaitTimeout(TaskdError, TimeoutError):
-    """The `timeout` of `wait_for` has passed. If the processor doesn't catch this, the run becomes a dead letter."""
+    """The time limit of `wait_for` has passed. If the processor doesn't catch this, the run becomes a dead letter."""
 
 
 class RunFailed(TaskdError):

@@ -126,7 +126,9 @@ def _end_of(lease: Lease, operation: str, body: Json) -> tuple[Event, Any, bool]
         return "suspended", throttled_in(cause_of(error)), False
     if "error" not in body:
         # A run that was executed again to undo its work ends as cancelled.
-        return ("stopped", "cancelled", True) if run.get("isCancelled") else ("completed", body["result"], True)
+        if run.get("isCancelled"):
+            return "stopped", "cancelled", True
+        return ("suspended", None, False) if "restart" in body else ("completed", body["result"], True)
     if lease.cause == "cancelled":
         will_undo = (lease.has_stored or run.get("steps")) and not run.get("isCancelled")
         return "stopped", "cancelled", not will_undo

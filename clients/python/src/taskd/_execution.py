@@ -31,8 +31,10 @@ from ._journal import Journal
 from ._lease import BatchLease, Ending, Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
+from ._older_releases import LackingField
 from ._output import emitter_of
 from ._processor import Processor
+from ._restart import RETURN_RESTART, Restart
 from ._threads import Job
 from ._throttle import Throttle, scope_of
 from ._values import json_text
@@ -222,7 +224,7 @@ async def _send_ending(lease: Lease, ending: Ending) -> None:
         return
     try:
         try:
-            await lease.post(*ending)
+            await _post_ending(lease, *ending)
         except InvalidRequest as refusal:
             if ending[0] != "reports":
                 raise
@@ -231,6 +233,20 @@ async def _send_ending(lease: Lease, ending: Ending) -> None:
         logger.warning("run %s: the server did not take the report: %s", lease.run["id"], refusal)
     except TaskdError as error:
         logger.warning("run %s could not be reported, and may be executed again: %s", lease.run["id"], error)
+
+
+async def _post_ending(lease: Lease, operation: str, body: Json) -> None:
+    try:
+        await lease.post(operation, body)
+    except LackingField:
+        if "restart" in body:  # Not final, because the next attempt may find a newer server.
+            await lease.post(
+                *failure(lease, TaskdError("a server of an older release doesn't know restart: update it"))
+            )
+        elif "unreadWaits" in body:  # Such a server counts no unread signals.
+            await lease.post(operation, {name: each for name, each in body.items() if name != "unreadWaits"})
+        else:
+            raise
 
 
 def failure(lease: Lease, error: BaseException) -> Ending:
@@ -350,17 +366,24 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
         if journal.throttle:
             lease.error = journal.throttle.error
         return "suspensions", journal.suspension_fields()
+    if journal.has_called_restart and outcome and outcome[1] is None and not isinstance(outcome[0], Restart):
+        outcome = (
+            None,
+            InvalidRequest(f"the processor has called restart, but returned another value: {RETURN_RESTART}"),
+        )
     journal.spans.end(Interrupted(lease.why) if outcome is None else outcome[1])
     body = {"error": lease.why} if outcome is None or lease.is_abandoned else _report(lease, *outcome)
     if "error" in body:
         body |= journal.spans.fields("reports") | journal.failure_fields(outcome[1] if outcome else None)
+    else:
+        body |= journal.success_fields()
     return "reports", body
 
 
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     run, cause = lease.run, cause_of(error)
     if error is None or (isinstance(cause, Cancelled) and run.get("isCancelled")):
-        return {"result": result}
+        return {"restart": True, "arguments": result.arguments} if isinstance(result, Restart) else {"result": result}
     lease.error = error
     if lease.stopping.is_set() and isinstance(cause, asyncio.CancelledError):
         logger.info("run %s has stopped: %s", run["id"], lease.why)

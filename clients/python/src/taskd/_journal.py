@@ -11,7 +11,7 @@ import contextlib
 import itertools
 import threading
 import uuid
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
@@ -34,17 +34,20 @@ from ._errors import (
     mark_stored,
     throttled_in,
 )
-from ._lease import Lease, logger
+from ._lease import MAILBOX_OPERATIONS, Lease, logger
 from ._model import Json
+from ._notes import Note, Notes
 from ._output import Emitted, Output
 from ._payments import Payment, Payments
+from ._restart import RETURN_RESTART
 from ._retry import Retry, next_delay_ms
+from ._signal_waits import SignalWaits
 from ._suspension import Suspension, is_unwinding
 from ._throttle import Throttle
 from ._tracing import spans_of
-from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name
+from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, list_entry
+from ._wait_groups import WaitGroups
 
-_OPERATIONS = {"sleep": "sleeps", "waitFor": "waits", "call": "calls"}
 _THREAD_REPEAT_MS = 20
 
 _in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
@@ -85,6 +88,8 @@ class Try:
 
 
 class Journal:
+    has_called_restart = False
+
     def __init__(self, lease: Lease, strict_cancel: bool) -> None:
         self.run_id: str = lease.run["id"]
         self.branches = Branches()
@@ -129,8 +134,20 @@ class Journal:
     def _payments(self) -> Payments:
         return Payments(self._lease, self.turns, self.suspension)
 
+    @cached_property
+    def _signal_waits(self) -> SignalWaits:
+        return SignalWaits(self.branches)
+
+    @cached_property
+    def _wait_groups(self) -> WaitGroups:
+        return WaitGroups(self.branches, self.turns, self._post_in_order)
+
+    @cached_property
+    def _notes(self) -> Notes:
+        return Notes(self._lease, self.turns, self._store_note)
+
     def ask(self, kind: str, name: str, cancellable: bool, uses: Costs) -> Ask:
-        is_nested = _in_step_of.get() is self and _current_try.get() in self._tries
+        is_nested = self._is_in_step()
         return Ask(kind, name, cancellable and not is_nested, is_nested, uses)
 
     async def begin(self, ask: Ask) -> Try | Json:
@@ -202,32 +219,61 @@ class Journal:
         return Try(last.name, last.key, stored.get("tries", 0) + 1, payment, enclosing)
 
     async def wait(self, kind: str, name: str, fields: Json | Exception, *, cancellable: bool = True) -> Any:
-        """Opens a sleep, a wait or a call, and returns its value. An error is raised only if that is not stored."""
+        """Opens a sleep or a call, and returns its value. An error is raised only if that is not stored."""
         ask = self.ask(kind, name, cancellable, {})
+        if not (cancellable or isinstance(fields, Exception)):
+            fields = fields | self._newer({"cancellable": False})
+        try:
+            stored = await self._wait(ask, await self._claim(ask), fields)
+        finally:
+            self.turns.leave(ask)
+        return self._handed(ask, stored)["value"]
+
+    async def receive(self, signals: str | Sequence[str], fields: Json) -> Json:
+        """Waits for a signal with this name, or for the oldest with one of these. Returns the stored wait."""
+        if not isinstance(signals, str):
+            self.check_outside_steps("wait_for with a list")
+        wait = await self._signal_waits.begin(signals)
+        ask = self.ask("waitFor", signals if isinstance(signals, str) else list_entry(wait.number), True, {})
         try:
             stored = await self._claim(ask)
-            is_open = not stored or stored["state"] == "waiting"
-            if not stored:
-                if isinstance(fields, Exception):
-                    raise fields
-                await self._announce(ask)
-                body = {"name": name, **fields, **self._newer({} if cancellable else {"cancellable": False})}
-                if kind == "waitFor":
-                    body["number"] = self._numbers.get((kind, name), 1)
-                with self.spans.call(name, fields["run"]) if kind == "call" else contextlib.nullcontext():
-                    await self._store(_OPERATIONS[kind], ask.entry, body)
-            stored = await self._outcome(ask)
+            self._signal_waits.asked(ask.entry)
+            named = {"names": list(signals)} if wait.number else {"name": signals}
+            number = wait.number or self._numbers.get((ask.kind, ask.name), 1)
+            stored = await self._wait(ask, stored, {**named, **fields, "number": number})
         except asyncio.CancelledError:
-            if kind == "waitFor":  # It has lost a race, and stays open. The next wait for its signal takes it over.
-                self._used.discard(ask.entry)
+            wait.is_given_up = True
+            self._used.discard(ask.entry)
+            raise
+        except Exception:
+            self._signal_waits.end(wait)
             raise
         finally:
             self.turns.leave(ask)
-        if is_open:
-            self.spans.waited(stored)
-        if kind == "waitFor":
+        self._signal_waits.end(wait)
+        self._signal_waits.handed(ask.entry)
+        if not wait.number:
             self._free(ask)
-        return self._handed(ask, stored)["value"]
+        return self._handed(ask, stored)
+
+    def status(self, value: object) -> Coroutine[Any, Any, None]:
+        """Begins to store the status at once, so the result need not be awaited."""
+        self.check_outside_steps("set_status")
+        self._check("set_status")
+        return self._noted(self._notes.status(value))
+
+    def reply(self, wait: Json, value: object) -> Coroutine[Any, Any, None]:
+        """Like `status`. `wait` is the result of `receive`."""
+        self._check("reply")
+        return self._noted(self._notes.reply(wait["name"], wait["signal"], value))
+
+    def check_outside_steps(self, what: str) -> None:
+        """For what is known by its position in the run. A finished step is not executed again."""
+        if self._lease.batch is not None:
+            raise InvalidRequest(f"a batch has no steps or waits, such as {what}: use a processor without batch")
+        if self._is_in_step():
+            remedy = "call it in the processor, before or after that step"
+            raise InvalidRequest(f"{what} was called in the function of a step: {remedy}")
 
     async def patched(self, name: str) -> bool:
         self._check(name)
@@ -256,6 +302,12 @@ class Journal:
             error = error.__cause__ or error.__context__
         thrown = {"failedStep": self._failures[id(error)][1]} if id(error) in self._failures else {}
         return self._newer({"trail": self._told_trail(), **thrown})
+
+    def success_fields(self) -> Json:
+        """Returns the facts from which the server decides which signals are unread, also for a restart."""
+        has_steps = self._trail or self._lease.run.get("steps")
+        unread = self._signal_waits.unread(dict(self.turns.stored)) if has_steps else []
+        return self._newer({"unreadWaits": list(map(self._name_of, unread))}) if unread else {}
 
     def suspension_fields(self) -> Json:
         return self._newer({"knownEntries": self.turns.known}) | (self.throttle.fields() if self.throttle else {})
@@ -338,9 +390,12 @@ class Journal:
     async def close(self) -> None:
         """Waits for the steps that other tasks of the processor have begun, and stores the rest of the output."""
         self._has_ended = True
-        if (self._used or self._owes_cancel) and not self.suspension.delays_unwinding:
+        if (self._trail or self._owes_cancel) and not self.suspension.delays_unwinding:
             await self.turns.close()
         await self.output.close()
+
+    def _is_in_step(self) -> bool:
+        return _in_step_of.get() is self and _current_try.get() in self._tries
 
     def _check(self, name: str) -> None:
         if _in_step_of.get() is not self or self._lease.is_abandoned or self._has_ended:
@@ -370,8 +425,6 @@ class Journal:
                 self._got(cancel.get("name", entry), cancel)
                 self._owes_cancel = False
                 raise Cancelled("the run was cancelled")
-        if entry in self._used and kind == "waitFor":
-            await asyncio.sleep(0)  # A loser that was just cancelled has yet to give up its name.
         if entry in self._used:
             raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
         if stored and stored["kind"] != kind:
@@ -389,6 +442,47 @@ class Journal:
         self.turns.enter(ask, entry)
         await self._let_threads_repeat(stored)
         return stored
+
+    async def _wait(self, ask: Ask, stored: Json, fields: Json | Exception) -> Json:
+        """Opens a wait that has claimed its entry, unless it is `stored`. Returns it when it has ended."""
+        is_open = not stored or stored["state"] == "waiting"
+        if not stored:
+            if isinstance(fields, Exception):
+                raise fields
+            if self.has_called_restart and ask.kind != "call":
+                self._lease.warn(f"the processor goes on to a wait after it has called restart: {RETURN_RESTART}")
+            await self._announce(ask)
+            await self._open(ask, fields)
+        stored = await self._outcome(ask)
+        if is_open:
+            self.spans.waited(stored)
+        return stored
+
+    async def _open(self, ask: Ask, fields: Json) -> None:
+        if ask.kind == "call":
+            with self.spans.call(ask.name, fields["run"]):
+                return await self._store("calls", ask.entry, {"name": ask.name, **fields})
+        operation, body = ("sleeps", {"name": ask.name, **fields}) if ask.kind == "sleep" else ("waits", fields)
+        self.turns.learn(ask.entry, await self._wait_groups.open(operation, body))
+
+    def _noted(self, note: Note) -> Coroutine[Any, Any, None]:
+        self._trail[note.entry, False] = None
+        return self._await_note(note)
+
+    async def _await_note(self, note: Note) -> None:
+        # A cancel goes to the next step or wait instead, so that a sender gets its reply.
+        ask = self.ask("step", note.entry, False, {})
+        try:
+            await self._claim(ask)
+            await note.stored()
+            self._handed(ask, await self._outcome(ask))
+        finally:
+            self.turns.leave(ask)
+
+    async def _store_note(self, operation: str, entry: str, body: Json) -> None:
+        self._lease.is_repeating = False
+        await self._commit()
+        await self._store(operation, entry, body)
 
     async def _let_threads_repeat(self, stored: Json) -> None:
         """Before anything new, lets other threads emit their values again, which are known by position.
@@ -431,7 +525,8 @@ class Journal:
                 self._failures[id(error)] = error, ask.entry
                 raise error
             case "timed-out":
-                raise WaitTimeout(f"the signal {stored['signal']!r} has not come in time")
+                names = " or ".join(map(repr, stored.get("signals") or [stored["signal"]]))
+                raise WaitTimeout(f"the signal {names} has not come in time")
             case "cancelled":
                 self._owes_cancel = False
                 raise Cancelled("the run was cancelled")
@@ -499,7 +594,10 @@ class Journal:
         return had_errors
 
     async def _store(self, operation: str, entry: str, body: Json) -> None:
-        self.turns.learn(entry, await self._post(operation, body | self._newer({"inOrder": True})))
+        self.turns.learn(entry, await self._post_in_order(operation, body))
+
+    async def _post_in_order(self, operation: str, body: Json) -> Json:
+        return await self._post(operation, body | self._newer({"inOrder": True}))
 
     async def _post(self, operation: str, body: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
@@ -509,6 +607,8 @@ class Journal:
         try:
             stored: Json = await asyncio.shield(request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
+            if error.code == "UNSUPPORTED_VERSION" and operation in MAILBOX_OPERATIONS:
+                raise  # Another execution would get the same answer.
             if not self._lease.stopping.is_set():
                 self._lease.give_up(error)
             raise Interrupted(str(error)) from None

@@ -21,7 +21,8 @@ _LINE_LENGTH_MAX = 8_192
 _BATCH_LENGTH = 100_000
 _REQUESTS_AT_ONCE_MAX = 32
 _GATHER_SECONDS = 0.04
-_STORING = frozenset(("steps", "sleeps", "waits", "calls", "patches"))
+MAILBOX_OPERATIONS = ("wait-groups", "statuses", "replies")
+_STORING = frozenset(("steps", "sleeps", "waits", "calls", "patches", *MAILBOX_OPERATIONS))
 
 StopCause = Literal["cancelled", "timed-out", "lease-lost", "worker-stops"]
 Ending = tuple[str, Json]

@@ -61,6 +61,8 @@ class RunOptions(WorkOptions, total=False):
     delay: Duration
     run_at: datetime
     overlap: Literal["cancel-previous", "skip"] | None
+    idempotency_for: Duration
+    """The run keeps its `idempotency_key` for this long after its submit, and until it has ended. Default: a day."""
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -135,6 +137,9 @@ def run_of(raw: Json) -> Run:
         is_erased=raw.get("isErased", False),
         cursor=raw.get("cursor"),
         progress=raw.get("progress"),
+        status=raw.get("status"),
+        unread_signals=raw.get("unreadSignals", 0),
+        restarts=raw.get("restarts", 0),
     )
 
 
@@ -175,6 +180,8 @@ def fields_of(options: Mapping[str, Any]) -> Json:
         name = re.sub("_(.)", lambda match: match[1].upper(), option)
         if option in DURATIONS:
             fields[f"{name}Ms"] = None if value is None else milliseconds(value)
+        elif option == "idempotency_for":
+            fields["idempotencyMs"] = milliseconds(value)
         elif option == "delays":
             fields["delaysMs"] = None if value is None else [milliseconds(each) for each in value]
         elif option in ("labels", "uses") and isinstance(value, Mapping):

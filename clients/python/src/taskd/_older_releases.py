@@ -8,7 +8,7 @@ import re
 
 from ._errors import InvalidRequest
 
-_RECENT_FIELDS = "ordered|overlap|uses|batches|resumable|per|for|defaults|arguments|labels"
+_RECENT_FIELDS = "ordered|overlap|uses|batches|resumable|per|for|defaults|arguments|labels|restart|unreadWaits"
 _RECENT_FIELD = re.compile(rf"there is no field (?:\w+ or )*({_RECENT_FIELDS})\b")
 
 

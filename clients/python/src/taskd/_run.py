@@ -43,6 +43,12 @@ class Run:
     """For a run from `search`: pass it as `after` to continue behind this run."""
     progress: float | None = None
     """The latest progress that the processor has reported, from 0 to 1."""
+    status: Any = None
+    """The latest value of `ctx.set_status`. It stays through retries and restarts. Runs from `search` lack it."""
+    unread_signals: int = 0
+    """The number of accepted signals that the run has ended without reading. Its log names them."""
+    restarts: int = 0
+    """How often the flow has begun again with `ctx.restart`."""
 
     @property
     def has_ended(self) -> bool:

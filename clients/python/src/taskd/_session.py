@@ -17,7 +17,7 @@ from typing import Any
 from ._batch import in_batches
 from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import AsyncHttp, Request, path_of
-from ._lease import Lease, logger
+from ._lease import MAILBOX_OPERATIONS, Lease, logger
 from ._model import Json, encode, time_of
 from ._older_releases import LackingField
 from ._slots import AHEAD_MAX, Slots
@@ -36,6 +36,9 @@ _CLUSTER_PATIENCE_SECONDS = 2
 _LOGINS_PER_REQUEST_MAX = 10
 _NEWER = {"inOrder", "trail", "knownEntries"}
 """Fields that a server of release 0.3.0 refuses."""
+_RECENT_OPERATIONS = ("payments", *MAILBOX_OPERATIONS)
+_SENT_ALONE = frozenset(("trail", "restart", "unreadWaits"))
+"""An older server may refuse a report with one of these fields, and its execution must learn of that."""
 
 
 class _Changed(OutcomeUnknown):
@@ -78,7 +81,7 @@ class _Login:
 
     async def _send(self, operation: str, data: bytes) -> Any:
         if not self.ended.done():
-            request = Request("POST", f"{self.path}/{operation}", data, is_recent=operation == "payments")
+            request = Request("POST", f"{self.path}/{operation}", data, is_recent=operation in _RECENT_OPERATIONS)
             sending = asyncio.create_task(self._http.send(request, 0))
             try:
                 await asyncio.wait([sending, self.ended], return_when=asyncio.FIRST_COMPLETED)
@@ -234,7 +237,8 @@ class Session:
 
     async def _post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         data = encode({"leaseToken": lease.token, **body})
-        if operation == "reports" and "trail" not in body and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
+        is_batched = operation == "reports" and _SENT_ALONE.isdisjoint(body) and len(data) <= _BATCHED_BYTES_MAX
+        if is_batched and self._forget(lease):
             return self._add_end(lease, data)
         logins, end = 0, self._loop.time() + retry_for
         while self._leases.get(lease.token) is lease:

@@ -9,6 +9,7 @@ from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnkn
 from ._http import Request, path_of
 from ._model import Json, RunOptions, encode, run_fields_of
 from ._older_releases import lacking_field
+from ._own_duplicate import warn_of_own_duplicate
 from ._submittable import Submittable
 
 _RUNS_MAX = 2_000
@@ -43,7 +44,8 @@ class EndedRunId(str):
     """How the run has ended, as in `Run.state`."""
 
 
-def submitted_id(answer: Json) -> str:
+def submitted_id(app: str, answer: Json) -> str:
+    warn_of_own_duplicate(app, answer["id"])
     if "state" not in answer:
         return str(answer["id"])
     run_id = EndedRunId(answer["id"])
@@ -79,7 +81,8 @@ class ManySubmissions:
     def __init__(self, app: str | Submittable[Any], runs: Iterable[Any]) -> None:
         if isinstance(app, Submittable) and isinstance(runs, Mapping | str):
             raise InvalidRequest(f"submit_many got a {type(runs).__name__}: give a list with the arguments of each run")
-        self._path = path_of("apps", app._app if isinstance(app, Submittable) else app, "runs", "many")
+        self._app = app._app if isinstance(app, Submittable) else app
+        self._path = path_of("apps", self._app, "runs", "many")
         self._outcomes: list[str | TaskdError] = []
         self._batches: list[dict[int, bytes]] = []
         self._keyless: set[int] = set()
@@ -115,7 +118,7 @@ class ManySubmissions:
                 self._outcomes[index] = error = lacking_field(message) or _ERRORS.get(code, Unavailable)(message)
                 error.code = code
             else:
-                self._outcomes[index] = submitted_id(outcome)
+                self._outcomes[index] = submitted_id(self._app, outcome)
 
     def failed(self, error: TaskdError) -> None:
         for index in self._batches.pop(0):

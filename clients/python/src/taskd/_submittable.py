@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
 from ._errors import InvalidRequest
+from ._signal_types import SignalTypes
 
 R = TypeVar("R", covariant=True)
 
@@ -17,6 +18,8 @@ class Submittable(ABC, Generic[R]):
     name: str
     _has_schedule: bool | None = None
     """None unless this is a task."""
+    _signals: SignalTypes | None = None
+    """None unless this is a task with the option `signals`."""
 
     @property
     @abstractmethod

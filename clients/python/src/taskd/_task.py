@@ -17,6 +17,8 @@ from ._errors import InvalidRequest
 from ._model import Duration, FixedOptions, JobOptions, Json, RunOptions, ScheduleOptions, fields_of, with_defaults
 from ._processor import Destination, Item, P, Processor, R, T
 from ._retry import Retry
+from ._signal_calls import SentSignal
+from ._signal_types import SignalTypes
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -31,8 +33,12 @@ class TaskSettings(FixedOptions, ScheduleOptions, total=False):
     uses: Mapping[str, int] | Callable[..., Mapping[str, int] | None] | None
     idempotency_key: str | Callable[..., str | None] | None
     """It is stored as `NAME:KEY`, with the task's name, so that two tasks never share one. The task's job uses none."""
+    idempotency_for: Duration
+    """With 0, the key is free as soon as the run has ended, so that a signal starts the next run. Default: a day."""
     delay: Duration
     """The task's job doesn't use it."""
+    signals: Mapping[str, Any] | None
+    """The type of each signal's value, by name. Senders and the worker refuse other names and wrong values."""
 
 
 _COMPUTABLE = ("key", "labels", "uses", "idempotency_key")
@@ -97,6 +103,44 @@ class Task(Processor[P, R]):
     async def asubmit_many(self, arguments: Iterable[Any]) -> list[str]:
         return await self._destination.async_client.submit_many(self, arguments)
 
+    def signal(self, arguments: Any, name: str, value: Any = None, *, idempotency_key: str | None = None) -> SentSignal:
+        """Sends a signal to the run that has the key of these arguments, and starts that run if the key is free."""
+        client = self._destination.client
+        return client.signal(self, arguments, name, value, idempotency_key=idempotency_key)
+
+    async def asignal(
+        self, arguments: Any, name: str, value: Any = None, *, idempotency_key: str | None = None
+    ) -> SentSignal:
+        client = self._destination.async_client
+        return await client.signal(self, arguments, name, value, idempotency_key=idempotency_key)
+
+    def ask(
+        self,
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Like `signal`, but waits for the flow's reply, and returns it. See `Client.ask`."""
+        client, key = self._destination.client, idempotency_key
+        return client.ask(self, arguments, name, value, idempotency_key=key, timeout=timeout, returns=returns)
+
+    async def aask(
+        self,
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        *,
+        idempotency_key: str | None = None,
+        timeout: Duration | None = None,
+        returns: Any = None,
+    ) -> Any:
+        client, key = self._destination.async_client, idempotency_key
+        return await client.ask(self, arguments, name, value, idempotency_key=key, timeout=timeout, returns=returns)
+
     def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         try:
             args, kwargs = self._signature.bind(arguments)
@@ -106,6 +150,10 @@ class Task(Processor[P, R]):
 
     def _declare(self, given: Mapping[str, Any]) -> None:
         """Checks the settings, and divides them between a submit and the job. The server checks their ranges."""
+        if given.get("signals") is not None:
+            if self.batch:
+                raise TypeError(f"task {self.name!r}: batch can't be combined with signals: leave one of them out")
+            self._signals = SignalTypes(self.name, given["signals"], self.function)
         for name, value in given.items():
             self._check_setting(name, value)
         self._settings = settings = {name: each for name, each in given.items() if each is not None}
@@ -160,9 +208,9 @@ class Task(Processor[P, R]):
         return attached
 
     def _without_settings(self) -> Self:
-        """Returns a copy for a child process, which needs no settings. Their functions often can't be pickled."""
+        """Returns a copy for a child process, which needs only `signals`. Functions often can't be pickled."""
         bare = self.options()
-        bare._options, bare._settings = {}, {}
+        bare._options, bare._settings = {}, {"signals": self._settings.get("signals")}
         return bare
 
     def _defaults(self) -> Json:
@@ -171,7 +219,10 @@ class Task(Processor[P, R]):
         return fields_of({name: each for name, each in self._of_run.items() if name in names})
 
     def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
-        return self._merged(self._computed(self._of_run, arguments), self._merged(self._options, options))
+        own, given = self._computed(self._of_run, arguments), self._merged(self._options, options)
+        if not given.get("idempotency_key", own.get("idempotency_key")):
+            own.pop("idempotency_for", None)
+        return self._merged(own, given)
 
     def _job_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
         options = self._with_own_for_job(options)

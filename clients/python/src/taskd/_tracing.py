@@ -89,7 +89,7 @@ class _RecordedSpans(Spans):
     def waited(self, stored: Json, parent: object = None) -> None:
         if stored["kind"] not in ("sleep", "waitFor") or stored["state"] == "waiting":
             return
-        name = f"{stored['kind']} {stored.get('signal', stored['name'])}"
+        name = f"{stored['kind']} {', '.join(stored.get('signals', ())) or stored.get('signal', stored['name'])}"
         attributes = self._attributes(stored["name"]) | {"taskd.step.state": stored["state"]}
         start = _nanoseconds(stored.get("started"))
         span = self._tracer.start_span(name, parent, attributes=attributes, links=self._links(stored), start_time=start)

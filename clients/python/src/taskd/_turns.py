@@ -38,7 +38,7 @@ T = TypeVar("T")
 
 @dataclass(eq=False)
 class Ask:
-    """One call of `step`, `sleep`, `wait_for` or `call`."""
+    """One call of `step`, `sleep`, `wait_for` or `call`, or a status or a reply."""
 
     kind: str
     name: str
@@ -339,7 +339,13 @@ def can_go_on(stored: Json) -> bool:
 
 
 def entry_of(stored: Json) -> str:
-    return entry_name(stored["signal"], stored["number"]) if "signal" in stored else str(stored["name"])
+    is_for_one_signal = "signal" in stored and "signals" not in stored
+    return entry_name(stored["signal"], stored["number"]) if is_for_one_signal else str(stored["name"])
+
+
+def list_entry(number: int) -> str:
+    """The entry of a wait with a list doesn't depend on the list, so that later code can add names."""
+    return f"taskd.signals #{number}"
 
 
 def entry_name(name: str, number: int) -> str:

@@ -1,7 +1,7 @@
 /** The rows of the catalogue's settings. A new setting of a general kind gets its row without a change here. */
 import { allSettings, jsonName, type NamedSetting, type Setting } from '../../../../src/model/setting-catalogue.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { no, type Row } from '../row.js';
+import type { Row } from '../row.js';
 import { ahead, args, labels, rate } from './samples.js';
 
 const keyed = { with: { key: 'k' } };
@@ -33,7 +33,7 @@ const particular: Partial<Record<NamedSetting['name'], Partial<Row>>> = {
   parts: { value: 3 },
   summary: { with: { parts: 2 } },
   delaysMs: { value: [1_500, 60_000] },
-  idempotencyMs: { with: { idempotencyKey: '{fresh}' }, python: no('it keeps each key for the default time') },
+  idempotencyMs: { with: { idempotencyKey: '{fresh}' }, python: 'idempotency_for' },
 };
 
 /** Numbers differ between the settings, and durations are no whole seconds. */

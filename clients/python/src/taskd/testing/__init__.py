@@ -1,6 +1,6 @@
 """Tests processors: without a server, or with one whose time can be moved."""
 
-from ._memory import Signal
+from ._mailbox import Signal
 from ._run import arun_batch, arun_processor, run_batch, run_processor
 from ._server import TestServer
 

@@ -9,15 +9,15 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime
-from typing import Any, cast
+from datetime import datetime, timezone
+from typing import Any, NamedTuple, cast
 
 from .._error_fields import error_fields
 from .._lease import Lease
-from .._model import Duration, Json, milliseconds
-from .._turns import entry_name
+from .._model import Json
+from .._turns import entry_name, list_entry
 from .._values import to_json
+from ._mailbox import MemoryMailbox, Signal
 from ._output import MemoryOutput
 from ._payments import MemoryPayments
 
@@ -29,13 +29,13 @@ _BRANCH_MS_MAX = 5_000.0
 Children = Mapping[str, Callable[..., object]]
 
 
-@dataclass(frozen=True)
-class Signal:
-    """A signal that arrives `after` this time from the start of the run."""
+class _End(NamedTuple):
+    """When an open wait ends, and how that changes its step."""
 
-    name: str
-    value: Any = None
-    after: Duration = 0
+    due_ms: float
+    change: Json
+    rank: float = math.inf
+    """Among ends at the same time. Signals keep their order, and come before a delay, but after a given time."""
 
 
 class MemoryRun:
@@ -47,22 +47,25 @@ class MemoryRun:
         cancel: threading.Event,
         payments: MemoryPayments,
     ) -> None:
+        start_ms = time.time_ns() // 1_000_000
         self._fields = {"app": "test", "job": None, "deadline": None, "leaseToken": 1, **fields}
-        self._fields["idempotencyBase"] = str(uuid.uuid4())
-        self._signals = sorted(signals, key=lambda each: milliseconds(each.after))
+        self._fields["created"] = datetime.fromtimestamp(start_ms / 1000, timezone.utc).isoformat()
         self._children, self._cancel, self._payments = children, cancel, payments
-        self._steps: dict[str, Json] = {}
-        self._entries = self._taken_entries = self._seen_entries = 0
-        self._failed_at = -1
-        """The number of entries at the latest failure that has woken the run."""
+        self._begin_journal()
         self._is_woken = False
         self._branch_ms_left = _BRANCH_MS_MAX
         self._branch_ended = asyncio.Event()
-        self._waits: dict[str, tuple[float, Json]] = {}
-        """When each open wait ends, and how that changes its step."""
-        self._now_ms, self._start_ms = 0.0, time.time() * 1000
+        self._now_ms, self._start_ms = 0.0, start_ms
         self.is_cancelled = False
-        self.output = MemoryOutput()
+        self.output, self.mailbox = MemoryOutput(), MemoryMailbox(signals)
+
+    def _begin_journal(self) -> None:
+        self._fields["idempotencyBase"] = str(uuid.uuid4())
+        self._steps: dict[str, Json] = {}
+        self._waits: dict[str, _End] = {}
+        self._entries = self._taken_entries = self._seen_entries = 0
+        self._failed_at = -1
+        """The number of entries at the latest failure that has woken the run."""
 
     def taken(self) -> Json:
         self.output.leased()
@@ -91,32 +94,38 @@ class MemoryRun:
             if name not in self._steps:
                 self._store(name, {"kind": "step", "state": "succeeded", "value": not self._has_passed(body["trail"])})
             return {"patched": self._steps[name]["value"]}
-        name = entry_name(body["name"], body.get("number", 1))
+        if operation == "wait-groups":
+            return {"steps": self._open_group(body)}
+        if operation == "statuses":
+            self.mailbox.statuses.append(body["value"])
+            return self.answer("steps", {"name": f"taskd.status #{body['number']}"})
+        if operation == "replies":
+            self.mailbox.reply(body["wait"], body["value"])
+            return self.answer("steps", {"name": f"taskd.reply {body['wait']}"})
+        name = list_entry(body["number"]) if "names" in body else entry_name(body["name"], body.get("number", 1))
         if operation == "waits" and name in self._steps:
             return self._steps[name]
         tries = self._steps.get(name, {}).get("tries", 0) + 1
         step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")})
+        if operation == "waits":
+            step |= {"signals": body["names"]} if "names" in body else {"signal": body["name"]}
         if "afterEntries" in body:
             step["place"] = body["afterEntries"] - 0.5
         if "error" in body:
             self.output.discard(name)
         if "retryAfterMs" in body:
             step.update(tries=tries, isDue=False)
-            self._waits[name] = self._now_ms + body["retryAfterMs"], {"isDue": True}
+            self._waits[name] = _End(self._now_ms + body["retryAfterMs"], {"isDue": True})
         elif operation == "steps":
             step["state"] = "failed" if "error" in body else "succeeded"
         elif operation == "calls":
-            self._waits[name] = self._now_ms + body["run"].get("delayMs", 0), {}
+            self._waits[name] = _End(self._now_ms + body["run"].get("delayMs", 0), {})
         elif self.is_cancelled:
             step["state"] = "cancelled"
         elif operation == "waits":
-            step["signal"] = body["name"]
-            self._waits[name] = self._end_of_wait(body)
-        elif "until" in body:
-            until_ms = datetime.fromisoformat(body["until"]).timestamp() * 1000
-            self._waits[name] = until_ms - self._start_ms, {"state": "succeeded"}
+            self._waits[name] = self._end_of_wait(name, body)
         else:
-            self._waits[name] = self._now_ms + body["delayMs"], {"state": "succeeded"}
+            self._waits[name] = self._timer(body.get("until"), body.get("delayMs", 0), {"state": "succeeded"})
         return step
 
     async def changes(self, known: int) -> Json:
@@ -156,19 +165,33 @@ class MemoryRun:
         if not self._is_woken:
             self._end_next_wait()
 
-    def succeeded(self) -> None:
+    def succeeded(self, report: Json) -> None:
+        self.mailbox.end(report.get("unreadWaits", ()))
         self.output.end_repeats()
         for name in {each["step"] for each in self.output.kept if "step" in each} - self._steps.keys():
             self.output.discard(name)
 
+    def restart(self, report: Json) -> None:
+        self.succeeded(report)
+        self.output.restarted()
+        self._fields |= {"arguments": to_json(report["arguments"]), "attempt": 1, "busyMs": 0}
+        self._begin_journal()
+
+    @property
+    def unread_signals(self) -> list[Signal]:
+        return self.mailbox.unread(self._now_ms)
+
     def _next_due_ms(self) -> float:
-        return min((due_ms for due_ms, _ in self._waits.values()), default=math.inf)
+        return min((each.due_ms for each in self._waits.values()), default=math.inf)
+
+    def _next_wait(self) -> str:
+        return min(self._waits, key=lambda each: (self._waits[each].due_ms, self._waits[each].rank))
 
     def _end_next_wait(self) -> None:
-        name = min(self._waits, key=lambda each: self._waits[each][0])
-        due_ms, change = self._waits.pop(name)
+        due_ms, change, _ = self._waits.pop(name := self._next_wait())
         if due_ms == math.inf:
-            raise AssertionError(f"the run would wait for {name!r} forever: add a Signal to `signals`")
+            awaited = self._steps[name].get("signals", name)
+            raise AssertionError(f"the run would wait for {awaited!r} forever: add a Signal to `signals`")
         self._now_ms = max(self._now_ms, due_ms)
         step = self._steps[name]
         self._store(name, step | (change or self._call(step["run"])))
@@ -199,13 +222,28 @@ class MemoryRun:
             if each["first"] > place and name != "taskd.cancel"
         )
 
-    def _end_of_wait(self, body: Json) -> tuple[float, Json]:
-        end_ms = self._now_ms + body.get("timeoutMs", math.inf)
-        for each in self._signals:
-            if each.name == body["name"] and milliseconds(each.after) <= end_ms:
-                self._signals.remove(each)
-                return milliseconds(each.after), {"state": "succeeded", "value": to_json(each.value)}
-        return end_ms, {"state": "timed-out"}
+    def _open_group(self, body: Json) -> list[Json]:
+        """A wait with a list ends at once if its signal has arrived, so that a long inbox needs few executions."""
+        names = [self.answer(kind, each)["name"] for kind in ("waits", "sleeps") for each in body[kind]]
+        is_due = self._next_due_ms() <= self._now_ms and not self._cancel.is_set()
+        if is_due and names == [self._next_wait()] and "signals" in self._steps[names[0]]:
+            self._end_next_wait()
+        return [self._steps[each] for each in names]
+
+    def _end_of_wait(self, name: str, body: Json) -> _End:
+        end = self._timer(body.get("until"), body.get("timeoutMs", math.inf), {"state": "timed-out"})
+        before_ms = end.due_ms if "until" in body else end.due_ms + 1
+        if (arrival := self.mailbox.take(name, body.get("names") or [body["name"]], before_ms)) is None:
+            return end
+        signal = self.mailbox.signals[arrival.index]
+        sent = datetime.fromtimestamp((self._start_ms + arrival.at_ms) / 1000, timezone.utc).isoformat()
+        change = {"state": "succeeded", "signal": signal.name, "value": to_json(signal.value), "sent": sent}
+        return _End(arrival.at_ms, change, arrival.index)
+
+    def _timer(self, until: str | None, delay_ms: float, change: Json) -> _End:
+        if until is None:
+            return _End(self._now_ms + delay_ms, change)
+        return _End(round(datetime.fromisoformat(until).timestamp() * 1000) - self._start_ms, change, -1)
 
     def _call(self, run: Json) -> Json:
         if run["processor"] not in self._children:

@@ -1,6 +1,7 @@
 """Stands in for the scheduler's ledger of a run's output: skips what is repeated, and warns if that differs."""
 
 import logging
+from typing import Any
 
 from .._model import Json
 from .._values import json_text
@@ -14,11 +15,20 @@ _WARNING = (
 class MemoryOutput:
     def __init__(self) -> None:
         self.kept: list[Json] = []
-        """The values that a watcher would keep."""
+        """The values that a watcher would keep, since the latest restart."""
+        self._earlier: list[Json] = []
         self._expected: list[Json] = []
         """The kept values from outside steps, until this execution has repeated them."""
         self._skipped: list[Json] = []
         self._has_warned = False
+
+    @property
+    def values(self) -> list[Any]:
+        return [each["value"] for each in self._earlier + self.kept]
+
+    def restarted(self) -> None:
+        self._earlier += self.kept
+        self.kept = []
 
     def leased(self) -> None:
         self._expected, self._skipped = [each for each in self.kept if "step" not in each], []

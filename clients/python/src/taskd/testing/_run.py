@@ -21,13 +21,15 @@ from .._processor import Destination, Processor
 from .._task import Task
 from .._threads import Job, Threads, start_daemon
 from .._values import to_json
-from ._memory import Children, MemoryLease, MemoryRun, Signal
+from ._mailbox import Signal
+from ._memory import Children, MemoryLease, MemoryRun
 from ._payments import MemoryPayments
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 _EXECUTIONS_MAX = 1_000
+_RESTARTS_MAX = 10_000
 
 T = TypeVar("T")
 Start = Callable[[Job], None]
@@ -54,6 +56,14 @@ class Options(TypedDict, total=False):
 
     What `used` says about the run's own budgets has `"by": "run"`.
     """
+    statuses: list[Any]
+    """Gets each value of `set_status`, as JSON."""
+    replies: list[Any]
+    """Gets each reply: `{"signal": index, "name": name, "value": …}`, with the signal's index in `signals`."""
+    unread_signals: list[Signal]
+    """Gets the signals that had arrived when the run succeeded, and were not read."""
+    restarts: list[Any]
+    """Gets the arguments of each restart, as JSON. The run goes on through up to 10,000 of them."""
 
 
 class BatchOptions(TypedDict, total=False):
@@ -112,22 +122,40 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
         processor.strict_cancel = options["strict_cancel"]
     memory = _memory_runs(processor, [arguments], options)[0]
     try:
-        for _ in range(_EXECUTIONS_MAX):
-            lease = MemoryLease(memory)
-            whole = BatchLease([lease]) if processor.batch else lease
-            [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
-            if lease.error or "error" in body:
-                raise lease.error or InvalidRequest(body["error"])
-            if operation == "suspensions":
-                await memory.resume(has_branches=not lease.stopping.is_set())
-            elif memory.is_cancelled:
+        for _ in range(_RESTARTS_MAX + 1):
+            report = await _execute(memory, processor, options, start)
+            if "restart" not in report:
+                memory.succeeded(report)
+                options.get("unread_signals", []).extend(memory.unread_signals)
+                return processor._result(to_json(report["result"]))
+            if "cancel" in options and options["cancel"].is_set():
                 raise Cancelled("the run was cancelled")
-            else:
-                memory.succeeded()
-                return processor._result(to_json(body["result"]))
+            memory.restart(report)
+            options.get("restarts", []).append(report["arguments"])
     finally:
-        options.get("output", []).extend(each["value"] for each in memory.output.kept)
-    raise AssertionError(f"the run has not ended after {_EXECUTIONS_MAX} waits: let its loop end in this test")
+        options.get("output", []).extend(memory.output.values)
+        options.get("statuses", []).extend(memory.mailbox.statuses)
+        options.get("replies", []).extend(memory.mailbox.replies)
+    raise AssertionError(
+        f"the run has restarted {_RESTARTS_MAX} times: give it arguments or a signal with which it ends"
+    )
+
+
+async def _execute(memory: MemoryRun, processor: Processor[..., Any], options: Options, start: Start) -> Json:
+    """Returns the report of a success or a restart."""
+    for _ in range(executions_max := _EXECUTIONS_MAX + len(memory.mailbox.signals)):
+        lease = MemoryLease(memory)
+        whole = BatchLease([lease]) if processor.batch else lease
+        [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
+        if lease.error or "error" in body:
+            raise lease.error or InvalidRequest(body["error"])
+        if operation == "suspensions":
+            await memory.resume(has_branches=not lease.stopping.is_set())
+        elif memory.is_cancelled:
+            raise Cancelled("the run was cancelled")
+        else:
+            return body
+    raise AssertionError(f"the run has not ended after {executions_max} waits: let its loop end in this test")
 
 
 async def _run_batch(
@@ -142,7 +170,7 @@ async def _run_batch(
     runs = _memory_runs(processor, items, options)
     leases = [MemoryLease(each) for each in runs]
     endings = await perform(BatchLease(leases), processor, options.get("middleware", ()), start, math.inf)
-    options.get("output", []).extend([each["value"] for each in run.output.kept] for run in runs)
+    options.get("output", []).extend(run.output.values for run in runs)
     return [
         lease.error or processor._result(to_json(body["result"]))
         for lease, (_, body) in zip(leases, endings, strict=True)

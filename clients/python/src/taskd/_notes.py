@@ -1,0 +1,78 @@
+"""A *note* is a status or a reply: a step whose value is known at once. Notes are stored in the order of their calls,
+also if the code doesn't await them. Runs on the event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from ._errors import InvalidRequest, TaskdError
+from ._lease import Lease
+from ._model import Json
+from ._turns import Turns
+from ._values import json_text
+
+_STATUS_BYTES_MAX = 64 * 1024
+
+
+@dataclass(eq=False)
+class Note:
+    entry: str
+    is_awaited: bool = False
+    storing: asyncio.Task[TaskdError | None] | None = None
+    """Its result is the server's refusal. None if an earlier execution has stored the note."""
+
+    async def stored(self) -> None:
+        self.is_awaited = True
+        try:
+            if self.storing and (refusal := await asyncio.shield(self.storing)):
+                raise refusal
+        finally:
+            self.is_awaited = False
+
+
+class Notes:
+    def __init__(self, lease: Lease, turns: Turns, store: Callable[[str, str, Json], Awaitable[None]]) -> None:
+        self._lease, self._turns, self._store = lease, turns, store
+        self._statuses = 0
+        self._replied: set[str] = set()
+        self._order = asyncio.Lock()
+
+    def status(self, value: object) -> Note:
+        text = json_text(value)
+        if (size := len(text.encode(errors="backslashreplace"))) > _STATUS_BYTES_MAX:
+            cause = f"the status has {size} bytes; at most {_STATUS_BYTES_MAX} are allowed"
+            error = InvalidRequest(f"{cause}: give set_status a summary, and keep the rest elsewhere")
+            error.code = "TOO_LARGE"
+            raise error
+        self._statuses += 1
+        return self._add(f"taskd.status #{self._statuses}", "statuses", {"number": self._statuses}, text)
+
+    def reply(self, wait: str, signal: str, value: object) -> Note:
+        """`wait` is the entry of the wait that has got the signal."""
+        if wait in self._replied:
+            raise InvalidRequest(f"reply was called twice for a message of signal {signal!r}: call it once")
+        note = self._add(f"taskd.reply {wait}", "replies", {"wait": wait}, json_text(value))
+        self._replied.add(wait)
+        return note
+
+    def _add(self, entry: str, operation: str, fields: Json, text: str) -> Note:
+        note = Note(entry)
+        if entry not in self._turns.stored:
+            self._turns.add_busy(1)
+            note.storing = self._turns.start(self._send(note, operation, {**fields, "value": json.loads(text)}))
+            note.storing.add_done_callback(lambda _: self._turns.add_busy(-1))
+        return note
+
+    async def _send(self, note: Note, operation: str, body: Json) -> TaskdError | None:
+        try:
+            async with self._order:
+                await self._store(operation, note.entry, body)
+        except TaskdError as refusal:
+            if not note.is_awaited:
+                self._lease.warn(f"{note.entry!r} was not stored: {refusal}")
+            return refusal
+        return None

@@ -1,0 +1,18 @@
+"""What `ctx.restart` returns. Nothing is stored until the processor returns it."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from typing import Any
+
+RETURN_RESTART = "write return ctx.restart(arguments) in the processor"
+
+
+class Restart:
+    def __init__(self, arguments: Any) -> None:
+        self.arguments = arguments
+
+    def __await__(self) -> Generator[Any, None, Restart]:
+        """An `async` processor may await it first, as it does the other methods of its context."""
+        yield from ()
+        return self

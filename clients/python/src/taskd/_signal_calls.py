@@ -1,0 +1,120 @@
+"""The requests of `signal` and `ask`, for both clients."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Generator
+from dataclasses import dataclass
+from typing import Any
+
+from ._early_ids import run_path
+from ._errors import InvalidRequest, OutcomeUnknown, ResultTimeout, Unavailable
+from ._http import Request, path_of
+from ._model import Duration, Json, RunKey, seconds
+from ._signal_types import check_signal_name
+from ._submissions import Submission, body_of
+from ._submittable import Submittable
+from ._values import from_json, to_json
+
+_FIRST_POLL_SECONDS = 1
+"""Short, because only its answer has the ticket with which the wait outlasts a server."""
+_POLL_SECONDS = 30
+_ASK_AGAIN = "to wait again without a second signal, give each of these calls the same idempotency_key"
+
+
+@dataclass(frozen=True)
+class SentSignal:
+    """What `signal` returns for a task."""
+
+    id: str
+    """The run that has got the signal. If it succeeds without reading the signal, the next run may get it."""
+    is_duplicate: bool
+    """An earlier signal had the same `idempotency_key`, so this one has changed nothing."""
+
+
+@dataclass(frozen=True)
+class Outgoing:
+    """A signal, and the path of its run."""
+
+    path: str
+    body: Json
+    is_for_task: bool
+
+    def request(self) -> Request:
+        return self.post("messages", is_recent=True) if self.is_for_task else self.post("signals")
+
+    def post(self, operation: str, **options: Any) -> Request:
+        is_keyed = bool(self.body.get("idempotencyKey"))
+        return Request("POST", f"{self.path}/{operation}", self.body, repeatable=is_keyed, **options)
+
+    def sent(self, answer: Json) -> SentSignal | None:
+        return SentSignal(answer["id"], answer["isDuplicate"]) if self.is_for_task else None
+
+
+def outgoing(
+    target: str | RunKey | Submittable[Any], given: tuple[Any, ...], key: str | None, submit: Submission | None
+) -> Generator[Request, Any, Outgoing]:
+    """`given` has the parameters after the target: the name and the value, and for a task, first its arguments."""
+    if isinstance(target, Submittable):
+        if submit is not None or len(given) > 3 or not isinstance(given[1], str):
+            raise TypeError(f"after the task {target.name!r}, give its arguments, the signal's name, and its value")
+        arguments, name, value = given[0], given[1], given[2] if len(given) == 3 else None
+        submit = _start(target, arguments, name, value)
+        path = path_of("apps", target._app, "idempotency-keys", str(submit["idempotency_key"]))
+    elif len(given) > 2:
+        raise TypeError("after a run's id or key, give only the signal's name and its value")
+    else:
+        name, value = given
+        path = yield from run_path(target)
+    body = {"name": name, "value": value} | ({} if submit is None else {"submit": body_of(submit)})
+    return Outgoing(path, body if key is None else {**body, "idempotencyKey": key}, isinstance(target, Submittable))
+
+
+def _start(task: Submittable[Any], arguments: Any, name: str, value: Any) -> Submission:
+    """Checks a signal to a task. Returns the run that it starts if the key is free."""
+    check_signal_name(name)
+    if task._signals is not None:
+        task._signals.convert(name, to_json(value))
+    run: Submission = {"processor": task.name, "arguments": arguments}
+    run.update(task._run_options(arguments, {}))
+    if not run.get("idempotency_key"):
+        cause = f"task {task.name!r} has no idempotency_key for these arguments, so a signal can't find its run"
+        raise InvalidRequest(f"{cause}: declare one, or give the run's id to client.signal or client.ask")
+    return run
+
+
+class ReplyWait:
+    """Surrounds the requests of one `ask`. Send `request` until `is_over` accepts its answer."""
+
+    def __init__(self, signal: Outgoing, timeout: Duration | None) -> None:
+        self._signal = signal
+        self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
+        self._accepted: Json | None = None
+
+    def request(self) -> Request:
+        held = max(0, min(_POLL_SECONDS if self._accepted else _FIRST_POLL_SECONDS, self._end - time.monotonic()))
+        query = f"?waitMs={math.ceil(1000 * held)}"
+        options: Json = {"end": self._end, "held": held, "is_recent": True}
+        if self._accepted is None:
+            return self._signal.post(f"asks{query}", **options)
+        return Request("GET", path_of("replies", self._accepted["ticket"]) + query, repeatable=True, **options)
+
+    def is_over(self, answer: Json) -> bool:
+        self._accepted = self._accepted or answer
+        if not answer["isReplied"] and time.monotonic() >= self._end:
+            cause = f"run {self._accepted['id']} has got the signal, but no reply has come in time"
+            raise ResultTimeout(f"{cause}: {_ASK_AGAIN}")
+        return bool(answer["isReplied"])
+
+    def reply(self, answer: Json, returns: Any) -> Any:
+        return from_json(answer.get("value"), returns, f"the reply to signal {self._signal.body['name']!r}")
+
+    def __enter__(self) -> ReplyWait:
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        # `Unavailable` would promise that nothing was changed.
+        if self._accepted and isinstance(error, Unavailable):
+            cause = f"run {self._accepted['id']} has got the signal, but its reply can't be read ({error})"
+            raise OutcomeUnknown(f"{cause}: {_ASK_AGAIN}") from error

@@ -1,0 +1,76 @@
+"""An execution's waits for signals: which are open, and from which the code has read. Runs on the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from ._branches import Branches, WatchedTask
+from ._errors import InvalidRequest
+from ._model import Json
+
+
+@dataclass(eq=False)
+class SignalWait:
+    signals: frozenset[str]
+    number: int
+    """Counts the run's waits with a list from 1. 0 for a wait with a single name."""
+    is_given_up: bool = False
+    """It has lost a race, and stays open. The next wait for the same signals takes it over."""
+
+
+class SignalWaits:
+    def __init__(self, branches: Branches) -> None:
+        self._branches = branches
+        self._open: dict[str, SignalWait] = {}
+        """By the names of their signals."""
+        self._lists = 0
+        self._asked: set[str] = set()
+        self._handed: dict[str, WatchedTask | None] = {}
+        """The entries whose outcomes the code has got. With a task: only once the code has looked at that."""
+
+    async def begin(self, signals: str | Sequence[str]) -> SignalWait:
+        """Raises `InvalidRequest` if an open wait takes one of the signals, unless this one can take it over."""
+        is_list = not isinstance(signals, str)
+        names = frozenset([signals] if isinstance(signals, str) else signals)
+        if any(each in self._open and not self._open[each].is_given_up for each in names):
+            await asyncio.sleep(0)  # A loser that was just cancelled has yet to give up its names.
+        for name in sorted(filter(self._open.__contains__, names)):
+            rival = self._open[name]
+            if rival.is_given_up and rival.signals == names and is_list == bool(rival.number):
+                rival.is_given_up = False
+                return rival
+            cause = f"wait_for {name!r} is used twice at the same time, because the earlier wait is still open"
+            raise InvalidRequest(f"{cause}: await that wait, or let it end with timeout or until instead of a race")
+        self._lists += is_list
+        wait = SignalWait(names, self._lists if is_list else 0)
+        self._open.update(dict.fromkeys(names, wait))
+        return wait
+
+    def end(self, wait: SignalWait) -> None:
+        for name in wait.signals:
+            if self._open.get(name) is wait:
+                del self._open[name]
+
+    def asked(self, entry: str) -> None:
+        self._asked.add(entry)
+
+    def handed(self, entry: str) -> None:
+        """Call this in the task that gets the outcome."""
+        task = asyncio.current_task()
+        self._handed[entry] = task if isinstance(task, WatchedTask) and not self._branches.is_awaited(task) else None
+
+    def unread(self, stored: Mapping[str, Json]) -> list[str]:
+        """Returns the entries of the waits from which the code has read no signal, including the open ones."""
+        # Code that has since been removed has probably read the signals that it saw.
+        last_step = max((each.get("index", -1) for each in stored.values() if each["kind"] == "step"), default=-1)
+        removed = {
+            entry
+            for entry, each in stored.items()
+            if each["kind"] == "waitFor"
+            and (each["state"] == "waiting" or not (each.get("isSeen") or each.get("index", -1) < last_step))
+        }
+        read = {entry for entry, task in self._handed.items() if task is None or task.was_read}
+        unread = (self._asked | removed) - read
+        return sorted(each for each in unread if stored.get(each, {}).get("state") not in ("timed-out", "cancelled"))
