@@ -55,6 +55,8 @@ export class RecordReader {
   readonly #passes = new Map<LogSubscription, (error: TaskdError) => void>();
   /** On a small server, the calls of `all` take turns. */
   readonly #turns: MemoryPool | undefined;
+  /** Serves the long calls of `shared`, so that they don't delay `at`. */
+  #longReads: RecordReader | undefined;
   #replayed: CommittedBatch[] = [];
   /** True while a pass for `#requests` is scheduled or in progress. */
   #isBusy = false;
@@ -138,10 +140,16 @@ export class RecordReader {
     return this.#turns?.use(passBytes, () => this.#all(offsets, room)) ?? this.#all(offsets, room);
   }
 
-  /** Like `all`, for a read of which there may be thousands at once. If it is short, it shares the passes of `at`. */
+  /**
+   * Like `all`, for a read of which there may be thousands at once. If it is short, it shares the passes of `at`. Long
+   * ones share other passes, because the journals of busy flows lie between each other in the same part of the log.
+   */
   shared(offsets: readonly number[]): Promise<(StoredRecord | undefined)[]> {
-    const isShared = offsets.length <= fewRecords && this.#turns === undefined && this.requestCount < requestsMax / 2;
-    return isShared ? Promise.all(offsets.map((offset) => this.at(offset))) : this.all(offsets);
+    if (this.#turns !== undefined || this.#isClosed) return this.all(offsets);
+    const reader =
+      offsets.length <= fewRecords ? this : (this.#longReads ??= new RecordReader(this.#log, this.#clock, this.#space));
+    const hasRoom = reader.requestCount + offsets.length <= requestsMax / 2;
+    return hasRoom ? Promise.all(offsets.map((offset) => reader.at(offset))) : this.all(offsets);
   }
 
   async #all(offsets: readonly number[], room: { bytes: number }): Promise<(StoredRecord | undefined)[]> {
@@ -216,6 +224,7 @@ export class RecordReader {
   /** Rejects all pending requests with DRAINING. */
   close(): void {
     this.#isClosed = true;
+    this.#longReads?.close();
     for (const { reject } of [...this.#requests.values()].flat()) reject(closed());
     this.#requests.clear();
     for (const [subscription, reject] of this.#passes) {

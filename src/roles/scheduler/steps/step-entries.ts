@@ -3,6 +3,7 @@
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { isTraceparent, traceparentLength } from '../../../base/traceparent.js';
 import { formatRunId } from '../../../model/run-id.js';
+import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { noBytes } from '../core/hot-records.js';
@@ -21,10 +22,24 @@ type StepEntry = taskd.StepEntry.$Properties;
 const pageBytesMax = 400 * 1024;
 /** The size of an entry is unknown until it is read. So read this many first, and estimate from them how many fit. */
 export const firstReadEntries = 64;
+/** Each further read makes a page at most this many times as long. */
+const growthMax = 4;
+/** A page should be ready after this part of its call's time. */
+const readShare = 0.5;
 
-/** Returns the first of `entries` that fit into a page, and at least one. Rejects with DATA_LOSS if one is unreadable. */
-export async function readEntries(driver: ShardDriver, run: number, entries: readonly Entry[]): Promise<StepEntry[]> {
+/**
+ * Returns the first of `entries` that fit into a page and into the call's time, and at least one. A caller repeats a read
+ * that is late, so a slow log would otherwise get ever more reads, and finish none in time. Rejects with DATA_LOSS if an
+ * entry is unreadable.
+ */
+export async function readEntries(
+  driver: ShardDriver,
+  run: number,
+  entries: readonly Entry[],
+  call: Pick<ServerCall<unknown>, 'remainingMs' | 'isCancelled'>,
+): Promise<StepEntry[]> {
   const page: StepEntry[] = [];
+  const leftMsMin = call.remainingMs() * (1 - readShare / growthMax);
   let bytes = 0;
   for (let count = firstReadEntries; page.length < entries.length; ) {
     const next = entries.slice(page.length, page.length + count);
@@ -37,8 +52,8 @@ export async function readEntries(driver: ShardDriver, run: number, entries: rea
       if (bytes > pageBytesMax && page.length > 0) return page;
       page.push(read);
     }
-    count = Math.ceil(((pageBytesMax - bytes) * page.length) / bytes);
-    if (count <= 0) break;
+    count = Math.ceil(Math.min((pageBytesMax - bytes) / bytes, growthMax - 1) * page.length);
+    if (count <= 0 || call.isCancelled || call.remainingMs() < leftMsMin) break;
   }
   return page;
 }

@@ -44,7 +44,7 @@ export class StepReader {
     const answer = (view: JournalView): void => {
       const need = view.entries.length === 0 && isNeeded(view) ? { isPlaceNeeded: true } : undefined;
       const mustWait = driver.journalPages !== undefined && view.entries.length > firstReadEntries;
-      const read = mustWait ? this.#pageInTurn(driver, request, call) : this.#page(driver, request, view);
+      const read = mustWait ? this.#pageInTurn(driver, request, call) : this.#page(driver, request, view, call);
       read.then(
         (page) => call.reply({ ...page, ...need }),
         (error: unknown) => call.fail(error),
@@ -93,7 +93,7 @@ export class StepReader {
   #pageInTurn(driver: ShardDriver, request: taskd.ReadStepsRequest, call: ReadCall): Promise<taskd.IReadStepsResponse> {
     return driver.journalPages!.use(longPageBytes, async () => {
       if (call.isCancelled || call.remainingMs() <= 0) throw busy('too many journals are being read: try again', 100);
-      return this.#page(driver, request, this.#view(driver, request, call));
+      return this.#page(driver, request, this.#view(driver, request, call), call);
     });
   }
 
@@ -101,12 +101,13 @@ export class StepReader {
     driver: ShardDriver,
     { withTimeline }: taskd.ReadStepsRequest,
     view: JournalView,
+    call: ReadCall,
   ): Promise<taskd.IReadStepsResponse> {
     const { run, length, isOver, isForgotten } = view;
     const head = { length, isOver, isForgotten, app: this.#apps.nameOf(view.appId), rules: driver.core.rules };
     const inbox = withTimeline ? listed(view.inbox) : [];
     const attempts = withTimeline ? await readAttempts(driver, view.attempts) : [];
-    return { ...head, inbox, attempts, entries: await readEntries(driver, run, view.entries) };
+    return { ...head, inbox, attempts, entries: await readEntries(driver, run, view.entries, call) };
   }
 }
 

@@ -69,6 +69,20 @@ t.test('all requests of one turn are read in one pass', async (t) => {
   reader.close();
 });
 
+t.test('long reads share a pass with each other, but not with short ones', async (t) => {
+  const { clock, log } = await filled(new Array(100).fill(20));
+  const reader = new RecordReader(log, clock, new LogSpace());
+  const journals = Array.from({ length: 20 }, (_, run) => Array.from({ length: 100 }, (_, i) => 20 * i + run));
+  const reads = [...journals, [7]].map((offsets) => reader.shared(offsets));
+  await clock.settle();
+  const found = (await Promise.all(reads)).map((records) => records.map((record) => record?.offset));
+  t.same(found, [...journals, [7]]);
+  t.equal(log.passes, 2);
+  const open = reader.shared(journals[0]!);
+  reader.close();
+  await t.rejects(open, { code: ErrorCode.DRAINING });
+});
+
 t.test('every existing record is found, in any order of requests', async () => {
   await fc.assert(
     fc.asyncProperty(
