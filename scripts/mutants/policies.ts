@@ -30,8 +30,8 @@ const rules: Record<string, Edit[]> = {
   'the rate of an app': edit('runs/gates', 'window.add(limits.rate, appendMs);', ';'),
   'pending leases count for the rate of an app': edit(
     'dispatch/app-limits',
-    '<= this.#sessions.leasing(app.id)',
-    '<= 0',
+    'nowMs) <= this.#sessions.leasing(app.id)',
+    'nowMs) <= 0',
   ),
   'a former owner queues the runs of its pending leases again': edit('ownership', 'this.decisions.settled(run)', '{}'),
 

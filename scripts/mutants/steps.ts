@@ -33,7 +33,7 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a further wait of a name takes the next signal of that name',
-      edits: [['worker/steps/step-requests.js', '{ signalName: name }', '{}']],
+      edits: [['worker/steps/step-requests.js', '{ signalName: signals }', '{}']],
     },
     {
       name: 'the cancel of a wait that nobody awaits ends no process',
@@ -49,11 +49,16 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a signal that comes before its wait is kept',
-      edits: [[`${steps}/signals.js`, '(journal.inbox ??= []).push(received);', ';']],
+      edits: [
+        [`${steps}/step-machine.js`, 'journal.receive([signal]);', 'if (journal.waits) journal.receive([signal]);'],
+      ],
     },
     {
       name: 'a repeated signal is taken once',
-      edits: [[`${steps}/signals.js`, 'before?.signalKeys?.has(idempotencyKey)', 'false']],
+      edits: [
+        [`${steps}/signals.js`, 'journals.edit(row)?.signalKeys?.has(signal.idempotencyKey)', 'false'],
+        [`${steps}/signals.js`, 'this.#state.receipts.withHash(hash, appendMs)', 'undefined'],
+      ],
     },
     {
       name: 'a replay keeps the keys of its steps',
