@@ -53,6 +53,10 @@ t.test('the message of a single name looks as in earlier releases', async (t) =>
   );
 });
 
+t.test('a signal without a value fits a schema that takes null', async (t) => {
+  t.match(await runProcessor(summing(), { sum: 0 }, { signals: [add(1), { name: 'stop' }] }), { value: 1 });
+});
+
 t.test('a signal that fails its schema or its codec never reaches the code', async (t) => {
   const log: string[] = [];
   const wrong = await runProcessor(summing(), { sum: 0 }, { signals: [add('one')] });

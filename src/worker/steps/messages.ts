@@ -28,9 +28,12 @@ export function messageOf({ attempt, codec }: Shared, ask: Ask, signal: Step): S
   const value = decoded(name, signal, codec);
   const schema = attempt.task && signalSchema(attempt.task, name);
   if (schema === undefined) return message(value);
-  const remedy = 'send it with client.signal, which checks it, or let the schema accept it';
+  const remedy = 'send it with client.signal, which checks it. To get past this one, catch the error and wait again';
   const refusal = (problem: string): Error => invalid(`${problem}: ${remedy}`);
-  return withParsed(schema, value, message, refusal, `the contents of signal "${name}"`);
+  const parse = (given: unknown) => withParsed(schema, given, message, refusal, `the contents of signal "${name}"`);
+  if (value !== undefined) return parse(value);
+  // A sender that leaves the value out, such as `taskctl`, also means null.
+  return (async () => parse(undefined))().catch(() => parse(null));
 }
 
 function decoded(name: string, { value, isBytes, isEncoded }: Step, codec: PayloadCodec | undefined): unknown {

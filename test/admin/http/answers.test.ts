@@ -97,8 +97,9 @@ const cases: Record<string, Case> = {
         workerId: 'w',
         arguments: Buffer.from('[1]'),
         result: Buffer.from('2'),
+        status: Buffer.from('3'),
       },
-      ...{ dueMs: 1, createdMs: 2, startedMs: 3, endedMs: 4, progress: 0.5 },
+      ...{ dueMs: 1, createdMs: 2, startedMs: 3, endedMs: 4, progress: 0.5, unreadSignals: 5, restarts: 6 },
       links: {
         ...{ ...links, fireMs: 5, caller: 6, callerShard: 7, inputs: [{ of: { job: 'load' }, shard: 8, run: 9 }] },
         ...{ labels: [{ name: 'a', value: 'b' }], uses: [{ name: 'tokens', cost: 5 }] },
@@ -108,6 +109,7 @@ const cases: Record<string, Case> = {
       ...run,
       ...{ id: '3:4', replayOf: '3:5', state: 'DEAD', worker: 'w', arguments: [1], result: 2 },
       ...{ due: iso(1), created: iso(2), started: iso(3), ended: iso(4), progress: 0.5 },
+      ...{ status: 3, unreadSignals: 5, restarts: 6 },
       ...{ ...links, fire: iso(5), caller: '7:6', after: { load: '8:9' }, labels: { a: 'b' }, uses: { tokens: 5 } },
     },
     lacks: [
@@ -201,7 +203,7 @@ const cases: Record<string, Case> = {
   getTimeline: {
     message: taskd.ReadStepsResponse,
     sent: {
-      length: 4,
+      length: 7,
       entries: [
         {
           id: 1,
@@ -220,6 +222,9 @@ const cases: Record<string, Case> = {
           childRun: '3:9',
           step: { kind: taskd.StepKind.STEP_KIND_CALL, name: 'ship', child: { processor: 'p' } },
         },
+        { id: 5, appendMs: 50, step: { kind: taskd.StepKind.STEP_KIND_WAIT, name: 'any', signalNames: ['a', 'b'] } },
+        { appendMs: 60, step: { kind: taskd.StepKind.STEP_KIND_SIGNAL, closes: 5, signalName: 'b' } },
+        { id: 6, appendMs: 70, step: { kind: taskd.StepKind.STEP_KIND_RESULT, name: 'state', isStatus: true } },
       ],
       inbox: [{ appendMs: 6, step: { name: 'paid' } }],
       attempts: [
@@ -233,6 +238,8 @@ const cases: Record<string, Case> = {
         { name: 'pack', state: 'succeeded', started: iso(16), ended: iso(20), outcome: '1' },
         { name: 'nap', kind: 'sleep', started: iso(30), due: iso(35) },
         { name: 'ship', kind: 'call', child: { processor: 'p', id: '3:9' } },
+        { name: 'any', signals: ['a', 'b'], signal: 'b' },
+        { name: 'state', role: 'status' },
       ],
       inbox: [{ name: 'paid', sent: iso(6) }],
       attempts: [{ ...attempt, started: iso(1), ended: iso(2), retry: iso(3) }],

@@ -92,7 +92,10 @@ function noReply({ shard, core: { views } }: ShardDriver, receipt: Readonly<Rece
   const run = views.run(id);
   const state = run === undefined ? '' : ` as ${taskd.RunState[run.state]}`;
   const how = run?.isErased ? 'was erased' : receipt.isClosed && run?.restarts ? 'has restarted' : `has ended${state}`;
-  const remedy = 'its log names the signals that it has not read, and its code must call reply for the others';
+  const isDead = !receipt.isClosed && (run?.state === taskd.RunState.DEAD || run?.state === taskd.RunState.TIMED_OUT);
+  const remedy = isDead
+    ? 'the dead letter keeps the signal for its replay, so ask again only with the same idempotency key'
+    : 'its log names the signals that it has not read, and its code must call reply for the others';
   return new TaskdError(
     ErrorCode.CONFLICT,
     `run ${formatRunId(shard, id)} ${how} without a reply to the signal: ${remedy}`,

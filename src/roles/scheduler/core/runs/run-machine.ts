@@ -387,7 +387,8 @@ export class RunMachine {
   }
 
   #mayCompensate(row: number): boolean {
-    return this.#state.journals.hasEntries(row) && !this.#state.runs.hasTrait(row, Trait.FINAL_CANCEL);
+    const { runs, journals } = this.#state;
+    return (journals.hasEntries(row) || journals.facts.restarts(row) > 0) && !runs.hasTrait(row, Trait.FINAL_CANCEL);
   }
 
   /** The run waits for neither its steps nor its next try any longer. It keeps its place behind other runs. */

@@ -1,5 +1,5 @@
 /**
- * A cancelled run whose journal has entries *compensates*: it is executed again, so that its processor can undo its steps.
+ * A cancelled run that has stored steps or has restarted *compensates*: it is executed again, so that it can undo its work.
  * It has the trait COMPENSATES, and waits, suspends and retries like any other run. Users see CANCELLING all the time.
  *
  * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: a client's second cancel, or the

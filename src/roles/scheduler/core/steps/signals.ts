@@ -118,6 +118,7 @@ export class SignalMachine {
           : `the run has ended as ${state}, and still has the idempotency key: use another key to start a new run`;
       return { code: ErrorCode.CONFLICT, message };
     }
+    if (signal.wantsReply && rules >= replayRulesMailbox && !runs.isLive(row)) return deadLetterAsked;
     return this.#accept(row, signal, { at: offset, name: signal.name, appendMs, start }, hash);
   }
 
@@ -204,6 +205,13 @@ function settingsOf(signal: taskd.RunSignal): Uint8Array {
 }
 
 const noRun: Refusal = { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
+
+/** The sender would be told that no reply comes, but the replay would act on the signal. */
+const deadLetterAsked: Refusal = {
+  code: ErrorCode.CONFLICT,
+  message:
+    "the run is a dead letter, and can't reply: replay it and ask again, or send a signal, which its replay gets",
+};
 
 /** `holder` is a run that the shard has forgotten. */
 function noHolder({ queues }: State, { appId, runKey }: taskd.RunSignal, holder: number | undefined): Refusal {

@@ -215,6 +215,27 @@ t.test('a restart keeps the id, the key, the inbox and the status, and nothing e
   t.equal(h.state(run), RunState.CANCELLED, 'a cancel ends it at its restart');
 });
 
+t.test('a run that is cancelled between its restart and its next step gets to undo its work', async (t) => {
+  const h = Mailbox.open();
+  const lease = h.begin();
+  h.store(lease, [result('book')]);
+  h.core.draining(lease.sessionId);
+  h.restart(lease);
+  h.client(encode.cancel(lease.run));
+  t.equal(h.state(lease.run), RunState.CANCELLING);
+});
+
+t.test('a dead letter keeps a signal for its replay, but refuses an ask', async (t) => {
+  const h = Mailbox.open();
+  const lease = h.begin();
+  h.store(lease, [result('book')]);
+  const { run, token } = lease;
+  h.report(lease.sessionId, { run, token, outcome: taskd.Outcome.OUTCOME_FAILED, nonRetryable: true });
+  const [plain, ask] = [h.send('m', { run }), h.send('m', { run, wantsReply: true })];
+  t.match(h.core.views.verdict(ask), { message: /dead letter.*replay/ });
+  t.same(h.inbox(run), [plain]);
+});
+
 t.test("a signal's key and its reply hold for a day across restarts, next runs and owners", async (t) => {
   const h = Mailbox.open();
   const ask = (idempotencyKey: string): number => h.start('m', { idempotencyKey, wantsReply: true });
