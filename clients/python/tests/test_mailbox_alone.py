@@ -45,6 +45,16 @@ def test_a_loser_is_read_once_the_code_looks_at_it(use: Callable[[Any], object],
     assert [each.name for each in got] == unread
 
 
+def test_the_loser_of_as_completed_is_unread() -> None:
+    async def flow(ctx: taskd.AsyncContext) -> None:
+        await next(iter(asyncio.as_completed([asyncio.create_task(ctx.wait_for(name)) for name in "ab"])))
+        await ctx.sleep("pause", 60)
+
+    got: list[Signal] = []
+    run_processor(flow, signals=[Signal("b"), Signal("a")], unread_signals=got)
+    assert [each.name for each in got] == ["a"]
+
+
 @pytest.mark.skipif(not hasattr(asyncio, "eager_task_factory"), reason="needs Python 3.12")
 def test_a_race_with_eager_tasks() -> None:
     async def flow(ctx: taskd.AsyncContext) -> Any:

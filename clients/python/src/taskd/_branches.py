@@ -101,6 +101,10 @@ class Branches:
         owners = (getattr(each, "__self__", None) for each, _ in getattr(task, "_callbacks", None) or ())
         return task is self.root or any(not isinstance(each, Branches | set | list) for each in owners)
 
+    def is_only_queued(self, task: Task) -> bool:
+        """True if the task is one of `as_completed`, which calls its `result` only when the code asks for the next."""
+        return any(_queues_outcome(each) for each, _ in getattr(task, "_callbacks", None) or ())
+
     def _joins(self, task: Task) -> bool:
         if (awaited := getattr(task, "_fut_waiter", None)) is None or awaited.done():
             return False
@@ -130,6 +134,13 @@ class Branches:
     def _ended(self, task: Task) -> None:
         self.on_end(task)
         self.tasks.discard(task)
+
+
+def _queues_outcome(callback: object) -> bool:
+    iterator = getattr(asyncio.tasks, "_AsCompletedIterator", ())  # From Python 3.13 on.
+    if inspect.ismethod(callback):
+        return isinstance(callback.__self__, iterator)
+    return inspect.isfunction(callback) and callback.__code__ in asyncio.as_completed.__code__.co_consts
 
 
 def _calls_of(task: Task) -> Iterator[tuple[str, Any]]:

@@ -426,7 +426,8 @@ class Journal:
                 self._owes_cancel = False
                 raise Cancelled("the run was cancelled")
         if entry in self._used:
-            raise InvalidRequest(f"the name {name!r} is used twice in this run: in a loop, put the item's id into it")
+            remedy = "steps and signals share their names, so choose another, or in a loop, put the item's id into it"
+            raise InvalidRequest(f"the name {name!r} is used twice in this run: {remedy}")
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
         if self._refuses_steps and ask.is_cancellable and not stored and kind in ("step", "call"):

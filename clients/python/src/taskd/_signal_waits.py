@@ -59,7 +59,11 @@ class SignalWaits:
     def handed(self, entry: str) -> None:
         """Call this in the task that gets the outcome."""
         task = asyncio.current_task()
-        self._handed[entry] = task if isinstance(task, WatchedTask) and not self._branches.is_awaited(task) else None
+        self._handed[entry] = None
+        if isinstance(task, WatchedTask) and (
+            self._branches.is_only_queued(task) or not self._branches.is_awaited(task)
+        ):
+            self._handed[entry] = task
 
     def unread(self, stored: Mapping[str, Json]) -> list[str]:
         """Returns the entries of the waits from which the code has read no signal, including the open ones."""
