@@ -44,6 +44,7 @@ import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
 import { lingeringMutants } from './lingering.js';
 import { logMutants } from './log.js';
+import { mailboxMutants } from './mailbox.js';
 import type { Mutant, MutantList } from './mutant.js';
 import { pauseMutants } from './pauses.js';
 import { paymentMutants, rarePaymentMutants } from './payments.js';
@@ -104,6 +105,7 @@ const lists: readonly MutantList[] = [
   outputMutants,
   stepsMutants,
   ...togetherMutants,
+  ...mailboxMutants,
   ...paymentMutants,
   rarePaymentMutants,
   policiesMutants,

@@ -23,6 +23,9 @@ import {
 import { LateStarts } from './together/late-starts.js';
 import { BrokenRule, Ledger } from './together/ledger.js';
 import { checkLimits, checkThrottles } from './together/limit-rules.js';
+import { PostOffice } from './together/mailbox/post-office.js';
+import { checkMail } from './together/mailbox/rules.js';
+import { Sender } from './together/mailbox/sender.js';
 import { Observer } from './together/observer.js';
 import { Operator } from './together/operator.js';
 import { metPairs } from './together/pairs.js';
@@ -35,7 +38,7 @@ import type { ScenarioOptions, WorldResult } from './world-result.js';
 const checkers = [
   ...[checkPlaces, checkCallOrder, checkNewest, checkDuplicates, checkJobs, checkLimits, checkThrottles],
   ...[checkEnds, checkUndoing, checkChildren, checkStarts, checkTurns, checkNeighbours, checkWaiting],
-  ...[checkPassing, checkIdleness],
+  ...[checkPassing, checkIdleness, checkMail],
 ];
 const worldMsMax = 900_000;
 
@@ -104,13 +107,16 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   if (ledger.has('lagging owner')) cluster.delayLogs(2 * roundMs);
   const trouble = Promise.all([cluster.strike(runtime), cluster.depose(runtime)]);
   const reads = ledger.has('reads') && new Reader(connect(), ledger, runtime.clock).follow(means[0]);
-  await round(12, roundMs, Promise.all([tenants.act(trouble), reads]));
+  const postOffice = ledger.has('mailbox') ? new PostOffice(...means) : undefined;
+  const mail = postOffice?.act([new Sender(...means), new Sender(connect(), ledger, runtime.clock)]);
+  await round(12, roundMs, Promise.all([tenants.act(trouble), reads, mail]));
   if (ledger.has('returning owner')) await cluster.bringBack(runtime);
   await observer.checkOutputs();
   if (ledger.has('retention')) await operator.expire();
   await round(4, roundMs / 3);
   for (const run of ledger.runs) if (run.did.has('erase')) await observer.checkErased(run);
   await observer.checkCounts();
+  await postOffice?.collect();
   if (ledger.has('late leases')) {
     await new LateStarts(...means).act(cluster);
     await observer.awaitEnds();

@@ -39,7 +39,7 @@ export type Feature =
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
   | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel' | 'tasks' | 'setSlots'
-  | 'reads' | 'lagging owner' | 'late leases';
+  | 'reads' | 'lagging owner' | 'late leases' | 'mailbox';
 
 interface Row {
   /**
@@ -164,6 +164,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'full disk': { of: 'cluster', chance: 0.1, needs: ['faults'] },
   'returning owner': { of: 'cluster', chance: 0.25 },
   reads: { of: 'cluster' },
+  mailbox: { of: 'cluster', chance: 0.5 },
   'lagging owner': { of: 'cluster', chance: 0.1, needs: ['two schedulers', 'reads'] },
   'late leases': { of: 'cluster', chance: 0.12, needs: ['uses'] },
   checkpoints: { of: 'cluster', chance: 0.3 },

@@ -5,6 +5,7 @@ import { offsetOf, shardOf } from '../budgets/notes.js';
 import { FiresOnce } from '../fires-once.js';
 import { NoDoubleStart } from '../no-double-start.js';
 import { Dice, type Feature } from './features.js';
+import { Mail, roomsOf } from './mailbox/mail.js';
 import {
   type App,
   type BudgetName,
@@ -184,6 +185,7 @@ export class Ledger {
   readonly features: readonly Feature[];
   readonly roots: readonly Recipe[];
   readonly recipes: ReadonlyMap<string, Recipe>;
+  readonly mail: Mail;
   readonly calls: Call[] = [];
   readonly payments: Payment[] = [];
   readonly works: Work[] = [];
@@ -213,6 +215,7 @@ export class Ledger {
     this.dice = new Dice(seed);
     this.features = features;
     this.roots = recipesOf(this.dice, features);
+    this.mail = new Mail(this.has('mailbox') ? roomsOf(this.dice) : []);
     const withChildren = (recipe: Recipe): Recipe[] => [
       recipe,
       ...recipe.children.concat(recipe.undoer ?? []).flatMap(withChildren),

@@ -16,6 +16,7 @@ import {
 import { leaseSureMs } from '../no-double-start.js';
 import type { Dice } from './features.js';
 import { type Call, described, type Ledger, type Payment, type Stay, type WorkerLife } from './ledger.js';
+import { taskOfRoom } from './mailbox/flows.js';
 import {
   type App,
   apps,
@@ -92,7 +93,9 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
     }
     return worker;
   };
-  return apps.filter((app) => app === 'shop' || ledger.has('children in another app')).map(createWorker);
+  const workers = apps.filter((app) => app === 'shop' || ledger.has('children in another app')).map(createWorker);
+  const tasks = ledger.mail.rooms.map((room) => taskOfRoom(room, ledger, runtime.clock));
+  return tasks.length === 0 ? workers : [...workers, new Worker({ ...options, tasks })];
 }
 
 /** Notes in the ledger when the worker is connected, and which runs have its slots. */
