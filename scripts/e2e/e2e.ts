@@ -31,6 +31,7 @@ const scripts = new Map<string, Script>([
   ['keycloak', { file: 'keycloak/e2e-keycloak.js', needs: ['mvn --version'] }],
   ['keys', { file: 'e2e-keys.js' }],
   ['kill', { file: 'e2e-kill.js' }],
+  ['mailbox', { file: 'mailbox/e2e-mailbox.js' }],
   ['map', { file: 'e2e-map.js' }],
   ['memory', { file: 'e2e-memory.js' }],
   ['outages', { file: 'e2e-outages.js' }],
