@@ -10,7 +10,8 @@
  *
  * A second set of folders, `flows-*`, has runs that are halfway through their steps. A third, `services-*`, has
  * budgets, throttles, ordered keys, output, labels and an erased run. A fourth, `tasks-*`, has settings from tasks,
- * budgets for each tenant, payments, nested calls and corrected replays. A set that exists is kept.
+ * budgets for each tenant, payments, nested calls and corrected replays. A fifth, `signals-*`, has decided and open races
+ * of signals. A set that exists is kept.
  */
 
 import assert from 'node:assert/strict';
@@ -36,6 +37,7 @@ import {
   times,
 } from '../test/support/released-folders.js';
 import { answering, serviceApps } from '../test/support/released-services.js';
+import { signalApps, signalFlows } from '../test/support/released-signals.js';
 import { executeOverHttp, partnerOf, type StepWork, taskApps, taskFlows } from '../test/support/released-tasks.js';
 import { waitingApps, waitingProcessors } from '../test/support/released-waits.js';
 import { until } from './support/until.js';
@@ -290,6 +292,33 @@ async function killInFlows({ servers, client, startWorker }: Life, app: string):
   await servers.stop('SIGKILL');
   for (const end of slowSteps) end();
   await worker.stop();
+}
+
+async function writeSignals({ client, startWorker }: Life, app: string): Promise<void> {
+  const submit = (name: string, processor: string): Promise<string> => submitFlow(client, app, name, processor);
+  /** A text is the signal's key and value, and begins with its name. */
+  const send = async (id: string, ...texts: string[]): Promise<void> => {
+    for (const text of texts) await client.runs.signal(id, text.split(' ')[0]!, text, { idempotencyKey: text });
+  };
+  const fromInbox = await submit('decided from the inbox', 'decide');
+  await send(fromInbox, 'reject', 'approve');
+  const worker = await startWorker(app, signalFlows('old'));
+  const leave = async (name: string, processor: string, step: string, ...texts: string[]): Promise<string> => {
+    const id = await submit(name, processor);
+    await waitsIn(client, id, step);
+    await send(id, ...texts);
+    return id;
+  };
+  const [unseen, decided] = await Promise.all([
+    leave('decided without a worker', 'decide', 'reject'),
+    leave('decided in open waits', 'decide', 'reject', 'reject', 'approve'),
+    leave('decided by the timer', 'decideSoon', 'nap', 'approve'),
+    leave('before its race', 'decideLater', 'nap', 'reject', 'approve'),
+    leave('open, with an inbox', 'decideAndRead', 'reject', 'note 1', 'unknown', 'note 2'),
+  ]);
+  for (const id of [fromInbox, decided]) await waitsIn(client, id, 'nap');
+  await worker.drain();
+  await send(unseen, 'reject', 'approve');
 }
 
 async function writeServices({ client, startWorker }: Life, app: string): Promise<void> {
@@ -579,6 +608,7 @@ for (const { name, size } of clusters) {
     [`flows-${name}`, recordTwice(flowApps, writeSuspendedFlows, killInFlows)],
     [`services-${name}`, recordTwice(serviceApps, writeServices, ({ servers }) => servers.stop('SIGKILL'))],
     [`tasks-${name}`, recordTwice(taskApps, writeTasks, killInTasks)],
+    [`signals-${name}`, recordTwice(signalApps, writeSignals, ({ servers }) => servers.stop('SIGKILL'))],
   ] as const) {
     const prefix = join(target, set);
     if (existsSync(`${prefix}-1.bin`)) continue;

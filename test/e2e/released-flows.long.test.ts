@@ -1,8 +1,9 @@
 /** Flows that a release left halfway, by `kill -9`, end rightly with this tree, and repeat no stored step. */
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Flow, flowApps, flows, flowsDueMs } from '../support/released-flows.js';
 import { clusters, releasesFolder } from '../support/released-folders.js';
+import { signalApps, signalFlows } from '../support/released-signals.js';
 import t from '../support/tap.js';
 import { reopen } from './released-checks.js';
 
@@ -44,6 +45,16 @@ const changedFlows: Record<string, Flow> = {
     await sleep('nap', 1);
     return [first, await waitFor('vote'), await waitFor('vote')].map((signal) => signal?.value);
   },
+};
+
+/** In `decided from the inbox`, the release let the later signal win. */
+const branches: Record<string, unknown> = {
+  'decided from the inbox': 'approve by old',
+  'decided in open waits': 'reject by old',
+  'decided by the timer': 'escalate by old',
+  'decided without a worker': 'reject by new',
+  'before its race': 'reject by new',
+  'open, with an inbox': ['reject by new', 'note 1', 'note 2', 'note 3'],
 };
 
 const afterDueMs = flowsDueMs + 300_000;
@@ -98,6 +109,29 @@ for (const release of readdirSync(releasesFolder).filter((name) => name !== '0.1
           'an old wait takes the first signal, and a new one the next',
         );
         await expect('with an inbox', ['ann', 'bob', 'cy'], 'further waits take the signals of the old inbox');
+      }
+    });
+
+    const signalsPrefix = join(releasesFolder, release, `signals-${name}`);
+    // Releases before 0.4.0 have not written this set.
+    if (!existsSync(`${signalsPrefix}-1.bin`)) continue;
+    await t.test(`the races of signals of ${release} keep their winners: ${name}`, async (t) => {
+      const {
+        client: { runs },
+        idOf,
+        endOf,
+        startWorker,
+      } = await reopen(t, signalsPrefix, size, afterDueMs);
+      for (const app of signalApps) {
+        const open = await idOf(app, 'open, with an inbox');
+        // The release has already got the first of these.
+        for (const text of ['note 2', 'note 3']) await runs.signal(open, 'note', text, { idempotencyKey: text });
+        await runs.signal(open, 'reject', null);
+        await startWorker(app, signalFlows('new'));
+        for (const [run, branch] of Object.entries(branches)) {
+          t.strictSame(await endOf(app, run), branch, `${app}: ${run}`);
+          t.equal((await runs.get(await idOf(app, run))).unreadSignals, 1, `${app}: ${run} counts its unread signal`);
+        }
       }
     });
   }
