@@ -66,8 +66,9 @@ BUDGET = texts("name concurrency spent waiting")
     [
         (
             lambda client: client.get("1:2"),
-            {**RUN_JSON, "isErased": True, "progress": 0.5},
-            {**RUN, "waits_for": "a worker", "created": day(1), "ended": day(3), "is_erased": True, "progress": 0.5},
+            {**RUN_JSON, "isErased": True, "progress": 0.5, "status": [1], "unreadSignals": 2, "restarts": 3},
+            {**RUN, "waits_for": "a worker", "created": day(1), "ended": day(3), "is_erased": True, "progress": 0.5}
+            | {"status": [1], "unread_signals": 2, "restarts": 3},
         ),
         (lambda client: client.get_job("a", "j"), {**JOB, "nextFire": iso(1)}, {**JOB, "next_fire": day(1)}),
         (
