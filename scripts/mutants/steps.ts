@@ -96,7 +96,7 @@ export const stepsMutants: MutantList = {
       edits: [
         [
           'roles/scheduler/core/runs/run-machine.js',
-          'return this.#state.journals.hasEntries(row) &&',
+          'return (journals.hasEntries(row) || journals.facts.restarts(row) > 0) &&',
           'return false &&',
         ],
       ],
