@@ -304,9 +304,19 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     task: DeclaredTask<A, R, S>,
     args: NoInfer<A>,
     name: N,
+    value: NoInfer<S[N]>,
+    options?: TaskSignalOptions,
+  ): Promise<SentSignal<TaskValue<R, T>>>;
+  /** The value may be left out if the signal's type includes `undefined`. */
+  signal<A, R, S, N extends keyof S & string>(
+    task: DeclaredTask<A, R, S>,
+    args: NoInfer<A>,
+    name: N,
     ...rest: SignalArguments<S[N], TaskSignalOptions>
-  ): Promise<SentSignal<TaskValue<R, T>>> {
-    return this.#signals.signal(task, args, name, rest[0], rest[1]) as Promise<SentSignal<TaskValue<R, T>>>;
+  ): Promise<SentSignal<TaskValue<R, T>>>;
+  // With a single signature, the compiler wouldn't accept the client of one package for that of the other.
+  signal(task: DeclaredTask, args: unknown, name: string, value?: unknown, options?: TaskSignalOptions): unknown {
+    return this.#signals.signal(task, args, name, value, options);
   }
 
   /**
