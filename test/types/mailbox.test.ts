@@ -57,6 +57,17 @@ export function typed(options: TaskOptions<number, string>): unknown {
     return count > 1 ? [] : context.restart({ user });
   });
   task({ app: 'a', name: 'a', run: async (_, { waitFor }) => (await waitFor<string>('paid')).value.length });
+  task({
+    app: 'a',
+    name: 'released',
+    async run(_, { waitFor }) {
+      let [timed, untimed] = [await waitFor<number>('bid', { timeoutMs: 1 }), await waitFor('bid')];
+      await timed?.reply(untimed.sentMs + 1);
+      timed ??= { value: 0 };
+      untimed = { value: timed.value };
+      return untimed;
+    },
+  });
   task({ app: 'a', name: 'b', run: (_, { restart }) => restart() });
   const counting = task({ app: 'a', name: 'c', run: async (n: number, { restart }) => (n > 9 ? 'x' : restart(n + 1)) });
   const text: string = send(counting, 'any', 1);

@@ -33,8 +33,19 @@ interface NoTimeLimit {
   readonly until?: undefined;
 }
 
+/**
+ * A `SignalMessage` from a wait for one undeclared name. Code for earlier releases may assign `{ value }` to a variable of
+ * this type, so the other members are optional. As `any`, they can still be used without a check.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: see above
+type SingleMessage<V> = { readonly value: V; readonly name?: any; readonly sentMs?: any; readonly reply?: any };
+
 /** `waitFor` without declared signals. */
 interface WaitForAny {
+  // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
+  <V = any>(name: string, options?: NoTimeLimit): Promise<SingleMessage<V>>;
+  // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
+  <V = any>(name: string, options?: SignalWaitOptions): Promise<SingleMessage<V> | undefined>;
   // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
   <V = any>(names: string | readonly string[], options?: NoTimeLimit): Promise<SignalMessage<V>>;
   // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`

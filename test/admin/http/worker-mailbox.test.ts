@@ -37,7 +37,7 @@ t.test('waits that begin together end in the order of their signals, and a resta
   t.equal((await first.post('reports', { restart: true, arguments: [2], unreadWaits: ['approve'] })).status, 204);
 
   const second = await take();
-  t.match(second, { id, arguments: [2], attempt: 1, steps: [], isResumed: false });
+  t.match(second, { id, arguments: [2], attempt: 1, steps: { length: 0 }, isResumed: false });
   t.not(second.idempotencyBase, first.idempotencyBase);
   const wait = (await second.post('waits', { names: ['reject', 'approve'] })).body;
   t.match(wait, { name: 'taskd.signals #1', signal: 'approve', signals: ['reject', 'approve'], number: 1 });
