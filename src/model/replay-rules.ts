@@ -68,6 +68,8 @@ export const replayRulesPayments = 24;
 export const replayRulesTasks = 25;
 /** Orders a run's signals and timers, and passes unread signals on. Adds restarts, statuses and replies. */
 export const replayRulesMailbox = 26;
+/** Adds steps that declare an undo, the cancel with `force`, and deadlines to finish. */
+export const replayRulesUndo = 27;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesMailbox;
+export const replayRulesNewest: number = replayRulesUndo;

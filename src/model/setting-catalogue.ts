@@ -15,6 +15,7 @@ import {
   replayRulesTasks,
   replayRulesTeam,
   replayRulesTiming,
+  replayRulesUndo,
 } from './replay-rules.js';
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
@@ -320,6 +321,18 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     rules: replayRulesTiming, refusedAs: { scheduler: 'deadlines to start' },
     help: 'start no attempt later than this after the run was first due',
     httpHelp: 'No attempt starts later than this after the run was first due; it ends as TIMED_OUT' },
+  /**
+   * Limits the whole run, with its retries and waits. This long after it was first due, the run is stopped as by a cancel,
+   * undoes its steps, and ends as TIMED_OUT. A step that executes then has 10 s to end. The undoing itself has no such limit.
+   *
+   * A run is first due as for `startWithinMs`, or after the last update if it is debounced. A replay and a restart have the
+   * full time again. A parent's parts are stopped with it. A change of a job leaves the deadlines of its runs as they
+   * are. Default: no limit.
+   */
+  finishWithinMs: { of: 'RunPolicy', group: 'attempts', kind: 'duration', min: 1, max: periodMsMax,
+    rules: replayRulesUndo, refusedAs: { scheduler: 'deadlines to finish' },
+    help: 'stop the run this long after it was first due',
+    httpHelp: 'The run is stopped this long after it was first due; it undoes its steps, and ends as TIMED_OUT' },
   priority: { of: 'Work', group: 'attempts', kind: 'count', min: 0, max: 9,
     help: '0 to 9; higher priorities start first' },
   attemptsMax: { of: 'Retry', group: 'attempts', kind: 'count', min: 1, max: 100, shortName: 'attempts',

@@ -30,7 +30,7 @@ const growths = {
 
   JOB_PAUSE: 'none', JOB_RESUME: 'none', JOB_DELETE: 'none', JOB_PLANNED: 'none', JOB_REFUSED: 'none',
   FIRE_PLANNED: 'none', FIRE_SKIPPED: 'none', FIRES_HELD: 'none',
-  RUN_CANCEL: 'none', RUN_HURRY: 'none', RUN_DISCARD: 'none', RUN_REFUSED: 'none', RUN_EXPIRED: 'none',
+  RUN_CANCEL: 'none', RUN_HURRY: 'none', RUN_DISCARD: 'none', RUN_REFUSED: 'none', RUN_EXPIRED: 'none', RUN_OVERDUE: 'none',
   RUN_REVISED: 'none', RUN_JOINED: 'none', PART_ORPHANED: 'none', OUTBOX_RELEASE: 'none',
   RUN_LEASED: 'none', LEASE_BEGUN: 'none', LEASE_RETURNED: 'none', LEASE_LOST: 'none', ATTEMPT_TIMED_OUT: 'none',
   RUN_REPORT: 'none', WORKER_ALIVE: 'none', THROTTLE_ENDED: 'none', PAYMENT_CHANGED: 'none',

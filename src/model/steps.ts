@@ -20,6 +20,8 @@ export const statusBytesMax: number = 64 * 1024;
 export const signalKeyMs = 86_400_000;
 /** How long a cancelled run may compensate, counted from when a worker first gets it for that. */
 export const compensationMsMax = 3_600_000;
+/** How many entries a run may have while it undoes its steps. Each undo has tries of its own. */
+export const undoingStepsMax: number = 4 * stepsMax;
 /** Signals reach a replay by this many earlier ids: that of the first run, and those of the latest replays. */
 export const formerRunsMax = 32;
 /** Maximum length of the name of a step or a signal. */

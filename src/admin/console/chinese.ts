@@ -433,6 +433,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   missedAll: '全部补执行',
   missedSkip: '跳过',
   startWithinMs: '最迟开始时限',
+  finishWithinMs: '最迟完成时限',
   missedWithinMs: '超过此延迟则跳过',
   labels: '标记',
   groupLimits: '键与限流',

@@ -436,6 +436,7 @@ export const english = {
   missedAll: 'Run all',
   missedSkip: 'Skip them',
   startWithinMs: 'Start each attempt within',
+  finishWithinMs: 'Finish the run within',
   missedWithinMs: 'Skip fires that are late by more than',
   labels: 'Labels',
   groupLimits: 'Key and limits',

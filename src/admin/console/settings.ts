@@ -196,6 +196,7 @@ const extras: Readonly<Partial<Record<SettingName, Partial<Setting>>>> = {
   },
   missedWithinMs: { hint: 'noLimit' },
   startWithinMs: { hint: 'noLimit' },
+  finishWithinMs: { hint: 'noLimit' },
   labels: { hint: 'labelsNote' },
   key: { hint: 'none' },
   concurrency: { hint: 'noLimit' },

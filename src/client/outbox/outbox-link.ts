@@ -100,7 +100,8 @@ export class OutboxLink {
     // `position` has awaited the rules of outboxes. The row stays in its table until the shard has those of its settings.
     const newer = settingBeyond(record.policy, Math.max(app.rules, replayRulesTiming));
     if (newer !== undefined) await this.#schedulers.awaitRules(app, newer.rules!, newer.name);
-    if (record.policy?.startWithinMs) record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
+    if (record.policy?.startWithinMs || record.policy?.finishWithinMs)
+      record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
     if (record.delayMs) record.delayMs = Math.max(0, record.delayMs - ageMs);
     return needsArtifact(record) ? this.#payloads.stored(app, record) : record;
   }

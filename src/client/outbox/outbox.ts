@@ -69,7 +69,7 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
    * through.
    *
    * The rows of one transaction and app are submitted in the order of these calls, if you await each. `delayMs` and
-   * `startWithinMs` count from this call.
+   * `startWithinMs` and `finishWithinMs` count from this call.
    *
    * The run has no id yet: to find it later, give it an `idempotencyKey` and call
    * `runs.withKey`.

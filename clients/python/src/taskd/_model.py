@@ -21,7 +21,17 @@ Json: TypeAlias = dict[str, Any]
 BODY_BYTES_MAX = 65 * 1024 * 1024
 """64 MiB for a value, and 1 MiB for the other fields. The server checks both."""
 
-DURATIONS = ("timeout", "start_within", "delay", "every", "after_end", "after_within", "jitter", "missed_within")
+DURATIONS = (
+    "timeout",
+    "start_within",
+    "finish_within",
+    "delay",
+    "every",
+    "after_end",
+    "after_within",
+    "jitter",
+    "missed_within",
+)
 """The options that the HTTP API takes in milliseconds."""
 
 
@@ -35,6 +45,7 @@ class FixedOptions(TypedDict, total=False):
     delays: Sequence[Duration] | None
     timeout: Duration | None
     start_within: Duration | None
+    finish_within: Duration | None
     priority: int
     concurrency: int | None
     rate: tuple[int, Duration] | None
