@@ -33,6 +33,11 @@ export function replyName(wait: string): string {
   return fitted('taskd.reply ', wait, '');
 }
 
+/** The name of the step that undoes the step or the call `name`. */
+export function undoName(name: string): string {
+  return fitted('taskd.undo ', name, '');
+}
+
 /** The name of the RESULT that stores the answer of `patched`. Its value is `true` or `false` in JSON, with any codec. */
 export function patchName(name: string): string {
   return fitted('taskd.patched ', name, '');

@@ -1,0 +1,158 @@
+/**
+ * A step or a call that declares an undo has a *mark* in its run's journal. The marks say which work is still to be undone,
+ * and which work may exist although no result tells of it. The scheduler and the test kit keep them with this class.
+ *
+ * ```
+ * IDLE ─MARK─▶ TRYING ─RESULT─▶ DONE ─its undo succeeds─▶ UNDONE
+ *   ▲             │              └─its undo fails for good─▶ UNDO_FAILED ─a replay─▶ DONE
+ *   └─────────────┘ UNMARK, RETRY, FAILURE, or the end of the lease
+ * ```
+ */
+import { taskd } from '../net/wire/generated/messages.js';
+
+const { StepKind } = taskd;
+
+/** Checkpoints have these numbers. */
+export const MarkState = { IDLE: 0, TRYING: 1, DONE: 2, UNDONE: 3, UNDO_FAILED: 4 } as const;
+
+export interface Mark {
+  /** The id of the step's first entry. */
+  readonly id: number;
+  readonly name: string;
+  state: number;
+  /** A try or a child may have had its effect, and no result has come. An open call counts as such. */
+  isUnknown: boolean;
+  /** With UNDO_FAILED: the id of the undo's FAILURE. Otherwise 0. */
+  failedUndo: number;
+}
+
+export type ChildEnd = 'succeeded' | 'failed' | 'unknown';
+
+/** How many steps of each kind `Marks.left` names. */
+const namesShownMax = 10;
+
+export const isMarking = ({ kind, hasUndo }: taskd.Step.$Properties): boolean =>
+  kind === StepKind.STEP_KIND_MARK || (kind === StepKind.STEP_KIND_CALL && hasUndo === true);
+
+export class Marks {
+  /** A mark moves to the end when its step succeeds. */
+  readonly #byId = new Map<number, Mark>();
+  readonly #byName = new Map<string, Mark>();
+
+  constructor(marks: Iterable<Mark> = []) {
+    for (const mark of marks) this.#add(mark);
+  }
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  values(): IterableIterator<Readonly<Mark>> {
+    return this.#byId.values();
+  }
+
+  /** Call this for each entry that a worker has stored. */
+  stored(step: taskd.Step.$Properties, id: number): void {
+    const { kind, undoes } = step;
+    if (undoes != null) {
+      const mark = this.#byId.get(undoes);
+      if (mark?.state !== MarkState.DONE) return;
+      if (kind === StepKind.STEP_KIND_RESULT) mark.state = MarkState.UNDONE;
+      if (kind === StepKind.STEP_KIND_FAILURE) Object.assign(mark, { state: MarkState.UNDO_FAILED, failedUndo: id });
+      return;
+    }
+    const name = step.name!;
+    const mark =
+      this.#byName.get(name) ??
+      (isMarking(step) ? this.#add({ id, name, state: MarkState.IDLE, isUnknown: false, failedUndo: 0 }) : undefined);
+    // A cancel says nothing about the try before it.
+    if (mark === undefined || mark.state > MarkState.TRYING || step.isCancel) return;
+    if (kind === StepKind.STEP_KIND_RESULT) this.#succeed(mark);
+    else {
+      const isTry = kind === StepKind.STEP_KIND_MARK;
+      mark.isUnknown ||= step.isUnknown || (isTry ? mark.state === MarkState.TRYING : isMarking(step));
+      mark.state = isTry ? MarkState.TRYING : MarkState.IDLE;
+    }
+  }
+
+  /** `call` is the id of any call of the run. */
+  childEnded(call: number, end: ChildEnd): void {
+    const mark = this.#byId.get(call);
+    if (mark === undefined || mark.state > MarkState.TRYING) return;
+    if (end === 'succeeded') this.#succeed(mark);
+    else mark.isUnknown = end === 'unknown';
+  }
+
+  /** The outcomes of the tries that were under way will never be stored. */
+  leaseEnded(): void {
+    for (const mark of this.#byId.values()) {
+      if (mark.state === MarkState.TRYING) Object.assign(mark, { state: MarkState.IDLE, isUnknown: true });
+    }
+  }
+
+  /** The marks in this state. Those of steps that have succeeded are in the order of their results. */
+  withState(state: number): Readonly<Mark>[] {
+    return [...this.#byId.values()].filter((mark) => mark.state === state);
+  }
+
+  /** True if a step has succeeded, and is not undone. */
+  get hasWork(): boolean {
+    return [...this.#byId.values()].some(({ state }) => state === MarkState.DONE || state === MarkState.UNDO_FAILED);
+  }
+
+  /** Lets the undos that have failed be tried again. Returns the ids of their failures, which the journal must drop. */
+  reopenFailed(): number[] {
+    return this.withState(MarkState.UNDO_FAILED).map((mark) => {
+      const { failedUndo } = mark;
+      Object.assign(mark, { state: MarkState.DONE, failedUndo: 0 });
+      return failedUndo;
+    });
+  }
+
+  drop(isDropped: (id: number) => boolean): void {
+    for (const { id, name } of this.#byId.values()) {
+      if (!isDropped(id)) continue;
+      this.#byId.delete(id);
+      this.#byName.delete(name);
+    }
+  }
+
+  /**
+   * Names the work that a run leaves behind if it ends now without success, or returns ''. `hasTried`: an execution has
+   * undone all that it could reach.
+   */
+  left(hasTried: boolean): string {
+    const unknown = [...this.#byId.values()].filter(({ state, isUnknown }) => isUnknown || state === MarkState.TRYING);
+    const done = this.withState(MarkState.DONE);
+    return [
+      named(this.withState(MarkState.UNDO_FAILED), (names) => `the undo of ${names} has failed`),
+      named(done, (names) => (hasTried ? `the code no longer reaches the undo of ${names}` : `not undone: ${names}`)),
+      named(unknown, (names) => `the outcome of ${names} is unknown`),
+    ]
+      .filter((text) => text !== '')
+      .join('; ');
+  }
+
+  #add(mark: Mark): Mark {
+    this.#byId.set(mark.id, mark);
+    this.#byName.set(mark.name, mark);
+    return mark;
+  }
+
+  #succeed(mark: Mark): void {
+    Object.assign(mark, { state: MarkState.DONE, isUnknown: false });
+    this.#byId.delete(mark.id);
+    this.#byId.set(mark.id, mark);
+  }
+}
+
+function named(marks: readonly Readonly<Mark>[], sentence: (names: string) => string): string {
+  if (marks.length === 0) return '';
+  const names = marks.slice(0, namesShownMax).map(({ name }) => JSON.stringify(name));
+  return sentence(names.join(', ') + (marks.length > namesShownMax ? ` and ${marks.length - namesShownMax} more` : ''));
+}
+
+/** The `error` of a run whose undoing is incomplete. The new part comes first, because lists show only the first line. */
+export function incompleteUndoError(left: string, error: string): string {
+  return `the undoing is incomplete${left && `: ${left}`}${error && `. The run's own error: ${error}`}`;
+}
