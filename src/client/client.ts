@@ -144,7 +144,7 @@ export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSo
 export type { RunDiscard, RunOutput, WatchOptions } from './jobs/run-output.js';
 export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
 export type { RunEvent } from './jobs/run-watch.js';
-export type { MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
+export type { CancelOptions, MapOptions, PartsOptions, ResultOptions, RunFilter, SubmissionFor } from './jobs/runs.js';
 export type { KeyedRun, ReplyOptions, SignalOptions, TaskSignalOptions } from './jobs/signal-message.js';
 export { RunFailed } from './jobs/task-runs.js';
 export type { SentSignal, SignalArguments } from './jobs/task-signals.js';

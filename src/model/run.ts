@@ -131,6 +131,10 @@ export interface Run extends RunLinks {
   readonly unreadSignals?: number;
   /** How often the flow has begun again with `restart`. Absent if it never has. */
   readonly restarts?: number;
+  /** Set while an unfinished run has begun a step or a call with `undo`. Only a cancel with `force` skips its undoing. */
+  readonly hasUndo?: true;
+  /** Set if the run has ended without success, and some of its work may not be undone. `error` says which, unless the run is erased. */
+  readonly isUndoIncomplete?: true;
   /** The number of values and discards in the output, in all attempts. Absent if there are none. */
   readonly outputCount?: number;
   /** Set if the run was erased. It then has no arguments, result, error, key, labels, settings, steps, log or output. */
@@ -243,6 +247,8 @@ export function runOf(view: taskd.RunView): Run {
   if (view.status != null) run.encodedStatus = new Uint8Array(view.status);
   if (view.unreadSignals) run.unreadSignals = view.unreadSignals;
   if (view.restarts) run.restarts = view.restarts;
+  if (view.hasMarks) run.hasUndo = true;
+  if (view.isUndoIncomplete) run.isUndoIncomplete = true;
   if (view.outputCount) run.outputCount = view.outputCount;
   if (view.hasSupersededCaller) run.hasSupersededCaller = true;
   if (view.isErased) run.isErased = true;

@@ -261,6 +261,16 @@ export const run: z.ZodObject = namedObject('Run', {
   status: payload.optional().describe('The latest status that the flow has set. Lists and searches lack it'),
   unreadSignals: count.optional().describe('The number of signals that the run has ended without reading, if any'),
   restarts: count.optional().describe('How often the flow has restarted, if it has'),
+  hasUndo: z
+    .boolean()
+    .optional()
+    .describe(
+      'Set while an unfinished run has begun a step with an undo. Only a cancel with "force" skips its undoing',
+    ),
+  isUndoIncomplete: z
+    .boolean()
+    .optional()
+    .describe('Set if the run has ended without success, and some of its work may not be undone. "error" says which'),
   outputCount: count.optional().describe('The number of values and discards in the output, if there are any'),
   isErased: z.boolean().optional().describe('Set if the arguments, result, error, steps, log and labels were erased'),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),

@@ -45,6 +45,8 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.encodedStatus === undefined ? {} : { status: rawPayload(run.encodedStatus) }),
     ...(run.unreadSignals === undefined ? {} : { unreadSignals: run.unreadSignals }),
     ...(run.restarts === undefined ? {} : { restarts: run.restarts }),
+    ...(run.hasUndo ? { hasUndo: true } : {}),
+    ...(run.isUndoIncomplete ? { isUndoIncomplete: true } : {}),
     ...(run.outputCount === undefined ? {} : { outputCount: run.outputCount }),
     ...(run.isErased ? { isErased: true } : {}),
     ...(run.fireMs === undefined ? {} : { fire: isoInstant(run.fireMs) }),

@@ -25,6 +25,7 @@ import {
   type UnsuccessfulRun,
   withValue,
 } from '../../model/run.js';
+import { cancelRecords } from '../../model/run-cancel.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import type { AnyTasks, OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
@@ -104,12 +105,25 @@ export interface ResultOptions extends AbortOptions {
   readonly timeoutMs?: number;
 }
 
+/** The options of `runs.cancel`. */
+export interface CancelOptions {
+  /**
+   * True: the run ends without undoing its steps any further, and gets `isUndoIncomplete` if work is left. False: the call
+   * never cuts the undoing off, however often it is repeated.
+   *
+   * Default: as false, with one exception. If a flow declares no `undo`, and a client has cancelled it before, the call
+   * cuts off the compensation in its `catch`.
+   */
+  readonly force?: boolean | undefined;
+}
+
 /** The options of `runs.parts`. */
 export interface PartsOptions extends AbortOptions {
   /** Index of the first part. Default 0. */
   readonly from?: number;
 }
 
+const cancelNames: OptionNames<CancelOptions> = { force: true };
 const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
 const askNames = { ...signalNames, ...replyNames };
 const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
@@ -419,18 +433,25 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * run may still succeed. Resolves once the scheduler has handled the request. Rejects with NOT_FOUND, or with
    * CONFLICT if the run had already ended.
    *
-   * A run that has stored steps cancels its children, and is CANCELLING while its processor compensates. If that takes an
-   * hour, it becomes a dead letter. Another cancel ends it at once. Two cancels at the same time count as one.
+   * A run that has stored steps cancels its children, and is CANCELLING while it undoes its steps. Only `force: true` skips
+   * a step's `undo`. For a flow that compensates in a `catch` instead, a second cancel does so too, unless it has
+   * `force: false`. Two cancels at the same time count as one.
    */
-  cancel(id: string): Promise<Run> {
-    return this.cancelIn(id);
+  cancel(id: string, options?: CancelOptions): Promise<Run>;
+  cancel(id: string): Promise<Run>;
+  async cancel(id: string, options: CancelOptions | number = {}): Promise<Run> {
+    // As a callback of `map`, the method gets an index.
+    if (typeof options === 'number') return this.cancelIn(id);
+    checkOptions(options, 'runs.cancel', cancelNames);
+    checkBoolean(options.force, 'force');
+    return this.cancelIn(id, undefined, options.force);
   }
 
   /**
    * Like `cancel`, but also rejects with CONFLICT if `states` is given and the run is in none of them.
    * @internal
    */
-  async cancelIn(id: string, states?: readonly RunState[]): Promise<Run> {
+  async cancelIn(id: string, states?: readonly RunState[], force?: boolean): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
@@ -441,8 +462,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       }
       if (states?.includes(state) === false) throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is ${state} now`);
       const app = await this.#schedulers.app(appName, { deadline });
-      const value = taskd.RunCancel.encode({ run, isSecond: state === 'CANCELLING' }).finish();
-      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
+      const facts = { force, isCancelling: state === 'CANCELLING', rules: this.#schedulers.rulesOf(shard) };
+      const append = (value: Uint8Array) =>
+        this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
+      const [first, second] = cancelRecords(run, facts);
+      let stored = await append(first!);
+      if (second !== undefined) stored = await append(second);
       return { stored, jobsTopicId: app.jobsTopicId };
     }, deadline);
     const { stored, jobsTopicId } = await this.#schedulers.command(storing);

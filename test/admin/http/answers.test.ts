@@ -100,6 +100,7 @@ const cases: Record<string, Case> = {
         status: Buffer.from('3'),
       },
       ...{ dueMs: 1, createdMs: 2, startedMs: 3, endedMs: 4, progress: 0.5, unreadSignals: 5, restarts: 6 },
+      ...{ hasMarks: true, isUndoIncomplete: true },
       links: {
         ...{ ...links, fireMs: 5, caller: 6, callerShard: 7, inputs: [{ of: { job: 'load' }, shard: 8, run: 9 }] },
         ...{ labels: [{ name: 'a', value: 'b' }], uses: [{ name: 'tokens', cost: 5 }] },
@@ -109,7 +110,7 @@ const cases: Record<string, Case> = {
       ...run,
       ...{ id: '3:4', replayOf: '3:5', state: 'DEAD', worker: 'w', arguments: [1], result: 2 },
       ...{ due: iso(1), created: iso(2), started: iso(3), ended: iso(4), progress: 0.5 },
-      ...{ status: 3, unreadSignals: 5, restarts: 6 },
+      ...{ status: 3, unreadSignals: 5, restarts: 6, hasUndo: true, isUndoIncomplete: true },
       ...{ ...links, fire: iso(5), caller: '7:6', after: { load: '8:9' }, labels: { a: 'b' }, uses: { tokens: 5 } },
     },
     lacks: [

@@ -1,5 +1,7 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import type { Runs } from '../../../src/client/jobs/runs.js';
+import { replayRulesMailbox, replayRulesUndo } from '../../../src/model/replay-rules.js';
+import { cancelRecords } from '../../../src/model/run-cancel.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { encoded, failure, inTurn, listed, scripted, view } from './scripted-runs.js';
@@ -97,6 +99,27 @@ t.test("a cancel goes to the run's shard, and is a second one only if the run is
     t.has(await runs.cancelIn('4:1', ['READY', state]), { id: '4:1', state: 'CANCELLED' });
     t.same(records(taskd.RunCancel), [{ shard: 4, run: 1, ...more }]);
   }
+});
+
+t.test('a cancel with force: false is never a second one, and force: true also works under older rules', async (t) => {
+  const [plain, second] = [{ run: 1 }, { run: 1, isSecond: true }];
+  for (const [force, isCancelling, rules, expected] of [
+    [false, true, replayRulesUndo, [plain]],
+    [false, true, replayRulesMailbox, [plain]],
+    [true, false, replayRulesUndo, [plain]],
+    [true, false, replayRulesMailbox, [plain, second]],
+    [true, true, replayRulesMailbox, [plain, second]],
+  ] as const) {
+    t.same(
+      cancelRecords(1, { force, isCancelling, rules }).map((value) => ({ ...taskd.RunCancel.decode(value) })),
+      expected.map((each) => ({ ...each, force })),
+    );
+  }
+  const { runs, records } = scripted({ [getRun]: () => ({ run: view(1, 'CANCELLING', { shard: 4 }) }) });
+  await runs.cancel('4:1', { force: false });
+  t.same(records(taskd.RunCancel), [{ shard: 4, run: 1 }]);
+  await t.rejects(runs.cancel('4:1', { force: 'yes' as never }), { code: ErrorCode.INVALID, message: /force/ });
+  await t.rejects(runs.cancel('4:1', true as never), { code: ErrorCode.INVALID });
 });
 
 t.test("retryNow goes to the run's shard, and returns the run only if it has changed", async (t) => {

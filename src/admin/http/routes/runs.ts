@@ -60,9 +60,24 @@ const outcome = namedObject('SubmitOutcome', {
   error: errorDetail.optional().describe('Why the run was refused'),
 });
 
-/** The body is optional. As for requests without fields, `null`, `""` and `[]` count as none. */
+/** For an optional body. As for requests without fields, `null`, `""` and `[]` count as none. */
+const orNone = (body: unknown): unknown =>
+  body === null || body === '' || (Array.isArray(body) && body.length === 0) ? undefined : body;
+
+const cancelBody = z.preprocess(
+  orNone,
+  namedObject('CancelRequest', {
+    force: z
+      .boolean()
+      .optional()
+      .describe(
+        'True: skip the undoing of its steps. False: never skip it. Default: a second cancel skips it, unless the run has "hasUndo"',
+      ),
+  }).optional(),
+);
+
 const replayBody = z.preprocess(
-  (body) => (body === null || body === '' || (Array.isArray(body) && body.length === 0) ? undefined : body),
+  orNone,
   namedObject('ReplayRequest', {
     ...startShape('dead letter'),
     fromStep: z.string().optional().describe('Run this step and all later ones again. Default: keep finished steps'),
@@ -177,9 +192,10 @@ export const runRoutes: readonly Route[] = [
     path: '/runs/{id}/cancel',
     id: 'cancelRun',
     summary: 'Cancel a run. A waiting run never starts, and the signal of a running one is aborted.',
+    body: cancelBody,
     status: 200,
     answer: run,
-    handle: async ({ client, path }) => runJson(await client.runs.cancel(path['id']!)),
+    handle: async ({ client, path, body }) => runJson(await client.runs.cancel(path['id']!, body)),
   }),
   route({
     method: 'POST',

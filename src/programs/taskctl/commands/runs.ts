@@ -212,13 +212,20 @@ function addRetryNow(runs: Command, withSession: WithSession): void {
 
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
 
+type CancelFlags = KeyFlags & RunFilterFlags & BulkFlags & { readonly force?: boolean };
+
 function addCancel(runs: Command, withSession: WithSession): void {
   const cancel = runs
     .command('cancel')
     .addArgument(runIdArgument('[id]'))
     .description('cancel runs: a waiting run never starts, and the signal of a running one is aborted')
     .option('--app <name>', 'all unfinished runs of this app that match the filters, instead of an id')
-    .option('--idempotency-key <key>', 'with --app: the one run that has this key', parseKey);
+    .option('--idempotency-key <key>', 'with --app: the one run that has this key', parseKey)
+    .option('--force', 'end the run without undoing its steps any further')
+    .option(
+      '--no-force',
+      'never cut the undoing off; by default, a second cancel does so if the flow declares no undo',
+    );
   addRunFilter(cancel, cancellable, '--app')
     .option('--dry-run', 'with --app: only list the runs')
     .option('--yes', 'confirm; required with --app, unless --idempotency-key is given')
@@ -227,11 +234,12 @@ function addCancel(runs: Command, withSession: WithSession): void {
       `
 Examples:
   taskctl runs cancel 3:1742
+  taskctl runs cancel 3:1742 --force
   taskctl runs cancel --app shop --idempotency-key remind-order-17
   taskctl runs cancel --app mail --processor send --state ready --dry-run
   taskctl runs cancel --app mail --key customer-7 --yes`,
     )
-    .action((id: string | undefined, flags: KeyFlags & RunFilterFlags & BulkFlags) => {
+    .action((id: string | undefined, { force, ...flags }: CancelFlags) => {
       const { app, idempotencyKey, yes: _, ...others } = flags;
       if ((id === undefined) === (app === undefined) || (id !== undefined && idempotencyKey !== undefined)) {
         cancel.error('error: give either the id of a run, or --app with filters or --idempotency-key');
@@ -240,13 +248,14 @@ Examples:
       if (isOne && Object.keys(others).length > 0) {
         cancel.error('error: filters and --dry-run are for many runs; leave them out for an id or an idempotency key');
       }
+      if (!isOne && force) cancel.error('error: --force is for one run: give its id or its idempotency key');
       return withSession(async (session) => {
         if (!isOne) {
           const selection = await selectRuns(session, app!, 'cancel', flags);
           return applyInBulk(session, selection, { noun: 'run', done: 'cancelled', isDestructive: true }, flags);
         }
         const runId = id ?? (await runWithKey(session, flags)).id;
-        await session.client.runs.cancel(runId);
+        await session.client.runs.cancel(runId, { force });
         session.output.done(`${runId} is being cancelled`, { id: runId });
         return undefined;
       });

@@ -19,6 +19,7 @@ import {
   replayRulesTasks,
   replayRulesTiming,
 } from '../../../model/replay-rules.js';
+import { cancelRecords } from '../../../model/run-cancel.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -46,6 +47,8 @@ type CommandCall = ServerCall<taskd.ICommandResponse>;
 interface Prepared {
   readonly shard: number;
   readonly record: NewRecord;
+  /** Is appended before `record`. A repeated command appends it again, so that must change nothing. */
+  readonly earlier?: NewRecord | undefined;
   readonly appId: number;
   readonly job?: string;
 }
@@ -97,7 +100,7 @@ export class CommandService {
     driverOf: (shard: number) => ShardDriver,
   ): Promise<void> {
     const { requestId } = request;
-    const { shard, record, appId, job } = await this.#prepare(request, call, driverOf);
+    const { shard, record, earlier, appId, job } = await this.#prepare(request, call, driverOf);
     const driver = driverOf(shard);
     if (driver.state !== 'active') throw driver.notOwner();
     const { principal } = call.peer;
@@ -124,7 +127,9 @@ export class CommandService {
     const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;
     const keyed = key === '' ? authored : { ...authored, key: Buffer.from(key) };
-    const [offset = 0] = await this.#deps.taskLog(this.#jobsTopicId, shard).append([keyed], BatchClass.CLIENT);
+    const log = this.#deps.taskLog(this.#jobsTopicId, shard);
+    if (earlier !== undefined) await log.append([{ ...authored, ...earlier }], BatchClass.CLIENT);
+    const [offset = 0] = await log.append([keyed], BatchClass.CLIENT);
     const answerFor = <A>(reply: (message: A) => void): ServerCall<A> => new InnerCall(call, reply);
     await new Promise<void>((resolve, reject) => {
       const applied = answerFor<unknown>(() => resolve());
@@ -209,10 +214,11 @@ export class CommandService {
       }
       case 'cancelRun': {
         const { shard, run } = parseRunId(request.cancelRun!);
-        const isSecond = driverOf(shard).core.views.stateOf(run) === RunState.CANCELLING;
-        return forRun(request.cancelRun!, RecordType.RUN_CANCEL, () =>
-          taskd.RunCancel.encode({ run, isSecond }).finish(),
-        );
+        const { core } = driverOf(shard);
+        const isCancelling = core.views.stateOf(run) === RunState.CANCELLING;
+        const values = cancelRecords(run, { force: request.force ?? undefined, isCancelling, rules: core.rules });
+        const [record, earlier] = values.map((value) => ({ type: RecordType.RUN_CANCEL, value })).reverse();
+        return { shard, appId: 0, record: record!, earlier };
       }
       case 'replayRun': {
         const replay = checkedStart(request.replay ?? {});
