@@ -71,7 +71,7 @@ interface HeldRun extends HttpRun {
 }
 
 interface Waker {
-  wake(busyMs: number): void;
+  wake(busyMs: number, warning: string): void;
   log(text: string): void;
 }
 
@@ -391,7 +391,7 @@ export class HttpWorker {
     const waker = this.#wakers.get(token) ?? wakerOf(this.#requireRun(token));
     if (warning) waker.log(warning);
     if (busyMs === undefined) return;
-    waker.wake(busyMs);
+    waker.wake(busyMs, warning || 'a branch has failed after its run was suspended');
     this.#wakers.delete(token);
   }
 

@@ -63,6 +63,7 @@ export class AttemptFlow {
       seenEntries: head?.seenEntries ?? 0,
       answeredEntries: head?.answeredEntries ?? 0,
       busyMs: head?.busyMs ?? 0,
+      lateFailures: head?.lateFailures ?? 0,
       isNewAttempt: head?.isNewAttempt ?? false,
       wasSuspended: head?.seenEntries != null,
     };

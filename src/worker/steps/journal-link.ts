@@ -33,6 +33,7 @@ export interface JournalStart {
   readonly seenEntries?: number;
   readonly answeredEntries?: number;
   readonly busyMs?: number;
+  readonly lateFailures?: number;
   readonly isNewAttempt?: boolean;
   /** A run that waits to pay for its first step is suspended without an entry. */
   readonly wasSuspended?: boolean;
@@ -160,10 +161,10 @@ export interface StepHost<A> {
   readonly lacksMailbox?: boolean;
   /** Called at most once by an attempt, when its processor first uses a step, or is throttled. */
   linkOf(attempt: A): JournalLink;
-  /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed. */
+  /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed with the error `warning`. */
   wentOn?(attempt: A, busyMs: number, warning?: string): void;
   /** Returns `wentOn` for a suspended attempt, as a function that doesn't keep the attempt in memory. */
-  wakerOf?(attempt: A): (busyMs: number) => void;
+  wakerOf?(attempt: A): (busyMs: number, warning?: string) => void;
   /** Writes a warning about the processor's code to the worker's log. */
   warn?(attempt: A, message: string): void;
 }

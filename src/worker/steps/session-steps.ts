@@ -186,24 +186,35 @@ export class SessionSteps implements StepHost<Attempt> {
     for (const [attempt, { isWaiting }] of this.#payments) if (isWaiting) void attempt.flow.hold();
   }
 
-  wakerOf({ shard, run, token, stopCause, folder, runId, processorName }: Attempt): (busyMs: number) => void {
-    return (busyMs) => this.wentOn({ shard, run, token, stopCause, folder, runId, processorName }, busyMs);
+  wakerOf({
+    shard,
+    run,
+    token,
+    stopCause,
+    folder,
+    runId,
+    processorName,
+  }: Attempt): (busyMs: number, warning?: string) => void {
+    return (busyMs, warning) =>
+      this.wentOn({ shard, run, token, stopCause, folder, runId, processorName }, busyMs, warning);
   }
 
   /** Wakes the attempt's run. Tries until an owner has answered, or the worker has stopped. */
-  wentOn(attempt: Suspended, busyMs: number): void {
+  wentOn(attempt: Suspended, busyMs: number, warning = ''): void {
     const { shard, run, token, stopCause, folder } = attempt;
     if (stopCause !== undefined || folder !== this.#core.folder || this.#session().hasClosed()) return;
-    const again = (): void => void this.clock.timer(againMs, () => this.wentOn(attempt, busyMs));
+    const again = (): void => void this.clock.timer(againMs, () => this.wentOn(attempt, busyMs, warning));
     const connection = this.#connectionFor({ attempt });
     if (connection === undefined) {
       again();
       return;
     }
-    connection.call(storeSteps, { shard, leases: [{ run, token, busyMs, steps: [] }] }).then(
-      ({ message }) => message.leases[0]?.isWoken || this.#notWoken(attempt),
-      (error: unknown) => (this.#isPassing(error) ? again() : this.#notWoken(attempt)),
-    );
+    connection
+      .call(storeSteps, { shard, leases: [{ run, token, busyMs, error: busyMs === 0 ? warning : '', steps: [] }] })
+      .then(
+        ({ message }) => message.leases[0]?.isWoken || this.#notWoken(attempt),
+        (error: unknown) => (this.#isPassing(error) ? again() : this.#notWoken(attempt)),
+      );
   }
 
   #notWoken({ runId: run, processorName: processor }: Suspended): void {

@@ -2,8 +2,8 @@
  * Lets an idle execution linger, and then suspends its run. JavaScript doesn't show whether code that awaits a wait is also
  * doing other work. So a branch that goes on or fails after the suspension wakes the run:
  * - If it goes on, later executions stay for twice the time of that work before they linger.
- * - If it fails, they stay no longer, or a leftover timer would fail a flow that only waits. The scheduler takes one such
- *   failure for each length of the journal, and the run's log gets each.
+ * - If it fails, they stay no longer, or a leftover timer would fail a flow that only waits. If it keeps failing, the
+ *   scheduler waits longer each time, and shows the error on the run.
  */
 import { thrownLine } from '../../base/user-code.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -78,8 +78,7 @@ export class Suspension {
 
   failed(thrown: unknown): void {
     const problem = `the processor has failed after its run was suspended (${thrownLine(thrown)})`;
-    const rule =
-      'The run executes again once; if it fails at the same place, it goes on only when one of its waits ends';
+    const rule = 'The run executes again, after growing delays if it keeps failing';
     this.#wake(0, `${problem}. ${rule}: put slow work into a step, and clear timers with defer`);
   }
 

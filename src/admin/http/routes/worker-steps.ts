@@ -555,7 +555,13 @@ export const workerStepRoutes: readonly Route[] = [
         .max(2 ** 31)
         .optional()
         .describe('How long the code has worked outside steps. 0 if it has failed. Without it, the run is not woken'),
-      warning: z.string().max(errorTextMax).optional().describe("For the run's log, such as the code's error"),
+      warning: z
+        .string()
+        .max(errorTextMax)
+        .optional()
+        .describe(
+          `For the run's log, such as the code's error. With a "busyMs" of 0, a run that keeps failing shows it as its "error"`,
+        ),
     }),
     status: 204,
     handle: ({ workers, token, path, body }) =>

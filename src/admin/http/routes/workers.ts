@@ -85,6 +85,10 @@ const takenRun = namedObject('TakenRun', {
     ),
   entries: z.int().optional().describe('The number of entries in the journal that "steps" was made from'),
   busyMs: z.int().optional().describe('The longest "busyMs" with which the run was woken'),
+  lateFailures: z
+    .int()
+    .optional()
+    .describe('How often the run was woken with a "busyMs" of 0 since its journal last grew. Absent if never'),
   idempotencyBase: z
     .string()
     .optional()
@@ -163,6 +167,7 @@ function journalJson(context: HttpRun['context']): {
   isCancelled: boolean;
   isResumed: boolean;
   busyMs?: number;
+  lateFailures?: number;
 } {
   const start = AttemptContext.attemptOf(context).flow.start;
   return {
@@ -170,6 +175,7 @@ function journalJson(context: HttpRun['context']): {
     isCancelled: start.isCancelled,
     isResumed: isResumed(start),
     ...(start.busyMs ? { busyMs: start.busyMs } : {}),
+    ...(start.lateFailures ? { lateFailures: start.lateFailures } : {}),
   };
 }
 

@@ -307,7 +307,7 @@ export class Replayer {
       }
       case RecordType.RUN_WOKEN: {
         const message = tryDecode(taskd.RunWoken, value);
-        return message !== undefined && this.runs.steps.woken(message, appendMs);
+        return message !== undefined && this.runs.steps.woken(message, offset, appendMs);
       }
       case RecordType.COMPENSATION_EXPIRED: {
         const message = this.#decision(taskd.CompensationExpired, value);

@@ -224,6 +224,8 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
     }
     case taskd.RecordType.PART_ORPHANED:
       return `${orphanError(taskd.PartOrphaned.decode(value).worker)}, and no new worker has replaced it`;
+    case taskd.RecordType.RUN_WOKEN:
+      return taskd.RunWoken.decode(value).error;
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;
     case taskd.RecordType.RUN_EXPIRED: {

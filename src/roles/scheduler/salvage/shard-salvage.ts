@@ -426,6 +426,13 @@ export class ShardSalvage {
       journals.addRecords(row, offsets);
       if (!offsets.some(isGone)) return;
       const journal = journals.ensure(row);
+      const { late } = journal;
+      // The run can go on without the text of its late failure.
+      if (late?.errorAt !== undefined && isGone(late.errorAt)) {
+        journal.late = { ...late, errorAt: undefined };
+        settle(row);
+        return;
+      }
       if (runs.isLive(row)) this.#makeDead(row, stepsProblem);
       if (runs.isDeadLetter(row)) this.#damagedJournals.set(journal.run, effects.lostSteps);
       for (const id of journal.waits?.keys() ?? []) if (isGone(id)) calls.removeCall(id);

@@ -48,7 +48,7 @@ const utf8 = new TextEncoder();
 
 /**
  * Returns the offset of the record with the run's latest error, if the run is a dead letter, or waits for another attempt
- * or for another try of a step. Otherwise returns -1.
+ * or for another try of a step or a late branch. Otherwise returns -1.
  */
 export function errorOffsetOf({ runs, journals }: Tables<'runs' | 'journals'>, row: number): number {
   if (runs.isDeadLetter(row)) return runs.cause.get(row);
@@ -59,8 +59,9 @@ export function errorOffsetOf({ runs, journals }: Tables<'runs' | 'journals'>, r
     return hasFailed ? runs.cause.get(row) : -1;
   }
   if (runs.failure.get(row) === isFine) return -1;
-  const waits = [...(journals.of(row)!.waits?.values() ?? [])];
-  const retry = waits.findLast(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
+  const { waits, late } = journals.of(row)!;
+  if (late?.errorAt !== undefined) return late.errorAt;
+  const retry = [...(waits?.values() ?? [])].findLast(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
   if (retry === undefined) runs.failure.set(row, isFine);
   return retry?.id ?? -1;
 }

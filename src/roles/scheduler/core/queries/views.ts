@@ -667,7 +667,7 @@ export class Views {
       isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED),
       isErased,
       argumentsAt: runs.argumentsAt(row),
-      causeAt: runs.cause.get(row),
+      causeAt: (isLive ? this.#state.journals.of(row)?.late?.errorAt : undefined) ?? runs.cause.get(row),
       waitReason: isLive && !isErased ? this.#waitReason(row) : undefined,
       links,
       policy,

@@ -1,5 +1,6 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
+import { cutLateDelay } from '../steps/late-failures.js';
 import { Flag, Place } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
@@ -34,11 +35,12 @@ export function hurry(
   return '';
 }
 
-/** Makes the retries of a suspended run's steps due. The owner then closes these waits with StepDue, as usual. */
+/** Makes the retries of a suspended run's steps and late branch due. The owner then writes a StepDue for each, as usual. */
 function hurrySteps({ journals, observer }: Tables<'journals' | 'observer'>, row: number, appendMs: number): string {
   const journal = journals.edit(row)!;
   const retries = [...journal.waits!.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
-  if (retries.length === 0) return 'it waits in one of its steps';
+  const hasDelay = cutLateDelay({ observer }, row, journal, appendMs);
+  if (retries.length === 0 && !hasDelay) return 'it waits in one of its steps';
   for (const wait of retries) {
     observer?.waitTimers.disarm(row, wait);
     wait.dueMs = Math.min(wait.dueMs, appendMs);

@@ -3,6 +3,7 @@
  * from the log when someone asks for them. An entry may *open* a wait, which a later entry *closes*. See steps.proto.
  */
 import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { LateFailures } from './late-failures.js';
 import type { SmallMap } from './small-map.js';
 
 export interface Entry {
@@ -80,8 +81,9 @@ export class Journal {
   awaitedStep: taskd.AwaitedStep.$Properties | undefined;
   /** True if a RunWoken came during the current lease. */
   isWoken = false;
-  /** True if a failure has woken the run since the last entry. */
+  /** True if a failure has woken the run since the last entry. From `replayRulesUndo` on, `late` replaces it. */
   hasFailedLate = false;
+  late: LateFailures | undefined;
   /** For a cancelled run: how many of its children are still at work. See children.ts. */
   stoppingChildren = 0;
   /** For such a child: the id of its caller. */
@@ -147,6 +149,7 @@ export class Journal {
     if (seenEntries !== null) head.seenEntries = seenEntries;
     if (answeredEntries > (seenEntries ?? 0)) head.answeredEntries = answeredEntries;
     if (busyMs > 0) head.busyMs = busyMs;
+    if (this.late !== undefined) head.lateFailures = this.late.count;
     if ((length > 0 || seenEntries !== null) && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
     return head;
   }
@@ -191,10 +194,11 @@ export class Journal {
     if (this.waits?.size === 0) this.waits = undefined;
   }
 
-  /** Adds the offsets of the records that the entries and the inbox refer to. */
+  /** Adds the offsets of the records that the entries, the inbox and a late failure refer to. */
   addRecords(offsets: { push(offset: number): void }): void {
     for (let i = 0; i < this.#numbers.length; i += entryNumbers) offsets.push(this.#numbers[i]!);
     if (this.inbox !== undefined) for (const { at } of this.inbox) offsets.push(at);
+    if (this.late?.errorAt !== undefined) offsets.push(this.late.errorAt);
   }
 
   /** Returns the entry that has closed the wait with this id. */

@@ -100,11 +100,16 @@ export class Journals {
     else addRecordsIn(bytes, offsets);
   }
 
-  /** Visits the run's open waits, oldest first. `visit` must neither use journals nor keep its argument. */
+  /** Visits the run's open waits, oldest first, and then the delay of a late failure. `visit` must neither use journals nor keep its argument. */
   eachWait(row: number, visit: (wait: WaitTimes) => void): void {
     const bytes = this.#byRow.packedOf(row);
-    if (bytes === undefined) for (const wait of this.of(row)?.waits?.values() ?? []) visit(wait);
-    else eachWaitIn(bytes, visit);
+    if (bytes !== undefined) {
+      eachWaitIn(bytes, visit);
+      return;
+    }
+    const journal = this.of(row);
+    for (const wait of journal?.waits?.values() ?? []) visit(wait);
+    if (journal?.late?.delay !== undefined) visit(journal.late.delay);
   }
 
   saved(rows: Uint32Array): Iterable<Uint8Array | undefined> {

@@ -4,6 +4,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Writer } from '../../../../net/wire/protobuf.js';
 import { packNumbers, unpackNumbersInto } from '../checkpoints/packed-numbers.js';
 import { Journal, type Signal, type Wait, type WaitTimes } from './journal.js';
+import { restoredLateFailures } from './late-failures.js';
 import { SmallMap } from './small-map.js';
 
 export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8 } as const;
@@ -12,6 +13,7 @@ export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8 
 const Tag = {
   RUN: 1 * 8, ENTRIES: 4 * 8 + 2, WAITS: 5 * 8 + 2, INBOX: 6 * 8 + 2, IS_SUSPENDED: 7 * 8, IS_RESUMED: 8 * 8,
   STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2,
+  LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
   WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
   SIGNAL_AT: 1 * 8,
 } as const;
@@ -77,14 +79,15 @@ export function addRecordsIn(bytes: Uint8Array, offsets: { push(offset: number):
         if (innerTag === Tag.SIGNAL_AT) offsets.push(inner.number());
         else inner.skip(innerTag);
       }
-    } else reader.skip(tag);
+    } else if (tag === Tag.LATE_ERROR_AT) offsets.push(reader.number());
+    else reader.skip(tag);
   }
 }
 
 export function eachWaitIn(bytes: Uint8Array, visit: (wait: WaitTimes) => void): void {
   for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
     const tag = reader.number();
-    if (tag === Tag.WAITS) visit(readWait(bytes));
+    if (tag === Tag.WAITS || tag === Tag.LATE_DELAY) visit(readWait(bytes));
     else reader.skip(tag);
   }
 }
@@ -146,6 +149,10 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     idleSuspensions: journal.idleSuspensions,
     steps: journal.steps,
     hasFailedLate: journal.hasFailedLate,
+    lateFailures: journal.late?.count ?? null,
+    lateToken: journal.late?.token ?? null,
+    lateErrorAt: journal.late?.errorAt ?? null,
+    lateDelay: journal.late?.delay ?? null,
     bytes: journal.bytes,
     busyMs: journal.busyMs,
     isWoken: journal.isWoken,
@@ -207,6 +214,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.idleSuspensions = saved.idleSuspensions;
   journal.steps = saved.steps;
   journal.hasFailedLate = saved.hasFailedLate;
+  journal.late = restoredLateFailures(saved);
   journal.bytes = saved.bytes;
   journal.busyMs = saved.busyMs;
   journal.isWoken = saved.isWoken;

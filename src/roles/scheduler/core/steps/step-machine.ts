@@ -1,5 +1,5 @@
 import { closings, takesSignal } from '../../../../model/event-order.js';
-import { replayRulesMailbox, replayRulesTogether } from '../../../../model/replay-rules.js';
+import { replayRulesMailbox, replayRulesTogether, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
@@ -7,6 +7,7 @@ import { Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
 import type { Entry, Journal, Signal, Wait } from './journal.js';
+import { countLateFailure, cutLateDelay, forgetLateFailures } from './late-failures.js';
 import { SmallMap } from './small-map.js';
 import { opensWait, stepRefusal, usageOf } from './step-rules.js';
 
@@ -167,7 +168,13 @@ export class StepMachine {
   due({ run, wait }: taskd.StepDue, offset: number, appendMs: number): boolean {
     const { runs, journals } = this.#state;
     const row = runs.find(run);
-    const open = row === 0 || !runs.isLive(row) ? undefined : journals.edit(row)?.waits?.get(wait);
+    const journal = row === 0 || !runs.isLive(row) ? undefined : journals.edit(row);
+    if (journal?.late?.delay?.id === wait) {
+      cutLateDelay(this.#state, row, journal);
+      this.#repeatLateBranch(row, journal, appendMs);
+      return true;
+    }
+    const open = journal?.waits?.get(wait);
     if (open === undefined || open.dueMs < 0) return false;
     if (open.kind !== StepKind.STEP_KIND_RETRY && this.waitsGetCancel(row)) return false;
     this.add(row, { at: offset, closes: wait, appendMs });
@@ -184,11 +191,18 @@ export class StepMachine {
   }
 
   /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */
-  woken({ run, busyMs }: taskd.RunWoken, appendMs: number): boolean {
+  woken(message: taskd.RunWoken, offset: number, appendMs: number): boolean {
+    const { run, busyMs } = message;
     const { runs, journals } = this.#state;
     const row = runs.find(run);
     const journal = journals.edit(row);
     if (journal === undefined || !runs.isLive(row)) return false;
+    if (busyMs === 0 && this.#state.rules >= replayRulesUndo) {
+      if (runs.isErased(row) || !countLateFailure(this.#state, row, journal, message, { offset, appendMs }))
+        return false;
+      if (journal.late!.count === 1) this.#repeatLateBranch(row, journal, appendMs);
+      return true;
+    }
     if (busyMs === 0 && this.#state.rules >= replayRulesTogether) {
       if (journal.hasFailedLate) return false;
       journal.hasFailedLate = true;
@@ -203,12 +217,20 @@ export class StepMachine {
     return true;
   }
 
+  /** The delays between late failures limit these executions, so they don't count as idle. */
+  #repeatLateBranch(row: number, journal: Journal, appendMs: number): void {
+    this.#state.outputs.woken(row);
+    if (this.#state.runs.isLeased(row)) journal.isWoken = true;
+    this.wake(row, appendMs);
+  }
+
   /** Every entry is added here. Closes the entry's wait, wakes the run if it is suspended, and tells who watches it. */
   add(row: number, entry: Entry): void {
     const { runs, journals, observer } = this.#state;
     const journal = journals.ensure(row);
     const wait = journal.waits?.get(entry.closes);
     if (wait !== undefined) observer?.waitTimers.disarm(row, wait);
+    forgetLateFailures(this.#state, row, journal);
     journal.add(entry);
     this.wake(row, entry.appendMs);
     runs.watches.stepped(row);
@@ -282,6 +304,7 @@ export class StepMachine {
     if (journal === undefined) return;
     this.stopAwaitingBudgets(row);
     this.#state.payments.forgetCorrections(row);
+    forgetLateFailures(this.#state, row, journal);
     runs.due.set(row, journals.dueMs(row));
     runs.started.set(row, journals.startedMs(row));
     journal.began = undefined;

@@ -3,7 +3,7 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { traceparentLength } from '../../../../base/traceparent.js';
 import { completeUpgrade } from '../../../../model/releases.js';
-import { replayRulesMailbox } from '../../../../model/replay-rules.js';
+import { replayRulesMailbox, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
@@ -85,9 +85,9 @@ const staleBusyMsMax = 60_000;
 
 /** Like `checkSteps`, for a request with `busy_ms`. A worker can wake only the runs of its own app. */
 export function checkWake(
-  state: Tables<'runs' | 'queues' | 'hasResumptions'>,
+  state: Tables<'runs' | 'queues' | 'hasResumptions' | 'rules'>,
   appId: number,
-  { run, token, busyMs }: taskd.LeaseSteps,
+  { run, token, busyMs, error }: taskd.LeaseSteps,
 ): CheckedSteps {
   const { runs, queues, hasResumptions } = state;
   const row = runs.find(run);
@@ -95,7 +95,9 @@ export function checkWake(
   // A later execution has already repeated the code that has failed.
   const isStale = (busyMs === 0 || busyMs! > staleBusyMsMax) && runs.lease.get(row) > token;
   if (hasResumptions && row !== 0 && !isStale && runs.isLive(row) && queues.of(row).app.id === appId) {
-    records.push({ type: taskd.RecordType.RUN_WOKEN, value: taskd.RunWoken.encode({ run, busyMs: busyMs! }).finish() });
+    const isFailure = busyMs === 0 && state.rules >= replayRulesUndo && !runs.isErased(row);
+    const woken = { run, busyMs: busyMs!, ...(isFailure && { token, error: error.slice(0, errorLengthMax) }) };
+    records.push({ type: taskd.RecordType.RUN_WOKEN, value: taskd.RunWoken.encode(woken).finish() });
   }
   return { records, refusal: undefined };
 }
