@@ -18,9 +18,11 @@ const ofRunsAndJobs = {
   runDeadlock:
     'the end of a deadlock: the runs {runs|, }[ and {more} more] wait for each other, so cancel one of them[. This run waits for {first}]',
   descendantEnd:
-    'run [{shard}:]{run} to end, a cancelled descendant of the run before it; to stop waiting, cancel that descendant again',
+    'run [{shard}:]{run} to end, a cancelled descendant of the run before it; to stop waiting, cancel that descendant with force',
   descendantCancel:
     'shard {shard} to cancel a descendant of the run before it; if this lasts, check the scheduler of that shard',
+  deadLetterChildren:
+    'the children of the dead letter [{shard}:]{run} before it, for at most an hour; to cancel them, purge the dead letter',
   appPaused: 'its paused app to be resumed',
   processorPaused: 'its paused processor {processor} to be resumed',
   budgetThrottled: 'the throttle of its budget {"budget"}[ for {"value"}] to end at {time}',
@@ -30,7 +32,8 @@ const ofRunsAndJobs = {
   leaseStored: 'its lease to be stored; if this lasts, check the broker and its disk',
   callback: 'the callback that reports the end of its work',
   attemptStop: 'its worker to stop the attempt',
-  compensation: 'its processor to compensate[, which needs {first}]; a second cancel ends it without that',
+  compensation: 'its processor to compensate[, which needs {first}]; a cancel with force ends it without that',
+  undoing: 'its steps to be undone[, which needs {first}]; only a cancel with force skips that',
   childrenStop: 'its cancelled children to stop',
   steps: '{waits|, }[, and {more} more]',
   signal: 'the signal {"name"}[ until {time}]',

@@ -47,6 +47,10 @@ export class Marks {
     return this.#byId.size;
   }
 
+  has(name: string): boolean {
+    return this.#byName.has(name);
+  }
+
   values(): IterableIterator<Readonly<Mark>> {
     return this.#byId.values();
   }
@@ -119,13 +123,14 @@ export class Marks {
 
   /**
    * Names the work that a run leaves behind if it ends now without success, or returns ''. `hasTried`: an execution has
-   * undone all that it could reach.
+   * undone all that it could reach. `undoError` is that of the last undo that has failed.
    */
-  left(hasTried: boolean): string {
+  left(hasTried: boolean, undoError = ''): string {
     const unknown = [...this.#byId.values()].filter(({ state, isUnknown }) => isUnknown || state === MarkState.TRYING);
     const done = this.withState(MarkState.DONE);
+    const cause = undoError && ` (${undoError})`;
     return [
-      named(this.withState(MarkState.UNDO_FAILED), (names) => `the undo of ${names} has failed`),
+      named(this.withState(MarkState.UNDO_FAILED), (names) => `the undo of ${names} has failed${cause}`),
       named(done, (names) => (hasTried ? `the code no longer reaches the undo of ${names}` : `not undone: ${names}`)),
       named(unknown, (names) => `the outcome of ${names} is unknown`),
     ]

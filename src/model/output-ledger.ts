@@ -192,6 +192,7 @@ export class OutputLedger {
 
   /** The run's worker has stored an entry of its journal. */
   stepStored({ kind, name }: taskd.Step.$Properties): void {
+    if (kind === taskd.StepKind.STEP_KIND_MARK || kind === taskd.StepKind.STEP_KIND_UNMARK) return;
     if (!this.last.outside?.isBesideStep) this.#takeOutside();
     const hash = hashOf(name ?? '');
     const ended = (this.last.steps as taskd.StepPassage[]).find(({ step }) => step === hash);

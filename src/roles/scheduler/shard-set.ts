@@ -141,6 +141,10 @@ export class ShardSet {
         const driver = this.drivers[shard];
         return driver?.state === 'reading' ? 'unread' : (driver?.core.leaseFacts(appId, run, token) ?? 'ended');
       },
+      foreignWork: (shard, run) => {
+        const driver = this.drivers[shard];
+        return driver?.state === 'reading' ? 'busy' : (driver?.core.views.workOf(run) ?? []);
+      },
       deadlockOf: (shard, run) => {
         const verdict = this.deadlocks.graph.verdictOn({ shard, run }, runtime.clock.monotonicMs());
         return typeof verdict === 'string' ? undefined : verdict.reason;

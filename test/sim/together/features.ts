@@ -79,6 +79,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   summary: { of: 'run', needs: ['parts'], values: ['summary'] },
   timeoutMs: { of: 'run', values: [150, 5_000] },
   startWithinMs: { of: 'run', values: [400, 3_000] },
+  finishWithinMs: { of: 'run', chance: 0, values: [3_000] },
   priority: { of: 'run', values: [1, 9] },
   attemptsMax: { of: 'run', values: [1, 2] },
   delaysMs: { of: 'run', values: [[0], [1_500]] },

@@ -18,7 +18,8 @@ export function noteTrouble(
 ): void {
   const isDecision =
     type === RecordType.LEASE_LOST || type === RecordType.PART_ORPHANED || type === RecordType.RUN_EXPIRED;
-  if (type !== RecordType.RUN_REPORT && !isDecision && type !== RecordType.FIRE_SKIPPED) return;
+  const isOverdue = type === RecordType.RUN_OVERDUE;
+  if (type !== RecordType.RUN_REPORT && !isDecision && !isOverdue && type !== RecordType.FIRE_SKIPPED) return;
   const { report } = replayer.runs;
   if (type === RecordType.RUN_REPORT && report.outcome === Outcome.OUTCOME_SUCCEEDED) return;
   const { decidedRun, decidedJob } = replayer.target;
@@ -32,7 +33,7 @@ export function noteTrouble(
   }
   const { runs, jobs, queues, workers } = state;
   const isLost = type === RecordType.LEASE_LOST;
-  const run = isDecision ? decidedRun : report.run;
+  const run = isOverdue ? taskd.RunOverdue.decode(value!).run : isDecision ? decidedRun : report.run;
   const row = runs.find(run);
   if (row === 0) return;
   const isDead = runs.state.get(row) === RunState.DEAD || runs.state.get(row) === RunState.TIMED_OUT;

@@ -3,6 +3,7 @@ import type { Control } from './dispatch/control.js';
 import type { Throttle } from './dispatch/throttle.js';
 import type { Job } from './jobs/job-table.js';
 import type { WaitTimes } from './steps/journal.js';
+import type { WindDown } from './steps/wind-downs.js';
 import type { NamedTimers } from './timers/timer-sets.js';
 
 /**
@@ -34,6 +35,8 @@ export interface Observer {
   /** The names for `Gates.wake`. */
   readonly gateTimers: NamedTimers<string, string>;
   readonly lateStarts: { added(row: number): void; removed(row: number): void; leaseEnded(row: number): void };
+  readonly lateEnds: { added(row: number): void; removed(row: number): void };
+  readonly deadLetterWaits: { began(windDown: WindDown): void };
   readonly undoLimits: {
     compensates(row: number): void;
     windsDown(child: number, sinceMs: number): void;

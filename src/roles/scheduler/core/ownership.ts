@@ -43,6 +43,7 @@ import { noteTrouble } from './notices.js';
 import type { Observer } from './observer.js';
 import type { Owner } from './owner.js';
 import type { Replayer } from './replayer.js';
+import { LateEnds } from './runs/finish-deadlines.js';
 import { LateStarts } from './runs/late-starts.js';
 import { RunTimers } from './runs/run-timers.js';
 import type { RunWaiting } from './runs/run-waiting.js';
@@ -50,6 +51,7 @@ import { Splitter } from './runs/splitter.js';
 import { ThrottleTimers } from './runs/throttle-timers.js';
 import type { ShardState } from './shard-state.js';
 import type { Shortage } from './shortage.js';
+import { DeadLetterWaits, type ForeignWork } from './steps/dead-letter-waits.js';
 import { UndoLimits } from './steps/undo-limits.js';
 import { WaitTimers } from './steps/wait-timers.js';
 import type { NamedTimers } from './timers/timer-sets.js';
@@ -64,6 +66,7 @@ export interface OwnerServices extends JobServices {
   readonly pickers: PickerSource;
   readonly allowance: Allowance;
   readonly foreignLeases: ForeignLeases;
+  readonly foreignWork: ForeignWork;
 }
 
 export class Ownership implements Owner, Observer {
@@ -97,6 +100,8 @@ export class Ownership implements Owner, Observer {
   readonly gateTimers: NamedTimers<string, string>;
   readonly throttleTimers: ThrottleTimers;
   readonly undoLimits: UndoLimits;
+  readonly lateEnds: LateEnds;
+  readonly deadLetterWaits: DeadLetterWaits;
   readonly #splitter: Splitter;
   readonly #state: ShardState;
   readonly #waiting: RunWaiting;
@@ -135,6 +140,8 @@ export class Ownership implements Owner, Observer {
     this.gateTimers = timers.named();
     this.throttleTimers = new ThrottleTimers(state, timers, decisions);
     this.undoLimits = new UndoLimits(state, timers, decisions);
+    this.lateEnds = new LateEnds(state, timers, decisions);
+    this.deadLetterWaits = new DeadLetterWaits(state, timers, decisions, services.foreignWork);
   }
 
   /** Sets the timers for what the log has begun. The shard must neither replay nor decide meanwhile. */
@@ -145,6 +152,7 @@ export class Ownership implements Owner, Observer {
     yield* this.#state.gates.admitAll();
     for (const part of [leaseEnds, jobs, runTimers, undoLimits, lateStarts, throttleTimers, waitTimers])
       yield* part.activate();
+    for (const part of [this.lateEnds, this.deadLetterWaits]) yield* part.activate();
     this.isActive = true;
   }
 
@@ -197,11 +205,13 @@ export class Ownership implements Owner, Observer {
     this.runTimers.fire((row) => this.#waiting.due(row));
     this.#wakeGates();
     this.lateStarts.decide();
+    this.lateEnds.decide();
     this.leaseEnds.decide();
     this.starts.decide();
     this.#refuseInvalidRuns();
     this.waitTimers.decide();
     this.undoLimits.decide();
+    this.deadLetterWaits.decide();
     this.throttleTimers.decide();
     this.jobs.decide(wallMs, monoMs, shortage);
     this.#splitter.decide(monoMs, shortage);

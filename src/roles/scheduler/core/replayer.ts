@@ -19,6 +19,7 @@ import {
   replayRulesTeam,
   replayRulesTiming,
   replayRulesTogether,
+  replayRulesUndo,
 } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -78,6 +79,7 @@ const recordTypes: readonly (readonly [type: taskd.RecordType, writers: number, 
   [RecordType.FIRE_SKIPPED, byOwner],
   [RecordType.RUN_REFUSED, byOwner],
   [RecordType.RUN_EXPIRED, byOwner, replayRulesTiming],
+  [RecordType.RUN_OVERDUE, byOwner, replayRulesUndo],
   [RecordType.RUN_LEASED, byOwner],
   [RecordType.LEASE_RETURNED, byOwner],
   [RecordType.LEASE_LOST, byOwner],
@@ -321,9 +323,11 @@ export class Replayer {
       // Runs.
       case RecordType.RUN_CANCEL: {
         const message = tryDecode(taskd.RunCancel, value);
-        if (message === undefined) return false;
-        if (message.isSecond && this.runs.cancelledAgain(message.run, offset, appendMs)) return true;
-        return this.runs.cancelled(message.run, offset, appendMs);
+        return message !== undefined && this.runs.cancelledByClient(message, offset, appendMs);
+      }
+      case RecordType.RUN_OVERDUE: {
+        const message = this.#decision(taskd.RunOverdue, value);
+        return message !== undefined && this.runs.overdue(message, offset, appendMs);
       }
       case RecordType.RUN_OUTPUT: {
         const message = tryDecode(taskd.RunOutput, value);

@@ -41,6 +41,7 @@ import { ShardMemory } from './shard-memory.js';
 import { ShardState } from './shard-state.js';
 import type { Shortage } from './shortage.js';
 import type { Calls } from './steps/calls.js';
+import type { ForeignWork } from './steps/dead-letter-waits.js';
 import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './steps/step-requests.js';
 import type { Refusal } from './steps/step-rules.js';
 import type { WindDowns } from './steps/wind-downs.js';
@@ -80,6 +81,8 @@ export interface ShardCoreOptions {
   readonly homeBudget?: ((appId: number, name: string) => string | undefined) | undefined;
   /** If omitted, only the leases of this shard can pay. */
   readonly foreignLeases?: ForeignLeases | undefined;
+  /** If omitted, no run of another shard counts as busy. */
+  readonly foreignWork?: ForeignWork | undefined;
 }
 
 /**
@@ -142,6 +145,7 @@ export class ShardCore {
     const {
       allowance = () => Number.POSITIVE_INFINITY,
       foreignLeases = () => 'ended',
+      foreignWork = () => [],
       pickers = () => undefined,
     } = options;
     const effects = this.#effects;
@@ -158,6 +162,7 @@ export class ShardCore {
       pickers,
       allowance,
       foreignLeases,
+      foreignWork,
       planner,
       dependencies,
       lowDisk: { seenMs: 0 },

@@ -72,7 +72,7 @@ function rareFields(run: RunSnapshot, status: Uint8Array | undefined): ReturnTyp
   const { links, stops, isErased, outputLeases, policy, idempotencyKey, idempotencyMs, progress } = run;
   const { unreadSignals = 0, restarts = 0 } = run;
   if (
-    (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status) === undefined &&
+    (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status ?? run.undoLeft) === undefined &&
     stops + unreadSignals + restarts === 0 &&
     !isErased
   )
@@ -88,6 +88,7 @@ function rareFields(run: RunSnapshot, status: Uint8Array | undefined): ReturnTyp
     status: status ?? null,
     unreadSignals: unreadSignals || null,
     restarts: restarts || null,
+    isUndoIncomplete: run.undoLeft !== undefined || null,
     outputCount: outputCount(outputLeases) || null,
     outputLeases: outputLeases === undefined ? null : [...outputLeases],
   });

@@ -1,5 +1,6 @@
 import { errorCopyLengthMax } from '../../../base/limits.js';
 import { inEnglish, type OwnReason } from '../../../base/reason-sentences.js';
+import { incompleteUndoError } from '../../../model/marks.js';
 import { newNameProblem } from '../../../model/name-rules.js';
 import { childCancelled } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -10,8 +11,8 @@ import { newReportFields, noBytes, readReport, tryDecode } from '../core/hot-rec
 import { jobRunProblem } from '../core/jobs/job-machine.js';
 import type { JobSnapshot, RunSnapshot } from '../core/queries/snapshots.js';
 import { argumentsOf, digestIn } from '../core/runs/arguments-cache.js';
+import { expiredError, lostError, overdueError, unstoppedError } from '../core/runs/end-texts.js';
 import { orphanError } from '../core/runs/orphans.js';
-import { lostMax, lostWorkerRemedy } from '../core/runs/retry-policy.js';
 import { outputCount } from '../core/runs/run-outputs.js';
 
 type RunView = taskd.RunView.$Properties;
@@ -47,6 +48,8 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     progress: run.progress ?? null,
     unreadSignals: run.unreadSignals || null,
     restarts: run.restarts || null,
+    isUndoIncomplete: run.undoLeft !== undefined || null,
+    hasMarks: run.hasMarks || null,
     isErased: run.isErased || null,
     outputCount: outputCount(run.outputLeases) || null,
   };
@@ -134,7 +137,8 @@ export interface RunDetails {
 }
 
 type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &
-  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplay' | 'isReplaced' | 'isOverlapped' | 'isErased'>>;
+  Partial<Pick<RunSnapshot, 'lost' | 'run' | 'links' | 'isReplay' | 'isReplaced' | 'isOverlapped' | 'isErased'>> &
+  Pick<RunSnapshot, 'isOverdue' | 'undoLeft' | 'policy'>;
 
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -164,6 +168,14 @@ export function runDetails(
 
 /** Like `runDetails`, but fills in only the result and the error. */
 export function runOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetails {
+  const details = recordedOutcome(run, cause);
+  if (run.isOverdue && run.state === taskd.RunState.TIMED_OUT && !run.isErased)
+    details.error = overdueError(run.policy);
+  if (run.undoLeft !== undefined) details.error = incompleteUndoError(run.undoLeft, details.error);
+  return details;
+}
+
+function recordedOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetails {
   const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
   if (cause === undefined || run.isErased) return details;
   const { type, value = noBytes } = cause;
@@ -207,9 +219,7 @@ const codecsAboutRuns = new Map<number, { decode(value: Uint8Array): { readonly 
   [taskd.RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired],
 ]);
 
-const lostError = 'the lease was lost: its worker was not heard of any more';
-
-function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, value: Uint8Array): string {
+function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: number, value: Uint8Array): string {
   switch (type) {
     case taskd.RecordType.JOB_RUN:
     case taskd.RecordType.RUN_SCHEDULED:
@@ -228,26 +238,26 @@ function errorWithoutReport({ state, attempt, lost }: RunEnd, type: number, valu
       return taskd.RunWoken.decode(value).error;
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;
-    case taskd.RecordType.RUN_EXPIRED: {
-      const { withinMs, error } = taskd.RunExpired.decode(value);
-      const limit = `within ${withinMs} ms after it was first due (startWithinMs)`;
-      if (error === '') return `expired: no attempt could start ${limit}`;
-      return `expired: no further attempt could start ${limit}. The last attempt: ${error}`;
-    }
+    case taskd.RecordType.RUN_EXPIRED:
+      return expiredError(taskd.RunExpired.decode(value));
     case taskd.RecordType.LEASE_LOST:
       if (state === taskd.RunState.CANCELLED)
         return 'cancelled, but its worker did not confirm that the attempt stopped';
       // A lease that ends after its timeout does not count as lost.
-      if (state === taskd.RunState.TIMED_OUT || lost === 0)
-        return 'the attempt timed out, and its processor did not stop';
-      return state === taskd.RunState.DEAD && (lost ?? 0) > lostMax ? `${lostError}. ${lostWorkerRemedy}` : lostError;
+      if (state === taskd.RunState.TIMED_OUT || lost === 0) return unstoppedError;
+      return lostError(state === taskd.RunState.DEAD ? (lost ?? 0) : 0);
+    case taskd.RecordType.RUN_OVERDUE:
+      return overdueError();
     case taskd.RecordType.ATTEMPT_TIMED_OUT:
       return 'the attempt timed out';
     case taskd.RecordType.COMPENSATION_EXPIRED:
       return 'cancelled, but its processor did not finish compensating within an hour: fix the cause and replay it';
-    case taskd.RecordType.RUN_CANCEL:
-      if (taskd.RunCancel.decode(value).isSecond) return 'cancelled again before it had compensated: check its steps';
+    case taskd.RecordType.RUN_CANCEL: {
+      const { isSecond, force } = taskd.RunCancel.decode(value);
+      if (force && undoLeft !== undefined) return 'cancelled with force';
+      if (isSecond && force == null) return 'cancelled again before it had compensated: check its steps';
       return attempt === 0 ? 'cancelled before it started' : 'cancelled before its next attempt';
+    }
     default:
       return '';
   }
@@ -269,11 +279,20 @@ export function childOutcome(state: taskd.RunState, cause: StoredRecord | undefi
     const isDeleted = cause.type === taskd.RecordType.APP_DELETE;
     return { kind, error: isDeleted ? error : 'the child was cancelled', errorName: childCancelled };
   }
+  if (state !== taskd.RunState.SUCCEEDED && isStopReport(cause))
+    return { kind, error: 'the child was stopped, because its time was over' };
   // A success has an error only if a repair has replaced its lost report.
   if (state !== taskd.RunState.SUCCEEDED || error !== '') {
     return { kind, error: error || 'the child has failed', errorCopy: errorCopyIn(cause) };
   }
   return { kind: taskd.StepKind.STEP_KIND_RESULT, value: result, valueArtifact: resultArtifact };
+}
+
+/** True for a report that says only that its attempt has obeyed a stop. */
+function isStopReport({ type, value = noBytes }: StoredRecord): boolean {
+  if (type !== taskd.RecordType.RUN_REPORT || !readReport(value, report)) return false;
+  const { OUTCOME_CANCELLED, OUTCOME_SUSPENDED, OUTCOME_RESTARTED } = taskd.Outcome;
+  return [OUTCOME_CANCELLED, OUTCOME_SUSPENDED, OUTCOME_RESTARTED].includes(report.outcome);
 }
 
 /** Returns the JSON with the fields of the error that has ended an attempt, or ''. */

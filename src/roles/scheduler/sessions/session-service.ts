@@ -147,6 +147,7 @@ export class SessionService {
       readsArtifacts: request.readsArtifacts,
       holdsLeases: request.holdsLeases,
       takesSteps: request.takesSteps,
+      takesMarks: request.takesMarks,
       anyProcessor: request.anyProcessor,
       adopter: request.adopter || undefined,
       generation: request.generation || undefined,

@@ -253,7 +253,10 @@ export class CallRelay {
     const guest = to.core.calls.guests.get(callKey(id));
     const windDown = linked(from.core.windDowns.byId, link);
     if (windDown !== undefined && guest !== undefined && guest.state !== 0) {
-      return own === from ? windDownChange(epoch, windDown, to, guest) : undefined;
+      if (own !== from) return undefined;
+      const isLate = guest.state === taskd.RunState.SUCCEEDED && from.core.windDowns.awaitsResult(windDown);
+      if (!isLate) return windDownChange(epoch, windDown, from, to, guest);
+      return this.#answer(epoch, link, from.core.calls.callerOf(windDown.waiter!).appId, guest);
     }
     if (own === to && windDown !== undefined && own.core.rules >= replayRulesTogether) {
       const value = taskd.CallDropped.encode({ epoch, call: id, windsDown: true }).finish();
@@ -287,18 +290,23 @@ export class CallRelay {
     }
     if (own !== from || call === undefined || guest === undefined) return undefined;
     if (guest.state === 0 && guest.child === call.child) return undefined;
-    const isForeign = guest.appId !== from.core.calls.callerOf(call.run).appId;
-    const { state } = guest;
+    return this.#answer(epoch, link, from.core.calls.callerOf(call.run).appId, guest);
+  }
+
+  async #answer(epoch: number, { call, childShard }: Link, callerAppId: number, guest: Guest): Promise<NewRecord> {
+    const to = this.#drivers()[childShard]!;
+    const { state, appId } = guest;
     const cause = guest.cause === 0 ? undefined : await to.records.undamagedAt(guest.cause);
     const outcome =
       state === 0
         ? null
         : {
             ...(guest.cause === 0 ? erasedChild : childOutcome(state, cause)),
-            app: isForeign ? this.#apps.nameOf(guest.appId) : '',
+            app: appId === callerAppId ? '' : this.#apps.nameOf(appId),
+            isUnknown: guest.isUnknown ?? null,
           };
     const windsDown = to.core.windDowns.byId.has(guest.child) || null;
-    const answer = { epoch, call: id.id, childShard, child: guest.child, outcome, windsDown };
+    const answer = { epoch, call: call.id, childShard, child: guest.child, outcome, windsDown, appId };
     return { type: RecordType.CALL_ANSWERED, value: taskd.CallAnswered.encode(answer).finish() };
   }
 }
@@ -346,12 +354,21 @@ function* takeSwept({ next, sweeps }: Lane): Sliced {
 }
 
 /** Returns the record that makes a caller's wind-down follow that of its ended guest in `to`, if they differ. */
-function windDownChange(epoch: number, { id, remote }: WindDown, to: ShardDriver, guest: Guest): NewRecord | undefined {
+function windDownChange(
+  epoch: number,
+  windDown: WindDown,
+  from: ShardDriver,
+  to: ShardDriver,
+  guest: Guest,
+): NewRecord | undefined {
+  const { id, remote } = windDown;
   const ofGuest = to.core.windDowns.byId.get(guest.child);
   const found = ofGuest && to.core.windDowns.awaited(ofGuest);
   const awaited = found ? { shard: found.shard < 0 ? to.shard : found.shard, run: found.run } : null;
-  if (awaited?.shard === remote!.shard && awaited.run === remote!.run) return undefined;
-  return { type: RecordType.WIND_DOWN_CHANGED, value: taskd.WindDownChanged.encode({ epoch, id, awaited }).finish() };
+  const hasStopped = from.core.windDowns.awaitsOnlyStop(windDown) && !to.core.windDowns.isAtWork(guest.child);
+  if (awaited?.shard === remote!.shard && awaited.run === remote!.run && !hasStopped) return undefined;
+  const change = { epoch, id, awaited, hasStopped: hasStopped || null, isUnknown: guest.isUnknown ?? null };
+  return { type: RecordType.WIND_DOWN_CHANGED, value: taskd.WindDownChanged.encode(change).finish() };
 }
 
 const openCall = ({ core }: ShardDriver, link: Link): Call | undefined => linked(core.calls.open, link);

@@ -100,6 +100,7 @@ export interface SchedulerProcess {
   readonly deadlockOf?: (shard: number, run: number) => OwnReason | undefined;
   readonly homeBudget?: ShardCoreOptions['homeBudget'];
   readonly foreignLeases?: ShardCoreOptions['foreignLeases'];
+  readonly foreignWork?: ShardCoreOptions['foreignWork'];
   readonly memory?: (StepMemory & { check(): void; replayed(records: readonly NewRecord[]): void }) | undefined;
   /** See `ShardCoreOptions.argumentsBytesMax`. */
   readonly argumentsBytesMax?: number | undefined;
@@ -203,6 +204,7 @@ export class ShardDriver {
       directory: owner.jobs,
       homeBudget: owner.homeBudget,
       foreignLeases: owner.foreignLeases,
+      foreignWork: owner.foreignWork,
       deadlockOf: (run) => owner.deadlockOf?.(shard, run),
       allowance: (appId) => owner.allowance(shard, appId),
       pickers: (name) => (pickerNames().includes(name) ? pickerNamed(name, runtime) : undefined),

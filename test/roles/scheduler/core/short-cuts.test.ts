@@ -83,6 +83,7 @@ t.test('routes differ in each of their fields', async (t) => {
     budgets: [],
     stepBudgets: ['b'],
     throttledBudget: 'b',
+    marks: true,
   };
   t.ok(isSameRoute(full, structuredClone(full)));
   t.notOk(isSameRoute(plain, undefined));

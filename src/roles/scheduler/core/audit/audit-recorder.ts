@@ -274,9 +274,9 @@ function replayed(state: ShardState, message: taskd.RunReplay, { offset }: Store
   return () => [...replay(), ...start()];
 }
 
-function cancelled(state: ShardState, { run, isSecond }: taskd.RunCancel): Changes | undefined {
+function cancelled(state: ShardState, { run, isSecond, force }: taskd.RunCancel): Changes | undefined {
   const row = state.runs.find(run);
-  if (row === 0 || (stateOf(state, run) === 'cancelling' && !isSecond)) return undefined;
+  if (row === 0 || (stateOf(state, run) === 'cancelling' && !isSecond && !force)) return undefined;
   return onRun(state, run, 'run.cancel', null);
 }
 

@@ -81,6 +81,8 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): { [F in Field]: Sec
     calls: state.calls,
     windDowns: state.windDowns,
     deadlines: state.deadlines,
+    finishDeadlines: state.finishDeadlines,
+    stopFacts: state.stopFacts,
     notes: state.notes,
     groups: groupSection(state),
     inputs: inputSection(state),

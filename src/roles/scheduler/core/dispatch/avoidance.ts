@@ -82,7 +82,7 @@ export class Avoidance {
   tried(row: number, step: taskd.Step): void {
     const { runs, queues, journals } = this.#state;
     // Other results prove nothing: a broken worker may succeed in all steps before the one that it always fails.
-    const hasRecovered = step.kind === StepKind.STEP_KIND_RESULT && journals.of(row)?.tries?.has(step.name) === true;
+    const hasRecovered = step.kind === StepKind.STEP_KIND_RESULT && journals.of(row)?.wasRetried(step.name) === true;
     if (!hasRecovered && !isFailedTry(step)) return;
     const session = this.#sessions.holderOf(row);
     const queue = queues.of(row);

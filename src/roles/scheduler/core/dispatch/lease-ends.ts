@@ -6,11 +6,12 @@ import { HotWriter } from '../hot-records.js';
 import type { Owner } from '../owner.js';
 import { RowSet } from '../runs/columns.js';
 import type { RunList } from '../runs/run-list.js';
+import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
 import { remainingMs } from '../timers/log-clock.js';
 import type { IndexedTimers } from '../timers/timer-sets.js';
 import { Follows } from '../timers/timers.js';
-import { blockedGraceMs, killGraceMs, leaseMs, orphanedMs, timeoutGraceMs } from './lease-times.js';
+import { blockedGraceMs, killGraceMs, leaseMs, orphanedMs, overdueGraceMs, timeoutGraceMs } from './lease-times.js';
 import type { Session } from './session.js';
 import { Stall, type StallReport } from './stall.js';
 
@@ -20,7 +21,17 @@ const { Outcome, RecordType, RunState } = taskd;
 const checkAgainMs = 250;
 
 type State = Tables<
-  'runs' | 'queues' | 'specs' | 'workers' | 'detached' | 'notes' | 'journals' | 'logClock' | 'ageMs' | 'hasSteps'
+  | 'runs'
+  | 'queues'
+  | 'specs'
+  | 'workers'
+  | 'detached'
+  | 'notes'
+  | 'journals'
+  | 'logClock'
+  | 'ageMs'
+  | 'hasSteps'
+  | 'stopFacts'
 >;
 
 /** Ends the leases that no worker's report ends: those that expire, time out, or are handed back unstarted. */
@@ -39,6 +50,9 @@ export class LeaseEnds {
   readonly #toReturn = new Map<number, number>();
   /** The rows of the cancelled runs whose timers were prolonged for the function of a step. */
   readonly #awaitingStep = new Set<number>();
+
+  /** The rows of the overdue runs whose workers were told to wait for no step any longer. */
+  readonly #hurried = new RowSet();
 
   constructor(state: State, owner: Owner) {
     this.#state = state;
@@ -65,6 +79,25 @@ export class LeaseEnds {
     return this.#hung.has(row);
   }
 
+  /** True if the run's deadline has stopped its attempt, whose steps may still end. */
+  isGraced(row: number): boolean {
+    return this.#isOverdue(row) && !this.#hurried.has(row);
+  }
+
+  #isOverdue(row: number): boolean {
+    return this.#state.stopFacts.has(row, StopFact.OVERDUE) && this.#state.runs.isFirstCancel(row);
+  }
+
+  #hurry(row: number): void {
+    const { sessions, effects } = this.#owner;
+    const session = sessions.holderOf(row);
+    this.#hurried.add(row);
+    this.setTimer(row, killGraceMs);
+    if (!session?.isCurrent || !session.info.takesSteps) return;
+    const token = this.#state.runs.lease.get(row);
+    effects.add({ kind: 'cancel', sessionId: session.info.sessionId, token, isFinal: true });
+  }
+
   // Timers.
 
   /** Call this when a lease has moved to `session`. Sets the timers of both, unless they are set already. */
@@ -76,7 +109,8 @@ export class LeaseEnds {
     }
     const note = this.#state.notes.of(row);
     if (this.#attempts.has(row) && note === undefined) return;
-    if (runs.state.get(row) === RunState.CANCELLING) this.setTimer(row, killGraceMs);
+    if (runs.state.get(row) === RunState.CANCELLING)
+      this.setTimer(row, this.isGraced(row) ? overdueGraceMs : killGraceMs);
     else if (note === undefined) this.#setTimeoutTimer(row, timeoutGraceMs + this.#collectMs(row, session));
     else {
       // The attempt may have ended in time, with its report held up for want of an adopter.
@@ -103,6 +137,7 @@ export class LeaseEnds {
   released(row: number): void {
     this.#attempts.cancel(row);
     this.#hung.delete(row);
+    this.#hurried.delete(row);
     if (this.#unplanned.size > 0) this.#unplanned.delete(row);
     if (this.#awaitingStep.size > 0) this.#awaitingStep.delete(row);
   }
@@ -149,6 +184,8 @@ export class LeaseEnds {
       this.#endDetached(row);
     } else if (runs.state.get(row) === RunState.RUNNING) {
       this.#owner.decisions.addOnLease(row, RecordType.ATTEMPT_TIMED_OUT);
+    } else if (this.isGraced(row)) {
+      this.#hurry(row);
     } else if (!this.#awaitingStep.has(row) && this.#mayBeInStep(row)) {
       this.setTimer(row, compensationMsMax);
       this.#awaitingStep.add(row);
@@ -174,7 +211,7 @@ export class LeaseEnds {
   #mayBeInStep(row: number): boolean {
     const { runs, journals, hasSteps } = this.#state;
     const session = this.#owner.sessions.holderOf(row);
-    if (!hasSteps || !session?.info.takesSteps || !runs.isFirstCancel(row)) return false;
+    if (!hasSteps || !session?.info.takesSteps || !runs.isFirstCancel(row) || this.#isOverdue(row)) return false;
     return this.#owner.starts.hasStarted(row) && (session.stall === undefined || journals.hasEntries(row));
   }
 

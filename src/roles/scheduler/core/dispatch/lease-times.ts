@@ -16,6 +16,11 @@ export const timeoutGraceMs = 15_000;
  * or lets it expire: see `#attemptTimer` in lease-ends.ts.
  */
 export const killGraceMs = 30_000;
+/**
+ * When the cancel of an overdue run becomes final for its worker. A worker asks itself every 10 s whether it must still
+ * wait for the function of a step, so this comes before the first time.
+ */
+export const overdueGraceMs = 9_000;
 /** How long the timeout of an attempt waits for its report, if other code blocks the worker's event loop. */
 export const blockedGraceMs = 300_000;
 /** A worker is hung if an attempt still blocks its event loop this long after the attempt's lease has ended. */

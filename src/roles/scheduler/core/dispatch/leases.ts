@@ -26,7 +26,7 @@ import type { Replayer } from '../replayer.js';
 import { Flag } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import type { LeaseEnds } from './lease-ends.js';
-import { killGraceMs } from './lease-times.js';
+import { killGraceMs, overdueGraceMs } from './lease-times.js';
 import type { PendingReports } from './pending-reports.js';
 import { isSuspect } from './ready-queue.js';
 import type { Claim, Report, Session } from './session.js';
@@ -103,6 +103,7 @@ export class Leases {
     const session = this.#sessions.holderOf(row);
     if (session === undefined) return;
     if (how?.isAgain) this.#ends.stopAwaitingStep(row);
+    else if (this.#ends.isGraced(row)) this.#ends.setTimer(row, overdueGraceMs);
     else this.#ends.setTimer(row, session.stall === undefined || runs.isCancelledByCaller(row) ? killGraceMs : 0);
     this.#cancel(session, row);
   }

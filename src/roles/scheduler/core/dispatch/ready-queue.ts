@@ -601,10 +601,10 @@ export class ReadyQueues {
     return index;
   }
 
-  /** Gives the run the queue with this `Route.steps`. The run must not be leased or in a queue. */
-  routeSteps(row: number, steps: Route['steps']): void {
+  /** Gives the run the queue with these fields of `Route`. The run must not be leased or in a queue. */
+  routeSteps(row: number, steps: Route['steps'], marks: Route['marks']): void {
     const { route } = this.of(row);
-    if (route?.steps !== steps) this.#reroute(row, withSteps(route, steps));
+    if (route?.steps !== steps || route?.marks !== marks) this.#reroute(row, withSteps(route, steps, marks));
   }
 
   /** Gives the run the queue for the budgets of its policy. The run must not be in a queue. */

@@ -28,6 +28,8 @@ export interface Route {
   readonly stepBudgets?: readonly string[] | undefined;
   /** A budget that the runs don't use, but have throttled. They wait while it is throttled, and take nothing of it. */
   readonly throttledBudget?: string | undefined;
+  /** Set if only workers with `takes_marks` may get the runs. */
+  readonly marks?: true | undefined;
 }
 
 export function stepsRouteOf(journals: Journals, row: number): Route['steps'] {
@@ -35,9 +37,9 @@ export function stepsRouteOf(journals: Journals, row: number): Route['steps'] {
   return journals.hasEntries(row) ? 'stored' : undefined;
 }
 
-/** Returns the route with another value of `steps`. */
-export function withSteps(route: Route | undefined, steps: Route['steps']): Route | undefined {
-  return normalized({ ...route, steps });
+/** Returns the route with other values of `steps` and `marks`. */
+export function withSteps(route: Route | undefined, steps: Route['steps'], marks: Route['marks']): Route | undefined {
+  return normalized({ ...route, steps, marks });
 }
 
 /** Returns the route with the budgets of `policy`, and those of an awaited step. */
@@ -63,14 +65,16 @@ export function heldBy(route: Route | undefined): readonly string[] | undefined 
 /** A queue is identified by the JSON of its route, so the fields must always have the same order. */
 function normalized(route: Partial<Route>): Route | undefined {
   const { strategy = '', tags = [], worker = '', zone = '', bucket = 0 } = route;
-  const { steps, budgets, stepBudgets, throttledBudget } = route;
+  const { steps, budgets, stepBudgets, throttledBudget, marks } = route;
   const isPlain =
     (steps ?? budgets ?? throttledBudget) === undefined &&
     strategy === '' &&
     worker === '' &&
     zone === '' &&
     tags.length === 0;
-  return isPlain ? undefined : { strategy, tags, worker, zone, bucket, steps, budgets, stepBudgets, throttledBudget };
+  return isPlain
+    ? undefined
+    : { strategy, tags, worker, zone, bucket, steps, budgets, stepBudgets, throttledBudget, marks };
 }
 
 /** True if both have the same JSON. */
@@ -78,6 +82,7 @@ export function isSameRoute(a: Route | undefined, b: Route | undefined): boolean
   if (a === undefined || b === undefined) return a === b;
   return (
     a.steps === b.steps &&
+    a.marks === b.marks &&
     a.bucket === b.bucket &&
     a.strategy === b.strategy &&
     a.worker === b.worker &&

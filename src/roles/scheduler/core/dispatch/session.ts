@@ -40,6 +40,8 @@ export interface SessionInfo {
   readonly holdsLeases?: boolean;
   /** The worker accepts runs whose journal has entries. */
   readonly takesSteps?: boolean;
+  /** See `AttachRequest.takes_marks`. */
+  readonly takesMarks?: boolean;
   /** The worker can't list its processors, so it is tried for all that no other worker names. See lacks.ts. */
   readonly anyProcessor?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
@@ -279,6 +281,7 @@ export class Session {
   names(queue: ReadyQueue): boolean {
     if (queue.route === undefined) return this.queues.includes(queue);
     if (queue.route.steps !== undefined && this.info.takesSteps !== true) return false;
+    if (queue.route.marks && this.info.takesMarks !== true) return false;
     return (!queue.needsArtifacts || this.info.readsArtifacts === true) && offers(this.info, queue);
   }
 

@@ -24,6 +24,7 @@ export function erasedSnapshot(whole: RunSnapshot): RunSnapshot {
     token: whole.token,
     isReplay: whole.isReplay,
     isReplaced: whole.isReplaced,
+    undoLeft: whole.undoLeft === undefined ? undefined : '',
     causeAt: whole.causeAt,
     links: whole.links && erasedLinks(whole.links),
     isErased: true,

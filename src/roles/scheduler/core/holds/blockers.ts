@@ -61,7 +61,9 @@ export interface Search {
 export const noBlockers: Blockers = { runs: [] };
 
 /** True if a refusal, a deadline or the next fire of its job will end the run if it keeps waiting. */
-export function endsByItself({ runs, jobs, deadlines }: Tables<'runs' | 'jobs' | 'deadlines'>, row: number): boolean {
+export function endsByItself(state: Tables<'runs' | 'jobs' | 'deadlines' | 'finishDeadlines'>, row: number): boolean {
+  const { runs, jobs, deadlines, finishDeadlines } = state;
+  if (finishDeadlines.has(row) && !runs.isCancelled(row)) return true;
   if (runs.hasFlag(row, Flag.INVALID) || (!runs.isLeased(row) && deadlines.binds(row))) return true;
   if (runs.job.get(row) === 0 || runs.hasFlag(row, Flag.IS_REPLAY)) return false;
   if (runs.hasTrait(row, Trait.BACKFILL | Trait.COMPENSATES)) return false;

@@ -11,7 +11,7 @@ import { batchPaymentHold, budgetHold, misfitHold, paymentHold } from './budget-
 import { type Hold, type Keeping, Stage, type VisitDue } from './hold.js';
 import { keyHold, tenantHold } from './key-holds.js';
 import { appLimitHold } from './limits.js';
-import { debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
+import { childrenHold, debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
 import { attemptHold, timeHold } from './own-waits.js';
 import { memoryHold, pauseHold, stepMemoryHold, throttleHold } from './stops.js';
 import { leaseWriteHold, noWorkerHold, slotHold } from './worker-holds.js';
@@ -32,6 +32,7 @@ export const holds: readonly Hold[] = [
   debounceHold,
   jobTurnHold,
   windDownHold,
+  childrenHold,
   partsHold,
   timeHold,
   throttleHold,
@@ -58,10 +59,10 @@ if (checkers.length > 31) throw new Error('a mask has room for 31 holds with `co
 
 export const holdLabels: readonly string[] = [...new Set(labelled.map(({ label }) => label!))];
 
-/** Asks `Hold.keeps`. Only a run with a policy, a job or a debounce key has other runs to wait for. */
+/** Asks `Hold.keeps`. Only a run with a policy, a job, a debounce key or cancelled children has other runs to wait for. */
 export function keepDue(state: ShardState, row: number): Keeping | undefined {
-  const { runs, debounces } = state;
-  if ((runs.policy.get(row) | runs.job.get(row) | debounces.size) === 0) return undefined;
+  const { runs, debounces, compensations } = state;
+  if ((runs.policy.get(row) | runs.job.get(row) | debounces.size) === 0 && compensations.isEmpty) return undefined;
   for (const hold of keepers) {
     const how = hold.keeps!(state, row);
     if (how !== undefined) return how;
@@ -115,7 +116,7 @@ export function waitReason(state: ShardState, owner: Owner, row: number): OwnRea
   };
   const first = later();
   if (!state.runs.hasTrait(row, Trait.COMPENSATES) || state.runs.isCancelledByCaller(row)) return first;
-  return { code: 'compensation', first };
+  return { code: state.journals.hasMarks(row) ? 'undoing' : 'compensation', first };
 }
 
 /** The first hold with a label that holds the run. */

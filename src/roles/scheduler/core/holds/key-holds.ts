@@ -5,6 +5,7 @@ import type { TenantLine } from '../runs/tenant-lines.js';
 import type { Tables } from '../shard-state.js';
 import { addressesOf } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
+import { windDownReason } from './other-runs.js';
 
 /** The earlier runs of the same key and tenant, which have yielded their permits: see runs/tenant-lines.ts. */
 export const tenantHold: Hold = {
@@ -32,7 +33,10 @@ export const keyHold: Hold = {
   check: (_state, { keyPlaces }, row) => (keyPlaces.mayLease(row) ? 'start' : 'moved'),
   granted: (_state, { keyPlaces }, row) => keyPlaces.forget(row),
   afterLeases: (_state, { keyPlaces }) => keyPlaces.yieldPermits(),
-  reason({ runs, gates }, { keyPlaces }, row) {
+  reason({ runs, gates, windDowns }, { keyPlaces }, row) {
+    const keeper = runs.hasPlace(row, Place.AT_GATE) ? gates.keeper(row) : undefined;
+    const [windDown] = keeper === undefined ? [] : windDowns.byCaller.get(keeper);
+    if (windDown !== undefined) return windDownReason(windDowns, windDown);
     const waiting = runs.hasPlace(row, Place.AT_GATE) ? row : keyPlaces.claimant(row);
     return waiting === undefined ? undefined : gates.waitReason(waiting);
   },

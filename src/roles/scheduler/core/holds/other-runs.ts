@@ -1,10 +1,12 @@
 /** The holds that keep a due run SCHEDULED until other runs have ended. Replay applies them in every process. */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { PartGroup } from '../runs/part-group.js';
 import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
+import type { WindDown, WindDowns } from '../steps/wind-downs.js';
 import { type Blockers, noBlockers, type RunAddress } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { needsOf } from './worker-holds.js';
@@ -74,19 +76,34 @@ export const windDownHold: Hold = {
   },
   reason({ windDowns }, _owner, row) {
     const windDown = windDowns.held.get(row);
-    if (windDown === undefined) return undefined;
-    const { shard, run } = windDowns.awaited(windDown);
-    if (run === null) return { code: 'descendantCancel', shard };
-    return { code: 'descendantEnd', run, ...(shard >= 0 && { shard }) };
+    return windDown && windDownReason(windDowns, windDown);
   },
   blockers({ windDowns }, _owner, row, { shard }) {
     const windDown = windDowns.byId.size === 0 ? undefined : windDowns.ahead(row).next().value;
-    const awaited = windDown && windDowns.awaited(windDown);
+    // The wait for the children of a dead letter ends by itself.
+    const awaited = windDown && !windDown.isOfDeadLetter ? windDowns.awaited(windDown) : undefined;
     return awaited && { runs: [{ shard: awaited.shard < 0 ? shard : awaited.shard, run: awaited.run ?? -1 }] };
   },
   eachDue({ windDowns }, _owner, visit) {
     for (const row of windDowns.held.keys()) visit(row, 1);
   },
+};
+
+export function windDownReason(windDowns: WindDowns, windDown: WindDown): OwnReason {
+  if (windDown.isOfDeadLetter) return { code: 'deadLetterChildren', run: windDown.caller };
+  const { shard, run } = windDowns.awaited(windDown);
+  if (run === null) return { code: 'descendantCancel', shard };
+  return { code: 'descendantEnd', run, ...(shard >= 0 && { shard }) };
+}
+
+/** The children of a cancelled run that is between two attempts. Within an attempt, it is suspended: see steps/children.ts. */
+export const childrenHold: Hold = {
+  stages: Stage.EARLY,
+  keeps: ({ runs, journals, rules }, row) =>
+    runs.hasTrait(row, Trait.COMPENSATES) && journals.hasStoppingChildren(row) && rules >= replayRulesUndo
+      ? 'held'
+      : undefined,
+  reason: ({ journals }, _owner, row) => (journals.hasStoppingChildren(row) ? { code: 'childrenStop' } : undefined),
 };
 
 /** See runs/part-group.ts. */

@@ -220,7 +220,8 @@ export function revisedQueue(
   const before = queues.of(row);
   const processor = relations.groups.has(row) ? policy.summary || before.processor : job.put!.processor;
   const { needsArtifacts } = takesArguments(state, row, before.processor, processor) ? queues.at(job.queue) : before;
-  const route = withSteps(routeOf(policy, job.name), stepsRouteOf(state.journals, row));
+  const marks = state.journals.hasMarks(row) || undefined;
+  const route = withSteps(routeOf(policy, job.name), stepsRouteOf(state.journals, row), marks);
   return queues.internName(job.appId, processor, needsArtifacts, route);
 }
 

@@ -39,6 +39,12 @@ export interface RunSnapshot {
   readonly isReplaced: boolean;
   /** A submission with `overlap` has cancelled the run. */
   readonly isOverlapped?: boolean;
+  /** Its deadline to finish has stopped the run. */
+  readonly isOverdue?: boolean;
+  /** See `StopFacts.left`. */
+  readonly undoLeft?: string | undefined;
+  /** As in `RunView`. */
+  readonly hasMarks?: boolean;
   /** The run shows no values, and the log may no longer have the record at `causeAt`. */
   readonly isErased: boolean;
   /** Offset of the record that contains the arguments, or -1 if the run is erased. `argumentsOf` extracts them. */

@@ -21,8 +21,10 @@ import type { Owner } from '../owner.js';
 import type { PartGroup } from '../runs/part-group.js';
 import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
+import { StopFact } from '../runs/stop-facts.js';
 import type { Refusal } from '../runs/submit-rules.js';
 import type { ShardState } from '../shard-state.js';
+import { type Work, workOf } from '../steps/dead-letter-waits.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
 import type { Receipt } from '../steps/receipts.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
@@ -406,6 +408,10 @@ export class Views {
     return this.#state.duplicates.find(offset) ?? this.#state.debounces.updates.find(offset) ?? offset;
   }
 
+  workOf(run: number): Work {
+    return workOf(this.#state, run);
+  }
+
   /** See recencies.ts. */
   isSuperseded(run: number): boolean {
     return this.#state.recencies.conflict(this.#state.runs.find(run)) !== undefined;
@@ -665,6 +671,9 @@ export class Views {
       isReplay: runs.hasFlag(row, Flag.IS_REPLAY),
       isReplaced: runs.hasTrait(row, Trait.REPLACED),
       isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED),
+      isOverdue: this.#state.stopFacts.has(row, StopFact.OVERDUE),
+      undoLeft: this.#state.stopFacts.left(row),
+      hasMarks: isLive && this.#state.journals.hasMarks(row),
       isErased,
       argumentsAt: runs.argumentsAt(row),
       causeAt: (isLive ? this.#state.journals.of(row)?.late?.errorAt : undefined) ?? runs.cause.get(row),

@@ -9,7 +9,7 @@ const { RunState } = taskd;
 
 type Cancel = (run: number, offset: number, appendMs: number) => void;
 
-type State = Tables<'runs' | 'queues' | 'arguments' | 'debounces' | 'gates' | 'rules' | 'observer'>;
+type State = Tables<'runs' | 'queues' | 'arguments' | 'debounces' | 'gates' | 'finishDeadlines' | 'rules' | 'observer'>;
 
 /** Sets the waits of debounced runs, and applies their updates. See debounces.ts. */
 export class Debouncer {
@@ -45,6 +45,7 @@ export class Debouncer {
     debounced.leftMs = Math.max(0, debounced.leftMs - Math.max(0, appendMs - debounced.sinceMs));
     debounced.sinceMs = appendMs;
     const waitMs = Math.min(delayMs, debounced.leftMs);
+    this.#state.finishDeadlines.begin(row, appendMs + waitMs, 'log');
     const queue = queues.of(row);
     const changesQueue = isArtifact && !queue.needsArtifacts;
     if (waitMs === 0) runs.due.set(row, Math.min(runs.due.get(row), appendMs));

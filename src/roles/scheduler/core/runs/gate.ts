@@ -1,4 +1,5 @@
 import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { keyHash } from '../erasure/key-hash.js';
 import { SmallMap } from '../steps/small-map.js';
 import type { LogClock } from '../timers/log-clock.js';
 import { RateWindow } from './rate-window.js';
@@ -37,9 +38,15 @@ export class Gate {
   newest = 0;
   /** The runs that have kept their permits while they waited for their tenants' budgets, because no other run wanted one. */
   spare: SmallMap<number> | undefined;
+  #hash: string | undefined;
 
   constructor(name: string) {
     this.name = name;
+  }
+
+  /** Call this only while a run uses the gate, because its name is then in plain text. */
+  get hash(): string {
+    return (this.#hash ??= keyHash(this.name));
   }
 
   addAdmitted(row: number, limits: taskd.RunPolicy): void {

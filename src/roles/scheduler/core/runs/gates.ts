@@ -5,6 +5,8 @@
  * permit, and its next lease is no new start for a rate. Resting runs are listed outside the heap. A gate that has nothing
  * else is removed, and is made again from that list.
  *
+ * A run whose cancelled descendants still undo their steps keeps its place in the concurrency: see steps/wind-downs.ts.
+ *
  * A run that waits for its tenant's budget gives its permit up, and needs it again for its lease: see tenant-lines.ts.
  *
  * The runs of a key can have unequal limits. Each run is checked against its own. A start is remembered for the period of
@@ -41,6 +43,7 @@ interface GateState {
   readonly jobs: JobTable;
   readonly logClock: LogClock;
   readonly journals: Journals;
+  readonly windDowns: { readonly keepGates: boolean; keepersOf(gate: string): number[] };
   readonly rules: number;
   readonly observer: Pick<Observer, 'gateTimers'> | undefined;
 }
@@ -56,6 +59,8 @@ export class Gates {
   readonly #byName = new LargeMap<string, Gate>();
   /** The resting runs, by the name of their gate. */
   readonly #resting = new NamedLists();
+  /** The names of the gates at which runs wait for a wind-down, by their hashes. */
+  readonly #kept = new Map<string, string>();
   /** A cache of the gates of keys, by the index of a policy. A run needs its gate often, and a name is slow to build. */
   #recent: (Gate | undefined)[] | undefined;
   /** Where the next `#sweep` continues in `#byName`. */
@@ -105,10 +110,10 @@ export class Gates {
    * run back to the front of its gate's waiting list and returns false.
    */
   mayLease(row: number): boolean {
-    const { runs, queues, logClock } = this.#state;
+    const { runs, queues } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT) || runs.hasPlace(row, Place.RESTING)) return true;
     const gate = this.#of(row)!;
-    if (gate.allows(runs.policyOf(row)!, gate.permits - 1, logClock)) return true;
+    if (this.#allows(gate, runs.policyOf(row)!, gate.permits - 1)) return true;
     const value = queues.values.of(row);
     if (value !== undefined && this.#mayYield(row)) {
       // The former owner has let other tenants pass. This tenant's later runs must not start in place of this one.
@@ -492,10 +497,38 @@ export class Gates {
    * Otherwise runs with higher limits would send that run back to the gate again and again.
    */
   #reachedLimits(gate: Gate, row: number): taskd.RunPolicy | undefined {
-    const { runs, logClock } = this.#state;
-    const own = runs.policyOf(row)!;
-    if (!gate.allows(own, gate.permits, logClock)) return own;
-    return gate.admitted.find(({ limits }) => !gate.allows(limits, gate.permits, logClock))?.limits;
+    const own = this.#state.runs.policyOf(row)!;
+    if (!this.#allows(gate, own, gate.permits)) return own;
+    return gate.admitted.find(({ limits }) => !this.#allows(gate, limits, gate.permits))?.limits;
+  }
+
+  /** `Gate.allows`, with the places that wind-downs keep. */
+  #allows(gate: Gate, limits: taskd.RunPolicy, permits: number): boolean {
+    const { windDowns, logClock } = this.#state;
+    if (!gate.allows(limits, permits, logClock)) return false;
+    if (!windDowns.keepGates || limits.concurrency === 0) return true;
+    if (permits + windDowns.keepersOf(gate.hash).length < limits.concurrency) return true;
+    this.#kept.set(gate.hash, gate.name);
+    return false;
+  }
+
+  /** The name for `WindDown.gate`. Undefined if the run has no concurrency. */
+  placeOf(row: number): string | undefined {
+    return this.#state.runs.policyOf(row)?.concurrency ? keyHash(this.#nameOf(row)) : undefined;
+  }
+
+  /** Call this when a wind-down with this `gate` has ended. */
+  placeFreed(hash: string): void {
+    const name = this.#kept.get(hash);
+    if (this.#kept.delete(hash)) this.wake(name!);
+  }
+
+  /** For a run at its gate: a run whose wind-downs keep it there. */
+  keeper(row: number): number | undefined {
+    const { runs, windDowns } = this.#state;
+    if (!windDowns.keepGates) return undefined;
+    const gate = this.#of(row)!;
+    return gate.permits < runs.policyOf(row)!.concurrency ? windDowns.keepersOf(gate.hash)[0] : undefined;
   }
 
   /** Gives permits to waiting runs, and returns how many runs have moved. */

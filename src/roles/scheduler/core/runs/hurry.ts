@@ -1,6 +1,7 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
 import { cutLateDelay } from '../steps/late-failures.js';
+import { beginDeadlines } from './finish-deadlines.js';
 import { Flag, Place } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
@@ -12,12 +13,14 @@ const { RunState, StepKind } = taskd;
  * made the run READY, because the log doesn't say so.
  */
 export function hurry(
-  state: Tables<'runs' | 'journals' | 'deadlines' | 'pastAttempts' | 'throttles' | 'relations' | 'observer'>,
+  state: Tables<
+    'runs' | 'journals' | 'deadlines' | 'finishDeadlines' | 'pastAttempts' | 'throttles' | 'relations' | 'observer'
+  >,
   waiting: RunWaiting,
   run: number,
   appendMs: number,
 ): string {
-  const { runs, journals, relations, deadlines, pastAttempts } = state;
+  const { runs, journals, relations, pastAttempts } = state;
   const row = runs.find(run);
   if (row === 0 || !runs.isLive(row)) return 'it has ended';
   if (runs.isLeased(row)) return 'a worker has it already';
@@ -27,7 +30,7 @@ export function hurry(
   if (runs.due.get(row) <= appendMs) return state.throttles.hurry(row) ? '' : 'it is due already';
   runs.due.set(row, appendMs);
   if (runs.cause.get(row) >= 0) pastAttempts.retries(row, appendMs);
-  else if (runs.started.get(row) === 0) deadlines.begin(row, appendMs, 'log');
+  else if (runs.started.get(row) === 0) beginDeadlines(state, row, appendMs, 'log');
   if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED) && !runs.hasPlace(row, Place.HELD)) {
     waiting.stopWaiting(row);
     waiting.due(row);

@@ -104,7 +104,7 @@ export class Orphans {
   #workersFor(row: number): Session[] {
     const { runs, queues } = this.#state;
     const { app, processor, needsArtifacts, route } = queues.of(row);
-    const unpinned = withSteps(routeOf(runs.policyOf(row), ''), route?.steps);
+    const unpinned = withSteps(routeOf(runs.policyOf(row), ''), route?.steps, route?.marks);
     const queue = queues.internName(app.id, processor, needsArtifacts, unpinned);
     const sessions = this.#owner.router.serving(queues.at(queue));
     queues.release(queue);

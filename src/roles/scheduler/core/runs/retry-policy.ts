@@ -93,7 +93,7 @@ export function ownSettings({
  * jitter can't be random, because every replay of the log must compute the same wait. It is a hash of the run's id and
  * the attempt number. With `isExact` there is none, so that a test can advance by exactly the delay.
  */
-export function retryDelayMs(spec: RunSpec, run: number, attempts: number, isExact = false): number {
+export function retryDelayMs(spec: Pick<RunSpec, 'delaysMs'>, run: number, attempts: number, isExact = false): number {
   const { delaysMs } = spec;
   const level = delaysMs[Math.min(attempts, delaysMs.length) - 1]!;
   if (isExact) return level;

@@ -10,6 +10,7 @@ import {
   replayRulesMailbox,
   replayRulesTasks,
   replayRulesTiming,
+  replayRulesUndo,
 } from '../../../../model/replay-rules.js';
 import { textIn } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -22,10 +23,12 @@ import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
 import { latestInputs } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
-import { handOver } from '../steps/handover.js';
+import { handOver, isHalfUndone, undoConflict } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
+import { stoppedState } from '../steps/undoing.js';
 import { type Correction, correctionOf } from './corrections.js';
 import { scopeOf } from './debounces.js';
+import { beginDeadlines } from './finish-deadlines.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { type LabelledPolicy, labelledPolicy } from './policy-labels.js';
@@ -166,7 +169,7 @@ export class RunCreator {
       const dueMs = runs.due.get(row);
       // A row of an outbox may have become due while it waited in its table.
       const firstDueMs = Math.min(dueMs, Math.max(0, fields.runAtMs, dueMs - lateMs));
-      this.#state.deadlines.begin(row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
+      beginDeadlines(this.#state, row, firstDueMs, fields.runAtMs > appendMs ? 'wall' : 'log');
       cancelRivals(this.#state, this.#machine, row, appendMs);
     }
     if ((hasKeys || debounce !== undefined) && refusal === undefined) this.#state.recencies.submitted(row);
@@ -257,7 +260,7 @@ export class RunCreator {
     const row = this.#createOf(job, job.queue, id, appendMs);
     if (this.#state.hasPolicies) this.#state.relations.fireMs.set(row, fireMs);
     job.preempted = this.#startOf(job, row, fireMs, appendMs) ? job.preempted + 1 : 0;
-    if (job.runPolicy !== 0) this.#state.deadlines.begin(row, job.dueMsOf(fireMs), 'wall');
+    if (job.runPolicy !== 0) beginDeadlines(this.#state, row, job.dueMsOf(fireMs), 'wall');
   }
 
   /**
@@ -282,7 +285,7 @@ export class RunCreator {
     }
     if (fireMs != null) this.#makeBackfill(job, row, fireMs);
     this.#startOf(job, row, appendMs, appendMs);
-    this.#state.deadlines.begin(row, appendMs, 'log');
+    beginDeadlines(this.#state, row, appendMs, 'log');
     return true;
   }
 
@@ -302,8 +305,11 @@ export class RunCreator {
       const problem = `the dead letter has no step with the id ${fromStep}: list its steps, and choose one of them`;
       return refuse(ErrorCode.NOT_FOUND, problem);
     }
+    const undoProblem = undoConflict(this.#state, dead, step !== undefined);
+    if (undoProblem !== '') return refuse(ErrorCode.CONFLICT, undoProblem);
     const conflict = this.#state.recencies.conflict(dead);
-    if (conflict !== undefined) {
+    // An undo concerns only the work of its own step, so it can't overwrite that of a newer run.
+    if (conflict !== undefined && !isHalfUndone(this.#state, dead)) {
       verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message: inEnglish(conflict), hint: 'superseded' });
       return false;
     }
@@ -369,7 +375,8 @@ export class RunCreator {
     const row = this.#createLike(dead, id, runs.queue.get(dead), appendMs);
     if (correction !== undefined) this.#correct(row, relations.parts.get(dead), correction);
     runs.setFlag(row, Flag.IS_REPLAY);
-    this.#state.recencies.replayed(dead, row);
+    const staysSuperseded = isHalfUndone(this.#state, dead) && this.#state.recencies.conflict(dead) !== undefined;
+    if (!staysSuperseded) this.#state.recencies.replayed(dead, row);
     runs.setTrait(row, Trait.PART, runs.hasTrait(dead, Trait.PART));
     this.#waiting.turns.inheritOverlap(row, dead);
     this.#machine.changes.replayed(row, dead);
@@ -400,7 +407,8 @@ export class RunCreator {
       app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax);
     }
     const scope = this.#state.debounces.of(dead)?.scope;
-    if (scope !== undefined) this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: 0 });
+    if (scope !== undefined && !staysSuperseded)
+      this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: 0 });
     app.replayedTotal++;
     // A summary that has succeeded is repeated with other outcomes of its parts, so it keeps no steps.
     if (runs.isDeadLetter(dead)) {
@@ -415,7 +423,7 @@ export class RunCreator {
       this.#state.relations.expectParts(runs, row);
     }
     if (runs.job.get(row) === 0) this.#state.lines.join(row);
-    this.#state.deadlines.begin(row, appendMs, 'log');
+    beginDeadlines(this.#state, row, appendMs, 'log');
     this.#waiting.startSoon(row, appendMs);
   }
 
@@ -499,7 +507,7 @@ export class RunCreator {
     if (group.isCancelled || summary === '') {
       const state = group.failed === 0 ? RunState.SUCCEEDED : RunState.DEAD;
       this.#waiting.stopWaiting(row);
-      this.#machine.end(row, group.isCancelled ? RunState.CANCELLED : state, offset, appendMs);
+      this.#machine.end(row, group.isCancelled ? stoppedState(this.#state, row) : state, offset, appendMs);
       return true;
     }
     this.#waiting.proceed(row);
@@ -749,6 +757,7 @@ export class RunCreator {
   #resume(group: PartGroup, row: number, appendMs: number): void {
     const { runs, journals, relations, keepsDecisions, hasSteps } = this.#state;
     runs.terms.moveParts(group.parent, runs.id.get(row));
+    if (this.#state.rules >= replayRulesUndo) group.isCancelled = false;
     this.#adopt(group, row, appendMs);
     for (const part of group.parts as Part[]) {
       if (part.state === 0 || part.state === RunState.SUCCEEDED) continue;

@@ -202,6 +202,11 @@ export class RunLines {
     return key !== '' && runs.job.get(row) === 0 ? [...held, keyHash(this.#rivalsName(row))] : held;
   }
 
+  /** The first of `heldBy`, for an ordered run. */
+  orderedPlace(row: number): string {
+    return heldOrder(this.#appOf(row).id, this.#keyOf(row));
+  }
+
   /** Those of `heldBy` in which the run waits for earlier runs. */
   neededBy(row: number): string[] {
     const { key = '', ordered = false, overlap = 0 } = this.#state.runs.policyOf(row) ?? {};

@@ -16,6 +16,8 @@
  * CANCELLING by RunCancel ─the lease ends─▶ CANCELLED, or SUCCEEDED if the attempt succeeded after all
  * unfinished ─RunErase─▶ as after a final cancel, but always CANCELLED (see erasure/eraser.ts)
  * with stored steps ─RunCancel─▶ READY instead of CANCELLED, to compensate (see steps/compensations.ts)
+ * with marks ─fails for good─▶ READY instead of DEAD or TIMED_OUT, to undo its steps (see steps/undoing.ts)
+ * unfinished ─RunOverdue─▶ as after a cancel, but TIMED_OUT (see finish-deadlines.ts)
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
  * RUNNING ─RunReport: suspended─▶ SCHEDULED ─an entry, or RunWoken─▶ READY (no attempt used; see steps/)
  * RUNNING ─RunReport: suspended, with an awaited step─▶ READY, for the step's budgets (no attempt used)
@@ -42,7 +44,9 @@ import {
   replayRulesTasks,
   replayRulesTiming,
   replayRulesTogether,
+  replayRulesUndo,
 } from '../../../../model/replay-rules.js';
+import { attemptsDefault, ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
 import { isAwaitable } from '../budgets/payment-rules.js';
@@ -60,23 +64,33 @@ import type { JobTurns } from '../jobs/job-turns.js';
 import { successOf } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
+import { childrenOf } from '../steps/dead-letter-waits.js';
+import type { Journal } from '../steps/journal.js';
 import type { Submit } from '../steps/signals.js';
 import { StepMachine } from '../steps/step-machine.js';
+import {
+  type Ending,
+  errorsIn,
+  hasUnknownOutcome,
+  needsUndoing,
+  newUndoing,
+  settleUndoing,
+  stoppedState,
+  type UndoCause,
+  undoneState,
+} from '../steps/undoing.js';
 import { UnreadSignals } from '../steps/unread-signals.js';
 import { WindDownMachine } from '../steps/wind-down-machine.js';
 import { Debouncer } from './debouncer.js';
+import { cancelledError, expiredError, lostError, overdueError, unstoppedError } from './end-texts.js';
+import { beginDeadlines } from './finish-deadlines.js';
 import type { Part } from './part-group.js';
 import { lostDelayMs, lostMax, retryBytesMax, retryDelayMs, stopsMax } from './retry-policy.js';
 import { Flag, Place, Trait } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
+import { StopFact } from './stop-facts.js';
 
 const { RunState, Outcome } = taskd;
-
-interface Ending {
-  readonly isExpired?: boolean;
-  /** The run has succeeded with `RunMachine.report`. */
-  readonly isReported?: boolean;
-}
 
 const byReport: Ending = { isReported: true };
 
@@ -101,8 +115,8 @@ export class RunMachine {
     this.waiting = new RunWaiting(state);
     this.changes = new JobChanges(state, this.waiting);
     this.steps = new StepMachine(state, this.waiting);
-    this.windDowns = new WindDownMachine(state, this.waiting);
-    this.children = new Children(state, this.steps, this.windDowns, (run, offset, appendMs) =>
+    this.windDowns = new WindDownMachine(state, this.waiting, (windDown, end) => this.children.release(windDown, end));
+    this.children = new Children(state, this.steps, this.windDowns, this.waiting, (run, offset, appendMs) =>
       this.cancelled(run, offset, appendMs),
     );
     this.#turns = this.waiting.turns;
@@ -125,18 +139,44 @@ export class RunMachine {
   }
 
   /** RunExpired: the run becomes a dead letter, because it is too late for its next attempt. */
-  expired({ run, token }: taskd.RunExpired, offset: number, appendMs: number): boolean {
+  expired(message: taskd.RunExpired, offset: number, appendMs: number): boolean {
+    const { run, token } = message;
     const { runs, observer } = this.#state;
     const row = token == null ? runs.find(run) : this.#leasedRow(run, token);
     if (row === 0 || runs.isCancelled(row) || (token == null && !runs.isWaiting(row))) return false;
-    if (token == null) this.waiting.stopWaiting(row);
-    else {
+    if (token != null) {
       // The worker keeps a slot for the lease until it receives the cancel.
       observer?.leases.cancelling(row);
       this.#endUnstartedLease(row);
     }
+    if (needsUndoing(this.#state, row)) {
+      const cause = { state: RunState.TIMED_OUT, error: expiredError(message) };
+      if (token == null) this.#compensateWaiting(row, offset, appendMs, cause);
+      else this.#compensateAfterLease(row, offset, appendMs, cause);
+      return true;
+    }
+    if (token == null) this.waiting.stopWaiting(row);
     this.end(row, RunState.TIMED_OUT, offset, appendMs, { isExpired: true });
     return true;
+  }
+
+  /** RunOverdue: void if the run was cancelled before. */
+  overdue({ run, untilMs }: taskd.RunOverdue, offset: number, appendMs: number): boolean {
+    const { runs, finishDeadlines } = this.#state;
+    const row = runs.find(run);
+    if (finishDeadlines.of(row)?.untilMs !== untilMs) return false;
+    finishDeadlines.remove(row);
+    return this.#stopOverdue(run, offset, appendMs);
+  }
+
+  #stopOverdue(run: number, offset: number, appendMs: number): boolean {
+    const { runs, relations, stopFacts } = this.#state;
+    const row = runs.find(run);
+    const isStopped =
+      runs.isCancelled(row) || (runs.hasTrait(row, Trait.PARENT) && relations.groups.get(row)?.isCancelled);
+    if (isStopped) return false;
+    stopFacts.add(row, StopFact.OVERDUE);
+    return this.cancelled(run, offset, appendMs);
   }
 
   /** Reads a RunLeased. Returns undefined if it is malformed. The next call overwrites the result. */
@@ -158,7 +198,7 @@ export class RunMachine {
       runs.lost.get(row) !== fields.lost ||
       runs.hasFlag(row, rules === replayRulesFirst ? Flag.INVALID | Flag.PARKED : Flag.INVALID) ||
       runs.hasTrait(row, Trait.PARENT) ||
-      this.#state.journals.awaitsChildren(row)
+      this.#awaitsChildren(row)
     ) {
       return false;
     }
@@ -179,6 +219,11 @@ export class RunMachine {
     this.#state.gates.countLease(row, appendMs);
     this.#state.budgets.leased(row, appendMs);
     return true;
+  }
+
+  #awaitsChildren(row: number): boolean {
+    const { journals } = this.#state;
+    return journals.hasStoppingChildren(row) && (journals.isSuspended(row) || journals.hasMarks(row));
   }
 
   #takeSettings(row: number, value: Uint8Array, { retry, timeoutMs }: LeasedFields): void {
@@ -218,7 +263,7 @@ export class RunMachine {
     runs.clearFlag(row, Flag.TIMED_OUT);
     runs.lease.set(row, -1);
     if (runs.job.get(row) !== 0) this.#turns.returned(row);
-    if (isCancelled) this.#cancelledAttemptEnded(row, offset, appendMs);
+    if (isCancelled) this.#cancelledAttemptEnded(row, offset, appendMs, false);
     else this.#requeue(row);
   }
 
@@ -271,7 +316,7 @@ export class RunMachine {
       this.#state.progress.set(row, fields.progress.done);
     }
     // The result of an erased run must reach no caller, parent or job.
-    const isSuccess = fields.outcome === Outcome.OUTCOME_SUCCEEDED && !runs.isErased(row);
+    const isSuccess = fields.outcome === Outcome.OUTCOME_SUCCEEDED && !runs.isErased(row) && !this.#mustUndo(row);
     if (runs.isWaiting(row)) {
       // The lease of this attempt has ended already, and the run waits for its next try. A late success still counts,
       // but a late failure doesn't. Nor does anything after a suspension, which was this lease's report.
@@ -289,15 +334,22 @@ export class RunMachine {
       this.#measure(row, true, record.offset, appendMs, fields);
       this.#endLease(row);
       this.#succeed(row, record.offset, appendMs);
-    } else if (fields.outcome === Outcome.OUTCOME_RESTARTED && this.#state.rules >= replayRulesMailbox) {
+    } else if (
+      fields.outcome === Outcome.OUTCOME_RESTARTED &&
+      this.#state.rules >= replayRulesMailbox &&
+      !this.#mustUndo(row)
+    ) {
       this.#restart(row, fields, record, appendMs);
+    } else if (fields.outcome === Outcome.OUTCOME_UNDONE && this.#isUndoing(row)) {
+      this.#endLease(row);
+      this.end(row, undoneState(this.#state, row), record.offset, appendMs, { hasCompensated: true });
     } else if (runs.isCancelledByCaller(row)) {
       if (fields.unstarted) this.#endUnstartedLease(row);
       else this.#endLease(row);
-      this.#cancelledAttemptEnded(row, record.offset, appendMs);
+      this.#cancelledAttemptEnded(row, record.offset, appendMs, !fields.unstarted);
     } else if (fields.outcome === Outcome.OUTCOME_CANCELLED && this.#isCompensatingInTime(row)) {
       this.#endLease(row);
-      this.end(row, RunState.CANCELLED, record.offset, appendMs);
+      this.end(row, stoppedState(this.#state, row), record.offset, appendMs, { hasCompensated: true });
     } else if (fields.outcome === Outcome.OUTCOME_SUSPENDED && this.#state.hasSteps) {
       this.#suspend(row, fields, record.offset, appendMs);
       if (this.#state.journals.isSuspended(row)) this.debouncer.replaceOutdated(row, record.offset, appendMs);
@@ -316,9 +368,10 @@ export class RunMachine {
       if (runs.policy.get(row) !== 0)
         this.#state.deadlines.failed(row, record.value!.subarray(fields.error.start, fields.error.end));
       if (this.#state.hasResumptions) this.#state.traces.add(fields.run, record.value!, fields.traceparent);
-      this.#fail(row, record.offset, appendMs, fields);
+      this.#fail(row, record.offset, appendMs, fields, record.value);
       const journal = this.#state.journals.edit(row);
-      if (journal !== undefined && runs.isDeadLetter(row)) {
+      const isLast = this.#isUndoing(row) ? journal!.undoing!.since === record.offset : runs.isDeadLetter(row);
+      if (journal !== undefined && isLast) {
         journal.redoSteps = fields.redoSteps;
         if (this.#state.rules >= replayRulesTogether) journal.redoIfFailed = fields.redoIfFailed;
       }
@@ -326,8 +379,36 @@ export class RunMachine {
     return true;
   }
 
+  /** True if the run has marks, and has been stopped. Its work is then undone, even if its code has come to the end. */
+  #mustUndo(row: number): boolean {
+    const { runs, journals } = this.#state;
+    return (runs.hasTrait(row, Trait.COMPENSATES) || runs.isFirstCancel(row)) && journals.hasMarks(row);
+  }
+
+  #isUndoing(row: number): boolean {
+    return this.#state.runs.hasTrait(row, Trait.COMPENSATES) && this.#state.journals.hasMarks(row);
+  }
+
+  /** RunCancel. */
+  cancelledByClient({ run, isSecond, force }: taskd.RunCancel, offset: number, appendMs: number): boolean {
+    const { runs, journals, stopFacts, hasSteps, rules } = this.#state;
+    const row = runs.find(run);
+    if (row === 0 || !runs.isLive(row)) return false;
+    const isFirstOfClient = stopFacts.has(row, StopFact.BY_OTHERS);
+    const isAgain = isSecond && hasSteps && runs.isCancelled(row) && !isFirstOfClient && !journals.hasMarks(row);
+    if (rules >= replayRulesUndo ? (force ?? isAgain) : isAgain) {
+      for (const part of this.#unfinishedParts(row)) this.cancelFinally(part, offset, appendMs);
+      this.cancelFinally(run, offset, appendMs);
+      this.windDowns.giveUp(run);
+      return true;
+    }
+    const isCancelled = this.cancelled(run, offset, appendMs);
+    stopFacts.remove(row, StopFact.BY_OTHERS);
+    return isCancelled || isFirstOfClient;
+  }
+
   /**
-   * RunCancel: cancels a waiting run at once, and makes a running one CANCELLING. If the attempt is already being
+   * Cancels a waiting run at once, and makes a running one CANCELLING. If the attempt is already being
    * stopped because of its timeout, it now counts as cancelled instead of timed out. A run with stored steps compensates
    * instead of ending, and then only a final cancel has an effect on it.
    */
@@ -341,14 +422,17 @@ export class RunMachine {
     if (runs.hasTrait(row, Trait.COMPENSATES) && !runs.hasTrait(row, Trait.FINAL_CANCEL)) return false;
     if (runs.isWaiting(row) && !this.#mayCompensate(row)) {
       this.waiting.stopWaiting(row);
-      this.end(row, RunState.CANCELLED, offset, appendMs);
+      this.end(row, stoppedState(this.#state, row), offset, appendMs);
       return true;
     }
-    if (runs.isWaiting(row)) this.#compensateWaiting(row, appendMs);
-    else if (runs.state.get(row) === RunState.RUNNING) this.#stopAttempt(row);
+    if (this.#state.rules >= replayRulesUndo) this.#state.stopFacts.add(row, StopFact.BY_OTHERS);
+    if (runs.isWaiting(row)) {
+      this.#compensateWaiting(row, offset, appendMs);
+      return true;
+    }
+    if (runs.state.get(row) === RunState.RUNNING) this.#stopAttempt(row);
     else runs.clearFlag(row, Flag.TIMED_OUT);
     this.children.cancelOpen(this.#state.journals.of(row), offset, appendMs);
-    if (runs.isWaiting(row) && this.#state.journals.isResumed(row)) this.#awaitChildren(row);
     return true;
   }
 
@@ -361,16 +445,6 @@ export class RunMachine {
       if (runs.isCancelledByCaller(row)) this.#state.observer?.leases.cancelling(row, { isAgain: true });
     }
     this.cancelled(run, offset, appendMs);
-  }
-
-  /** A client's second RunCancel. Returns false unless the run was cancelled before. */
-  cancelledAgain(run: number, offset: number, appendMs: number): boolean {
-    const { runs, hasSteps } = this.#state;
-    const row = runs.find(run);
-    if (!hasSteps || row === 0 || !runs.isLive(row) || !runs.isCancelled(row)) return false;
-    this.cancelFinally(run, offset, appendMs);
-    this.windDowns.giveUp(run);
-    return true;
   }
 
   /** CompensationExpired: the run becomes a dead letter, at once or when its attempt has stopped. */
@@ -391,42 +465,62 @@ export class RunMachine {
     return (journals.hasEntries(row) || journals.facts.restarts(row) > 0) && !runs.hasTrait(row, Trait.FINAL_CANCEL);
   }
 
-  /** The run waits for neither its steps nor its next try any longer. It keeps its place behind other runs. */
-  #compensateWaiting(row: number, appendMs: number): void {
-    const { runs, journals, compensations } = this.#state;
+  /** `cause` is absent for a cancel. */
+  #beginCompensating(row: number, offset: number, cause: UndoCause | undefined): void {
+    const { runs, journals, compensations, stopFacts } = this.#state;
     compensations.add(row);
+    const isOverdue = stopFacts.has(row, StopFact.OVERDUE);
+    if (!isOverdue && !journals.hasMarks(row)) return;
+    const error = isOverdue ? overdueError(runs.policyOf(row)) : cancelledError;
+    const journal = journals.ensure(row);
+    journal.undoing = newUndoing(journal, cause ?? { state: stoppedState(this.#state, row), error }, offset);
+    if (cause !== undefined) runs.cause.set(row, offset);
+  }
+
+  /** The run waits for neither its steps nor its next try any longer. It keeps its place behind other runs. */
+  #compensateWaiting(row: number, offset: number, appendMs: number, cause?: UndoCause): void {
+    const { runs, journals } = this.#state;
+    this.#beginCompensating(row, offset, cause);
     runs.due.set(row, Math.min(runs.due.get(row), appendMs));
     if (journals.isSuspended(row) || this.steps.awaitsBudgets(row)) this.steps.wake(row, appendMs);
     else if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED)) {
       this.waiting.stopWaiting(row);
       this.waiting.due(row);
     }
+    this.children.cancelOpen(journals.of(row), offset, appendMs);
+    if (runs.isWaiting(row)) this.#awaitChildren(row, journals.isResumed(row));
   }
 
   /** Call this after the lease of a cancelled run has ended. Its steps count even if they were stored after the cancel. */
-  #cancelledAttemptEnded(row: number, offset: number, appendMs: number): void {
+  #cancelledAttemptEnded(row: number, offset: number, appendMs: number, isInterrupted: boolean): void {
     if (!this.#mayCompensate(row)) {
-      this.end(row, RunState.CANCELLED, offset, appendMs);
+      this.end(row, stoppedState(this.#state, row), offset, appendMs, { isInterrupted });
       return;
     }
     // Apart from a final cancel, only the time limit stops a compensation.
-    if (this.#state.runs.hasTrait(row, Trait.COMPENSATES)) {
-      this.end(row, RunState.DEAD, offset, appendMs);
-      return;
-    }
+    if (this.#state.runs.hasTrait(row, Trait.COMPENSATES)) this.end(row, RunState.DEAD, offset, appendMs);
+    else this.#compensateAfterLease(row, offset, appendMs);
+  }
+
+  #compensateAfterLease(row: number, offset: number, appendMs: number, cause?: UndoCause): void {
     const hasBegun = this.#state.runs.lease.get(row) >= 0 || this.#state.journals.isResumed(row);
     if (hasBegun) this.steps.attemptRests(row);
-    this.#state.compensations.add(row);
+    this.#beginCompensating(row, offset, cause);
     this.waiting.startSoon(row, appendMs);
     this.children.cancelOpen(this.#state.journals.of(row), offset, appendMs);
-    if (hasBegun) this.#awaitChildren(row);
+    this.#awaitChildren(row, hasBegun);
     this.children.stopped(row, appendMs);
   }
 
-  /** Suspends a cancelled run, which is between two leases of an attempt, if any of its children is still at work. */
-  #awaitChildren(row: number): void {
-    const journal = this.#state.journals.ensure(row);
-    if (journal.stoppingChildren === 0) return;
+  /** Keeps a cancelled run back if any of its children is still at work. Between two leases of an attempt, it is suspended. */
+  #awaitChildren(row: number, isInAttempt: boolean): void {
+    const { runs, journals, rules } = this.#state;
+    if (!journals.hasStoppingChildren(row)) return;
+    if (!isInAttempt) {
+      if (rules >= replayRulesUndo && runs.state.get(row) === RunState.READY) this.waiting.reconsider(row);
+      return;
+    }
+    const journal = journals.ensure(row);
     this.waiting.stopWaiting(row);
     if (!journal.isResumed) this.#state.gates.rest(row);
     journal.isResumed = journal.isSuspended = true;
@@ -436,7 +530,7 @@ export class RunMachine {
   /** A worker that is told to stop an attempt reports OUTCOME_CANCELLED, also if the reason was its timeout. */
   #isCompensatingInTime(row: number): boolean {
     const { runs } = this.#state;
-    return runs.hasTrait(row, Trait.COMPENSATES) && !runs.hasFlag(row, Flag.TIMED_OUT);
+    return runs.hasTrait(row, Trait.COMPENSATES) && !runs.hasFlag(row, Flag.TIMED_OUT) && !this.#isUndoing(row);
   }
 
   /** Cancels a run of a deleted job if the run is waiting. A suspended run goes on, like one that executes. */
@@ -500,13 +594,18 @@ export class RunMachine {
   }
 
   /**
-   * True if the stop of the run's worker costs the run nothing. A run with a single attempt must not start a second time,
-   * and an attempt that has timed out has failed already.
+   * True if the stop of the run's worker costs the run nothing. An attempt that has timed out has failed already.
    */
   #mayHandBack(row: number): boolean {
-    const { runs, specs, rules } = this.#state;
+    const { runs, rules } = this.#state;
     if (rules < replayRulesStops || runs.stops.get(row) >= stopsMax) return false;
-    return specs.at(runs.spec.get(row)).attemptsMax > 1 && !runs.hasFlag(row, Flag.TIMED_OUT);
+    return this.#mayStartAgain(row) && !runs.hasFlag(row, Flag.TIMED_OUT);
+  }
+
+  /** A run with a single attempt must not start a second time, except to undo its steps. */
+  #mayStartAgain(row: number): boolean {
+    const { runs, specs } = this.#state;
+    return specs.at(runs.spec.get(row)).attemptsMax > 1 || this.#isUndoing(row);
   }
 
   /** Unlike a lease that was returned unstarted, the attempt still counts against the run's rate. */
@@ -560,7 +659,7 @@ export class RunMachine {
     this.#measure(row, true, offset, appendMs, report);
     this.#endLease(row);
     if (isCancelled) {
-      this.end(row, RunState.CANCELLED, offset, appendMs);
+      this.end(row, stoppedState(this.#state, row), offset, appendMs, { isInterrupted: true });
       return;
     }
     this.steps.runEnded(row);
@@ -582,7 +681,7 @@ export class RunMachine {
     const part = relations.parts.get(row);
     if (part !== undefined) Object.assign(part, { argumentsAt: offset, needsArtifacts });
     deadlines.remove(row);
-    if (runs.policy.get(row) !== 0) deadlines.begin(row, appendMs, 'log');
+    if (runs.policy.get(row) !== 0) beginDeadlines(this.#state, row, appendMs, 'log');
     this.waiting.startSoon(row, appendMs);
   }
 
@@ -678,8 +777,12 @@ export class RunMachine {
     this.end(row, RunState.SUCCEEDED, offset, appendMs, byReport);
   }
 
-  /** `report` is absent if the attempt timed out without one. */
-  #fail(row: number, offset: number, appendMs: number, report?: ReportFields): void {
+  /** `report` and its record's `value` are absent if the attempt timed out without one. */
+  #fail(row: number, offset: number, appendMs: number, report?: ReportFields, value?: Uint8Array): void {
+    if (this.#isUndoing(row)) {
+      this.#undoingFailed(row, offset, appendMs, report);
+      return;
+    }
     const isFinal = report?.nonRetryable ?? false;
     const retryAfterMs = report?.retryAfterMs ?? -1;
     const { runs, queues, specs, rules } = this.#state;
@@ -693,7 +796,12 @@ export class RunMachine {
     queues.of(row).app.failedAttemptsTotal++;
     if (isFinal || attempts >= spec.attemptsMax) {
       const isDead = isFinal || !isTimedOut || rules === replayRulesFirst;
-      this.end(row, isDead ? RunState.DEAD : RunState.TIMED_OUT, offset, appendMs);
+      const state = isDead ? RunState.DEAD : RunState.TIMED_OUT;
+      if (needsUndoing(this.#state, row)) {
+        const errors = value === undefined ? { error: unstoppedError } : errorsIn(value);
+        runs.attempts.set(row, attempts - 1);
+        this.#compensateAfterLease(row, offset, appendMs, { state, ...errors, endsAttempt: true });
+      } else this.end(row, state, offset, appendMs);
       return;
     }
     if (retryAfterMs >= 0 && rules >= replayRulesStops) runs.ownDelays.set(row, runs.ownDelays.get(row) + 1);
@@ -705,12 +813,35 @@ export class RunMachine {
     this.#waitForTry(row, waitMs, appendMs);
   }
 
+  #undoingFailed(row: number, offset: number, appendMs: number, report: ReportFields | undefined): void {
+    const { runs, journals, skipsTime } = this.#state;
+    const failures = ++journals.ensure(row).undoing!.failures;
+    runs.clearFlag(row, Flag.TIMED_OUT);
+    // A caller would take this record for the success of its child.
+    const isSuccess = report?.outcome === Outcome.OUTCOME_SUCCEEDED;
+    if (!isSuccess) runs.cause.set(row, offset);
+    if (!isSuccess && (report?.nonRetryable || failures >= attemptsDefault))
+      this.end(row, RunState.DEAD, offset, appendMs);
+    else
+      this.#waitForTry(
+        row,
+        retryDelayMs({ delaysMs: ladderDefaultMs }, runs.id.get(row), failures, skipsTime),
+        appendMs,
+      );
+  }
+
   #notePast(row: number, how: 'failed' | 'lost', offset: number, appendMs: number): void {
     const { pastAttempts, journals, hasSteps } = this.#state;
     if (hasSteps) pastAttempts.add(row, how === 'lost', offset, journals.startedMs(row), appendMs);
   }
 
   #waitForTry(row: number, waitMs: number, appendMs: number): void {
+    if (this.#isUndoing(row)) {
+      this.#state.journals.ensure(row).isResumed = true;
+      this.#state.gates.rest(row);
+      this.waiting.waitFor(row, RunState.SCHEDULED, waitMs, appendMs);
+      return;
+    }
     this.steps.attemptEnded(row);
     this.#state.pastAttempts.retries(row, appendMs + waitMs);
     const next = waitMs > 0 ? this.#turns.yield(row) : 0;
@@ -721,11 +852,11 @@ export class RunMachine {
   }
 
   #lose(row: number, offset: number, appendMs: number): void {
-    const { runs, specs } = this.#state;
+    const { runs } = this.#state;
     const isCancelled = runs.isCancelledByCaller(row);
     this.#endLease(row);
     if (isCancelled) {
-      this.#cancelledAttemptEnded(row, offset, appendMs);
+      this.#cancelledAttemptEnded(row, offset, appendMs, true);
       return;
     }
     this.#state.deadlines.failed(row, runs.hasFlag(row, Flag.TIMED_OUT) ? 'it timed out' : 'its worker was lost');
@@ -739,11 +870,13 @@ export class RunMachine {
     runs.lost.set(row, lost);
     runs.cause.set(row, offset);
     this.#state.stats.lost(row);
-    // A run with a single attempt must not start a second time.
-    if (specs.at(runs.spec.get(row)).attemptsMax === 1 || lost > lostMax) {
-      this.end(row, RunState.DEAD, offset, appendMs);
-    } else {
-      this.#waitForTry(row, lostDelayMs(lost), appendMs);
+    if (this.#mayStartAgain(row) && lost <= lostMax) this.#waitForTry(row, lostDelayMs(lost), appendMs);
+    else if (this.#isUndoing(row) || !needsUndoing(this.#state, row)) this.end(row, RunState.DEAD, offset, appendMs);
+    else {
+      // The step that has crashed its workers doesn't run again.
+      runs.lost.set(row, 1);
+      runs.abandoned.set(row, 0);
+      this.#compensateAfterLease(row, offset, appendMs, { state: RunState.DEAD, error: lostError(lost) });
     }
   }
 
@@ -762,6 +895,8 @@ export class RunMachine {
     this.steps.runEnded(row);
     const journal = this.#state.journals.edit(row);
     if (journal !== undefined && !runs.isDeadLetter(row)) this.windDowns.beginOpen(journal);
+    const isUnknown =
+      journal !== undefined && state !== RunState.SUCCEEDED && this.#settleWork(row, journal, cause, how);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
     this.#state.stats.ended(row, how?.isExpired ?? false);
@@ -773,7 +908,7 @@ export class RunMachine {
     this.debouncer.ended(row, appendMs);
     observer?.ended(row);
     runs.watches.ended(row);
-    this.children.runEnded(row, cause, appendMs);
+    this.children.runEnded(row, cause, appendMs, isUnknown);
     if (journal !== undefined)
       this.#unread.runEnded(
         row,
@@ -790,6 +925,17 @@ export class RunMachine {
     if (oldest !== 0) this.#drop(oldest, cause, appendMs);
   }
 
+  /** Sees to the work that a run without success leaves behind. Returns `hasUnknownOutcome` if it is a child. */
+  #settleWork(row: number, journal: Journal, cause: number, how: Ending | undefined): boolean {
+    const { runs, relations, windDowns, stopFacts, rules } = this.#state;
+    if (rules < replayRulesUndo) return false;
+    stopFacts.remove(row, StopFact.BY_OTHERS);
+    settleUndoing(this.#state, row, journal, how);
+    if (runs.isDeadLetter(row) && runs.policyOf(row)?.ordered && childrenOf(this.#state, row).length > 0)
+      windDowns.beginOfDeadLetter(cause, row);
+    return relations.callers.has(row) && hasUnknownOutcome(this.#state, row, how);
+  }
+
   /** Drops the values in the row of an erased run that has ended. `offset` is the record that is being replayed. */
   strip(row: number, offset: number, appendMs: number): void {
     const { runs, queues, journals, pastAttempts, relations, erasures } = this.#state;
@@ -803,6 +949,7 @@ export class RunMachine {
     const statusAt = journals.facts.statusAt(row);
     if (statusAt !== undefined) records.push(statusAt);
     journals.facts.evict(row);
+    this.#state.stopFacts.erase(row);
     this.windDowns.beginOpen(journal);
     erasures.unfinished.delete(runs.id.get(row));
     runs.arguments.set(row, 0);
@@ -836,6 +983,7 @@ export class RunMachine {
     gates.release(row);
     relations.stopAwaitingParts(runs, row);
     this.#state.deadlines.remove(row);
+    this.#state.finishDeadlines.remove(row);
     relations.pinned.delete(row);
     if (relations.formerParts.size > 0) this.#dropFormerParts(row, cause, appendMs);
     if (relations.groups.size > 0 && relations.awaitsReplay(runs, row)) relations.undecided.add(row);
@@ -892,10 +1040,19 @@ export class RunMachine {
     if (group.isCancelled) return false;
     group.isCancelled = true;
     undecided.add(row);
-    group.parts.forEach((part) => {
-      if (part !== undefined && part.run >= 0 && part.state === 0) this.cancelled(part.run, offset, appendMs);
-    });
+    const isOverdue = this.#state.stopFacts.has(row, StopFact.OVERDUE);
+    for (const part of this.#unfinishedParts(row)) {
+      if (isOverdue) this.#stopOverdue(part, offset, appendMs);
+      else this.cancelled(part, offset, appendMs);
+    }
     return true;
+  }
+
+  /** Yields their ids, if the run is a parent that waits for its parts. */
+  *#unfinishedParts(row: number): Generator<number> {
+    const { runs, relations } = this.#state;
+    const parts = runs.hasTrait(row, Trait.PARENT) ? relations.groups.get(row)?.parts : undefined;
+    for (const part of parts ?? []) if (part !== undefined && part.run >= 0 && part.state === 0) yield part.run;
   }
 
   /** Removes a run from the dead letters. */
@@ -982,6 +1139,7 @@ export class RunMachine {
     this.#state.recencies.release(row);
     this.#state.journals.remove(row);
     this.#state.journals.facts.evict(row);
+    this.#state.stopFacts.evict(row);
     this.#state.pastAttempts.evict(row);
     this.#state.outputs.evict(row);
     this.#state.progress.evict(row);

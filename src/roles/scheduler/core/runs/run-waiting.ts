@@ -113,7 +113,7 @@ export class RunWaiting {
     }
     this.setState(row, RunState.READY);
     const { journals } = this.#state;
-    if (journals.has(row)) queues.routeSteps(row, stepsRouteOf(journals, row));
+    if (journals.has(row)) queues.routeSteps(row, stepsRouteOf(journals, row), journals.hasMarks(row) || undefined);
     if (runs.policy.get(row) === 0) queues.of(row).push(runs, row);
     else gates.enter(row);
   }

@@ -8,7 +8,7 @@ import { digestOf } from '../../../../base/digest.js';
 import { NumberList } from '../../../../base/number-list.js';
 import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
-import { replayRulesBudgets, replayRulesTogether } from '../../../../model/replay-rules.js';
+import { replayRulesBudgets, replayRulesTogether, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
@@ -17,7 +17,7 @@ import { keyHash } from '../erasure/key-hash.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { Recencies } from '../runs/recencies.js';
 import type { RunLines } from '../runs/run-lines.js';
-import { Flag, type RunTable } from '../runs/run-table.js';
+import { Flag, type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals, Loan } from './journals.js';
 import { OffsetMap } from './offset-map.js';
 import type { WindDown, WindDowns } from './wind-downs.js';
@@ -50,6 +50,8 @@ export interface Guest {
   /** The child's final state, and the offset of the record that ended it. Both are 0 until then. See also `erase`. */
   state: taskd.RunState | 0;
   cause: number;
+  /** See `SavedGuest.is_unknown`. */
+  isUnknown?: true;
 }
 
 /** What a call has in common with the same call of a replay. See calls.proto. */
@@ -116,13 +118,34 @@ export class Calls {
     else this.#endedGuests.add(guest.child, guest);
   }
 
-  endGuest(guest: Guest, state: taskd.RunState, cause: number): void {
+  endGuest(guest: Guest, state: taskd.RunState, cause: number, isUnknown: boolean): void {
     guest.state = state;
     guest.cause = cause;
+    this.#setUnknown(guest, isUnknown);
     this.liveGuests.delete(guest.child);
     this.#endedGuests.add(guest.child, guest);
     this.#state.windDowns.beginLocal(guest.child);
     this.#changed(guest);
+  }
+
+  /** Call this when a child ends. If a cancel has ended its guest, the caller can still learn of its outcome. */
+  endedLate(child: number, state: taskd.RunState, cause: number, isUnknown: boolean): void {
+    for (const guest of this.#state.rules < replayRulesUndo ? [] : this.#endedGuests.get(child)) {
+      if (guest.cause !== 0) continue;
+      if (state === taskd.RunState.SUCCEEDED) Object.assign(guest, { state, cause });
+      this.#setUnknown(guest, isUnknown);
+      this.#changed(guest);
+    }
+  }
+
+  /** Makes the relay look at the cancelled child, which may have stopped working. */
+  mayHaveStopped(child: number): void {
+    for (const guest of this.#endedGuests.get(child)) this.#changed(guest);
+  }
+
+  #setUnknown(guest: Guest, isUnknown: boolean): void {
+    if (isUnknown && this.#state.rules >= replayRulesUndo) guest.isUnknown = true;
+    else delete guest.isUnknown;
   }
 
   /** Returns the guest, or undefined if the call has none. */
@@ -138,13 +161,13 @@ export class Calls {
   /** Makes the relay compare the remote calls that the wind-down concerns. */
   windDownChanged(windDown: WindDown): void {
     if (windDown.shard >= 0) this.#changed(windDown);
-    else for (const guest of this.#endedGuests.get(windDown.id)) this.#changed(guest);
+    else this.mayHaveStopped(windDown.id);
   }
 
   /** Ends the app's chosen guests as CANCELLED with the cause 0, also those that have ended in another way. */
   erase(appId: number, isChosen: (run: number) => boolean): Sliced {
     return eachOf(this.guests.values(), (guest) => {
-      if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0);
+      if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0, true);
     });
   }
 
@@ -198,6 +221,9 @@ export class Calls {
     if (runs.isErased(row)) return undefined;
     const run = runs.id.get(row);
     if (runs.hasFlag(row, Flag.DROPPED)) {
+      // A new child would repeat the undone steps with their old keys.
+      if (runs.hasTrait(row, Trait.COMPENSATES) && this.#state.rules >= replayRulesUndo)
+        return { run, state: taskd.RunState.CANCELLED, cause: runs.cause.get(row) };
       // A new child would cancel or overwrite the newer run.
       return this.#state.recencies.isSuperseded(row) ? { run, isSuperseded: true } : undefined;
     }
@@ -251,8 +277,8 @@ export class Calls {
     for (const { id, appendMs, run, appId, shard, child } of saved.open as taskd.SavedCall[]) {
       this.addCall({ id, appendMs, run, appId, shard: shard ?? -1, child: child ?? -1 });
     }
-    for (const { call, appId, child, state, cause } of saved.guests as taskd.SavedGuest[]) {
-      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause });
+    for (const { call, appId, child, state, cause, isUnknown } of saved.guests as taskd.SavedGuest[]) {
+      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...(isUnknown && { isUnknown }) });
     }
     for (const { run, caller } of saved.children as taskd.SavedChild[]) {
       relations.setCaller(runs, runs.find(run), caller as taskd.Caller);

@@ -1,14 +1,21 @@
+import type { ChildEnd } from '../../../../model/marks.js';
+import { replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import { Place, Trait } from '../runs/run-table.js';
+import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
+import type { Call } from './calls.js';
 import type { ReadonlyJournal } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { WindDownMachine } from './wind-down-machine.js';
-import type { Holder } from './wind-downs.js';
+import type { Holder, WindDown } from './wind-downs.js';
 
 /** Cancels the run with this id, as `RunMachine.cancelled` does. */
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
 
-type State = Tables<'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 'hasResumptions'>;
+type State = Tables<
+  'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 'hasResumptions' | 'rules' | 'appendMs'
+>;
 
 /**
  * Passes a child's end on to its caller, and a caller's end on to its children.
@@ -16,14 +23,19 @@ type State = Tables<'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 
  * A cancelled caller must not undo while its children work. A local child is *at work* until the lease that the cancel
  * found has ended, and none of its own children is at work. Its compensation doesn't count, as it may never get a worker.
  * The runs behind the caller do wait for that: see wind-downs.ts.
+ *
+ * For a remote child and one with parts, the caller is the *waiter* of the call's wind-down instead. A caller with marks
+ * is that for all its children, and waits until they have undone their own steps, because those began later than its own.
  */
 export class Children {
   readonly #state: State;
   readonly #steps: StepMachine;
   readonly #windDowns: WindDownMachine;
+  readonly #waiting: RunWaiting;
   readonly #cancelRun: CancelRun;
 
-  constructor(state: State, steps: StepMachine, windDowns: WindDownMachine, cancelRun: CancelRun) {
+  constructor(state: State, steps: StepMachine, windDowns: WindDownMachine, waiting: RunWaiting, cancelRun: CancelRun) {
+    this.#waiting = waiting;
     this.#state = state;
     this.#steps = steps;
     this.#windDowns = windDowns;
@@ -32,13 +44,17 @@ export class Children {
 
   /**
    * Call this when any run has ended. If it is a child, its call is closed for good: only a new call can adopt the
-   * child's replay. A dead letter's children go on, because its replay may still use their outcomes.
+   * child's replay. A dead letter's children go on, because its replay may still use their outcomes. For
+   * `isUnknown`, see `hasUnknownOutcome`.
    */
-  runEnded(row: number, cause: number, appendMs: number): void {
-    const { runs, calls, journals } = this.#state;
+  runEnded(row: number, cause: number, appendMs: number, isUnknown: boolean): void {
+    const { runs, calls, journals, windDowns } = this.#state;
     const journal = journals.edit(row);
     if (journal !== undefined) {
-      if (journal.heldCaller !== null) this.#passLateResult(row, journal.heldCaller, cause, appendMs);
+      const id = runs.id.get(row);
+      const caller = journal.heldCaller ?? windDowns.byId.get(id)?.waiter;
+      if (caller !== undefined) this.#passLateEnd(row, caller, cause, appendMs, isUnknown);
+      if (calls.guests.size > 0) calls.endedLate(id, runs.state.get(row), cause, isUnknown);
       journal.stoppingChildren = 0;
       this.stopped(row, appendMs);
     }
@@ -47,14 +63,14 @@ export class Children {
     const id = runs.id.get(row);
     const state = runs.state.get(row);
     const guest = calls.liveGuests.get(id);
-    if (guest !== undefined) calls.endGuest(guest, state, cause);
+    if (guest !== undefined) calls.endGuest(guest, state, cause, isUnknown);
     const call = calls.removeCall(id);
     if (call !== undefined) {
       if (!this.#state.windDowns.isOver(id)) this.#windDowns.leftBehind(call);
       // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
       const at = state === taskd.RunState.CANCELLED ? id : cause;
       const hasFailed = state !== taskd.RunState.CANCELLED && state !== taskd.RunState.SUCCEEDED;
-      this.#steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed);
+      this.#steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, childEndOf(state, isUnknown));
     }
     if (!runs.isDeadLetter(row)) this.cancelOpen(journal, cause, appendMs);
   }
@@ -99,35 +115,70 @@ export class Children {
     const call = calls.removeCall(id);
     if (call === undefined) return;
     this.#windDowns.begin([call], earlier);
-    // The owner of a remote child's shard sees that the call is gone.
-    if (call.shard >= 0) return;
-    this.#cancelRun(call.child, offset, appendMs);
     const caller = runs.find(call.run);
+    const windDown = this.#awaitedWindDown(call, caller);
+    if (windDown !== undefined) {
+      windDown.waiter = call.run;
+      // One more for a moment, so that a child that ends at once doesn't wake a caller whose other children still work.
+      journals.ensure(caller).stoppingChildren += 2;
+    }
+    // The owner of a remote child's shard sees that the call is gone.
+    if (call.shard < 0) this.#cancelRun(call.child, offset, appendMs);
+    if (windDown !== undefined) journals.ensure(caller).stoppingChildren--;
+    if (windDown !== undefined || call.shard >= 0) return;
     const child = runs.find(call.child);
     if (!hasResumptions || !this.#isAtWork(child) || !runs.isLive(caller) || !runs.isCancelled(caller)) return;
     journals.ensure(child).heldCaller = call.run;
     journals.ensure(caller).stoppingChildren++;
   }
 
+  /** Returns the wind-down of a call that is being cancelled, if its caller must wait for that. */
+  #awaitedWindDown({ id, shard, child }: Call, caller: number): WindDown | undefined {
+    const { runs, journals, windDowns, rules } = this.#state;
+    if (rules < replayRulesUndo || !runs.isLive(caller) || !runs.isCancelled(caller)) return undefined;
+    const waits = shard >= 0 || journals.hasMarks(caller) || runs.hasTrait(runs.find(child), Trait.PARENT);
+    return waits ? windDowns.byId.get(id) : undefined;
+  }
+
+  /** Lets the wind-down's waiter go on, if it has one. */
+  release(windDown: WindDown, end?: ChildEnd): void {
+    const { runs, journals, appendMs } = this.#state;
+    if (windDown.waiter === undefined) return;
+    const caller = runs.find(windDown.waiter);
+    windDown.waiter = undefined;
+    if (caller === 0 || !runs.isLive(caller)) return;
+    if (end !== undefined) journals.ensure(caller).marks?.childEnded(windDown.id, end);
+    this.#childStopped(caller, appendMs);
+  }
+
   /** Call this when a cancelled run may have stopped working. If it was the last child to do so, its caller compensates. */
   stopped(row: number, appendMs: number): void {
-    const { runs, journals } = this.#state;
+    const { runs, journals, calls } = this.#state;
     const journal = journals.edit(row);
-    if (journal?.heldCaller == null || this.#isAtWork(row)) return;
+    if (journal === undefined || this.#isAtWork(row)) return;
+    if (calls.guests.size > 0) calls.mayHaveStopped(runs.id.get(row));
+    if (journal.heldCaller === null) return;
     const caller = runs.find(journal.heldCaller);
     journal.heldCaller = null;
-    if (caller === 0 || !runs.isLive(caller)) return;
-    journals.ensure(caller).stoppingChildren--;
+    if (caller !== 0 && runs.isLive(caller)) this.#childStopped(caller, appendMs);
+  }
+
+  #childStopped(caller: number, appendMs: number): void {
+    const { runs, journals, rules } = this.#state;
+    const isLast = --journals.ensure(caller).stoppingChildren === 0;
     this.#steps.wake(caller, appendMs);
+    if (isLast && runs.hasPlace(caller, Place.HELD) && rules >= replayRulesUndo) this.#waiting.reconsider(caller);
     this.stopped(caller, appendMs);
   }
 
   /** A child that has succeeded in spite of the cancel undoes nothing, so its caller must get the result, and undo it. */
-  #passLateResult(row: number, callerId: number, cause: number, appendMs: number): void {
+  #passLateEnd(row: number, callerId: number, cause: number, appendMs: number, isUnknown: boolean): void {
     const { runs, journals } = this.#state;
     const [id, caller] = [runs.id.get(row), runs.find(callerId)];
-    if (runs.state.get(row) !== taskd.RunState.SUCCEEDED || caller === 0 || !runs.isLive(caller)) return;
-    if (journals.of(caller)?.waits?.get(id) !== undefined) this.#steps.add(caller, { at: cause, closes: id, appendMs });
+    if (caller === 0 || !runs.isLive(caller) || journals.of(caller)?.waits?.get(id) === undefined) return;
+    const end = childEndOf(runs.state.get(row), isUnknown);
+    if (end === 'succeeded') this.#steps.closeCall(callerId, { at: cause, closes: id, appendMs }, false, end);
+    else journals.ensure(caller).marks?.childEnded(id, end);
   }
 
   #isAtWork(row: number): boolean {
@@ -135,3 +186,6 @@ export class Children {
     return runs.isCancelledByCaller(row) || (journals.of(row)?.stoppingChildren ?? 0) > 0;
   }
 }
+
+const childEndOf = (state: taskd.RunState, isUnknown: boolean): ChildEnd =>
+  state === taskd.RunState.SUCCEEDED ? 'succeeded' : isUnknown ? 'unknown' : 'failed';

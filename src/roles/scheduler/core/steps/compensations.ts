@@ -2,9 +2,9 @@
  * A cancelled run that has stored steps or has restarted *compensates*: it is executed again, so that it can undo its work.
  * It has the trait COMPENSATES, and waits, suspends and retries like any other run. Users see CANCELLING all the time.
  *
- * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: a client's second cancel, or the
- * deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
- * The owner keeps that limit: see undo-limits.ts.
+ * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: one with `force`, a client's
+ * second cancel, an erasure, or the deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
+ * The owner keeps that limit: see undo-limits.ts. For runs with marks, see undoing.ts.
  */
 
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
@@ -30,6 +30,10 @@ export class Compensations {
     this.#state = state;
   }
 
+  get isEmpty(): boolean {
+    return this.#byApp.size === 0;
+  }
+
   /** The rows of the app's runs that compensate, or undefined if there are none. */
   ofApp(appId: number): ReadonlySet<number> | undefined {
     return this.#byApp.get(appId);
@@ -42,10 +46,10 @@ export class Compensations {
     this.#byApp.set(appId, (this.#byApp.get(appId) ?? new Set<number>()).add(row));
   }
 
-  /** Call this when a run that compensates gets a lease. The first one starts its time limit. */
+  /** Call this when a run that compensates gets a lease. The first one starts its time limit, or each if it has marks. */
   leased(row: number, appendMs: number): void {
     const journal = this.#state.journals.ensure(row);
-    if (journal.compensatesSinceMs !== 0) return;
+    if (journal.compensatesSinceMs !== 0 && journal.marks === undefined) return;
     journal.compensatesSinceMs = appendMs;
     this.#state.observer?.undoLimits.compensates(row);
   }

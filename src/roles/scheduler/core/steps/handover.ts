@@ -1,7 +1,43 @@
+import { MarkState } from '../../../../model/marks.js';
+import { replayRulesUndo } from '../../../../model/replay-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Trait } from '../runs/run-table.js';
+import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
 import type { Children } from './children.js';
-import { dropSteps, stepsToRedo } from './rewind.js';
+import type { Journal, ReadonlyJournal } from './journal.js';
+import { dropSteps, stepsToRedo, stepsWith } from './rewind.js';
+
+type State = Tables<'runs' | 'journals' | 'compensations' | 'calls' | 'stopFacts' | 'observer' | 'appendMs' | 'rules'>;
+
+/** What a replay does with the journal. */
+interface Rewind {
+  readonly isDropped: (step: number) => boolean;
+  /** The replay becomes the origin, so steps and children get new keys. */
+  readonly isOrigin: boolean;
+  /** Work was undone, so the replay also gets a new stable id. */
+  readonly wasUndone?: boolean;
+}
+
+/** True for a dead letter whose replay only goes on undoing its marked steps. */
+export function isHalfUndone(
+  { runs, journals, stopFacts }: Tables<'runs' | 'journals' | 'stopFacts'>,
+  dead: number,
+): boolean {
+  return runs.hasTrait(dead, Trait.COMPENSATES) && journals.hasMarks(dead) && !stopFacts.has(dead, StopFact.UNDONE);
+}
+
+/** Returns why the dead letter's undoing forbids this replay, or ''. */
+export function undoConflict(state: Tables<'runs' | 'journals' | 'stopFacts'>, dead: number, hasStep: boolean): string {
+  if (hasStep && isHalfUndone(state, dead))
+    return "the dead letter's steps are only partly undone: first replay it without fromStep, which goes on undoing";
+  if (hasStep || !state.stopFacts.has(dead, StopFact.UNDONE) || knowsWhereToBegin(state.journals.of(dead)!)) return '';
+  return 'the dead letter did further steps after its finishWithinMs, which may have undone work: replay it with fromStep set to the first step to do again';
+}
+
+/** Without marks, nobody knows which work the steps of a compensation have undone. */
+const knowsWhereToBegin = ({ marks, undoing }: Pick<ReadonlyJournal, 'marks' | 'undoing'>): boolean =>
+  marks !== undefined || !undoing!.hasWorked;
 
 /**
  * Gives the journal of the dead letter in row `dead` to its replay in `row`, which must not be ready yet. With it go the
@@ -10,30 +46,62 @@ import { dropSteps, stepsToRedo } from './rewind.js';
  *
  * `fromStep` is the id of a step (see rewind.ts). The replay then does that step and the later ones again, and is the origin.
  */
-export function handOver(
-  state: Tables<'runs' | 'journals' | 'compensations' | 'calls' | 'observer' | 'appendMs'>,
-  children: Children,
-  dead: number,
-  row: number,
-  fromStep?: number,
-): void {
-  const { runs, journals, calls, observer, compensations, appendMs } = state;
+export function handOver(state: State, children: Children, dead: number, row: number, fromStep?: number): void {
+  const { runs, journals, calls, stopFacts, observer, compensations, appendMs } = state;
+  const goesOnUndoing = isHalfUndone(state, dead);
   const journal = journals.move(dead, row);
   for (const id of journal.waits?.keys() ?? []) {
     const call = calls.open.get(id);
     if (call !== undefined) call.run = journal.run;
   }
-  const redone = stepsToRedo(journal);
-  const waits = dropSteps(journal, (step) => (fromStep === undefined ? redone.has(step) : step >= fromStep));
+  const beginsAgain = stopFacts.has(dead, StopFact.UNDONE) && (fromStep !== undefined || knowsWhereToBegin(journal));
+  const rewind = goesOnUndoing ? failedUndos(journal) : (beginsAgain ? afterUndoing : afterFailure)(journal, fromStep);
+  const waits = dropSteps(journal, rewind.isDropped);
   // These children are the dead letter's, so the replay waits for them like any later run of its key.
   for (const wait of waits) children.cancel(wait, journal.run, appendMs, { caller: runs.id.get(dead), places: [] });
-  if (fromStep !== undefined) {
+  if (rewind.isOrigin) {
+    const keepsStableId = state.rules >= replayRulesUndo && !rewind.wasUndone;
+    journal.stable = keepsStableId ? (journal.stable ?? { run: journal.originRun, ms: journal.originMs }) : undefined;
     journal.originRun = journal.run;
     journal.originMs = runs.created.get(row);
   }
-  journal.redoSteps = journal.redoIfFailed = journal.failedCalls = undefined;
+  // The replay after the undoing needs these lists.
+  if (!goesOnUndoing) journal.redoSteps = journal.redoIfFailed = journal.failedCalls = undefined;
   journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
-  if (runs.hasTrait(dead, Trait.COMPENSATES)) compensations.add(row);
+  if (beginsAgain) journal.undoing = undefined;
+  else if (runs.hasTrait(dead, Trait.COMPENSATES)) {
+    compensations.add(row);
+    if (stopFacts.has(dead, StopFact.OVERDUE)) stopFacts.add(row, StopFact.OVERDUE);
+    journal.undoing &&= { ...journal.undoing, endsAttempt: false, undoError: '', failures: 0 };
+  }
   observer?.waitTimers.armAll(row);
+}
+
+function afterFailure(journal: Journal, fromStep: number | undefined): Rewind {
+  if (fromStep !== undefined) return { isDropped: (step) => step >= fromStep, isOrigin: true };
+  const redone = stepsToRedo(journal);
+  return { isDropped: (step) => redone.has(step), isOrigin: false };
+}
+
+function failedUndos(journal: Journal): Rewind {
+  const failed = stepsWith(journal, journal.marks!.reopenFailed());
+  return { isDropped: (step) => failed.has(step), isOrigin: false };
+}
+
+/** Drops all from the first undone step on, and what the failure or the cancel has ended before that. */
+function afterUndoing(journal: Journal, fromStep: number | undefined): Rewind {
+  const { since, cancelled, hadCalls, hasWorked } = journal.undoing!;
+  const undone = journal.marks?.withState(MarkState.UNDONE) ?? [];
+  const from = undone.reduce((first, { id }) => Math.min(first, id), Math.min(since, fromStep ?? since));
+  const calls = [...(journal.waits?.values() ?? [])].filter(({ kind }) => kind === taskd.StepKind.STEP_KIND_CALL);
+  const ended = stepsWith(journal, [...cancelled, ...calls.map(({ id }) => id)]);
+  const redone = stepsToRedo(journal);
+  const wasUndone = undone.length > 0 || hasWorked;
+  return {
+    isDropped: (step) => step >= from || ended.has(step) || redone.has(step),
+    // A call with the same origin would adopt its cancelled child.
+    isOrigin: wasUndone || hadCalls || fromStep !== undefined,
+    wasUndone,
+  };
 }

@@ -2,6 +2,7 @@
  * The *journal* of a run lists its stored steps in the order of the log. It holds only offsets: names and values are read
  * from the log when someone asks for them. An entry may *open* a wait, which a later entry *closes*. See steps.proto.
  */
+import type { Marks } from '../../../../model/marks.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { LateFailures } from './late-failures.js';
 import type { SmallMap } from './small-map.js';
@@ -50,6 +51,28 @@ export interface Signal {
   readonly bytes?: number;
   /** Its `RunSignal.start` without arguments, encoded. Signals with the same settings share the array. */
   readonly start?: Uint8Array | undefined;
+}
+
+/** What a run with marks, or one that is overdue, keeps while it compensates. Its replay needs that too. See undoing.ts. */
+export interface Undoing {
+  /** The run ends in this state and with this error, unless the undoing fails. */
+  readonly state: taskd.RunState;
+  readonly error: string;
+  readonly errorCopy: string;
+  /** The offset of the record that began it. */
+  readonly since: number;
+  /** The run had open calls then. */
+  readonly hadCalls: boolean;
+  /** It is the rest of a failed attempt, which counts when the run ends. */
+  readonly endsAttempt: boolean;
+  /** For each step and wait that has got the cancel: the id of one of its entries. */
+  readonly cancelled: number[];
+  /** The code has stored steps meanwhile that are no undos. */
+  hasWorked: boolean;
+  /** The error of the last undo that has failed for good. */
+  undoError: string;
+  /** Number of executions that have failed since the last entry. */
+  failures: number;
 }
 
 const entryNumbers = 3;
@@ -107,7 +130,7 @@ export class Journal {
   formerRuns: number[] | undefined;
   /** The signals that waits have taken. rewind.ts needs their names. */
   taken: Signal[] | undefined;
-  /** For each step that has had a RETRY: the ids of its entries, by its name. Also for rewind.ts. */
+  /** For each step that has had a RETRY or a MARK: the ids of its entries, by its name. Also for rewind.ts. */
   tries: Map<string, number[]> | undefined;
   /** For each entry with `Step.after_entries`, by its id: how many of those entries are left. */
   places: Map<number, number> | undefined;
@@ -119,6 +142,11 @@ export class Journal {
   hasReadSignal = false;
   /** The number of entries when the last lease ended. No code has seen later ones. Null before `replayRulesMailbox`. */
   leasedEntries: number | null = null;
+  /** Undefined if no step or call declares an undo. */
+  marks: Marks | undefined;
+  undoing: Undoing | undefined;
+  /** See `JournalHead.stable_run`. */
+  stable: { readonly run: number; readonly ms: number } | undefined;
   /** The fields of all entries, one entry after the other. */
   #numbers: number[];
 
@@ -135,7 +163,7 @@ export class Journal {
   /** About how much memory this object takes. */
   get memoryBytes(): number {
     const named = (this.waits?.size ?? 0) + (this.inbox?.length ?? 0) + (this.taken?.length ?? 0);
-    return 600 + 32 * this.length + 256 * named;
+    return 600 + 32 * this.length + 256 * (named + (this.marks?.size ?? 0));
   }
 
   /** True if it would take too long to unpack the journal for each of its signals and children. */
@@ -151,7 +179,17 @@ export class Journal {
     if (busyMs > 0) head.busyMs = busyMs;
     if (this.late !== undefined) head.lateFailures = this.late.count;
     if ((length > 0 || seenEntries !== null) && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
+    if (this.stable !== undefined) Object.assign(head, { stableRun: this.stable.run, stableMs: this.stable.ms });
+    if (isCancelled && this.marks !== undefined) {
+      const { error, errorCopy } = this.undoing!;
+      Object.assign(head, { isUndoing: true, error, errorCopy });
+    }
     return head;
+  }
+
+  /** True if the step, which has just stored an entry, has had a try before. */
+  wasRetried(name: string): boolean {
+    return (this.tries?.get(name)?.length ?? 0) > (this.marks?.has(name) ? 2 : 0);
   }
 
   /** True if nothing is stored but failed tries of steps, which all wait for their next try. */

@@ -232,7 +232,15 @@ export class Journals {
 
   /** True if a cancelled run is suspended until its children have stopped. */
   awaitsChildren(row: number): boolean {
-    return this.isSuspended(row) && (this.#byRow.summaryOf(row) & Summary.CHILDREN_STOP) !== 0;
+    return this.isSuspended(row) && this.hasStoppingChildren(row);
+  }
+
+  hasStoppingChildren(row: number): boolean {
+    return (this.#byRow.summaryOf(row) & Summary.CHILDREN_STOP) !== 0;
+  }
+
+  hasMarks(row: number): boolean {
+    return (this.#byRow.summaryOf(row) & Summary.MARKS) !== 0;
   }
 
   hasEntries(row: number): boolean {

@@ -1,18 +1,19 @@
 /** A journal as the bytes of a `SavedJournal`. What is needed of all journals at once is read without decoding them. */
+import { Marks } from '../../../../model/marks.js';
 import { FieldReader, range } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Writer } from '../../../../net/wire/protobuf.js';
 import { packNumbers, unpackNumbersInto } from '../checkpoints/packed-numbers.js';
-import { Journal, type Signal, type Wait, type WaitTimes } from './journal.js';
+import { Journal, type Signal, type Undoing, type Wait, type WaitTimes } from './journal.js';
 import { restoredLateFailures } from './late-failures.js';
 import { SmallMap } from './small-map.js';
 
-export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8 } as const;
+export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8, MARKS: 16 } as const;
 
 // biome-ignore format: a table
 const Tag = {
   RUN: 1 * 8, ENTRIES: 4 * 8 + 2, WAITS: 5 * 8 + 2, INBOX: 6 * 8 + 2, IS_SUSPENDED: 7 * 8, IS_RESUMED: 8 * 8,
-  STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2,
+  STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2, MARKS: 46 * 8 + 2,
   LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
   WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
   SIGNAL_AT: 1 * 8,
@@ -28,12 +29,13 @@ const arrays: Float64Array[] = [];
 const arrayOf = (length: number): Float64Array =>
   length > 192 ? new Float64Array(length) : (arrays[length] ??= new Float64Array(length));
 
-export function summaryOf({ length, isSuspended, isResumed, stoppingChildren }: Journal): number {
+export function summaryOf({ length, isSuspended, isResumed, stoppingChildren, marks }: Journal): number {
   return (
     (length > 0 ? Summary.ENTRIES : 0) |
     (isSuspended ? Summary.SUSPENDED : 0) |
     (isResumed ? Summary.RESUMED : 0) |
-    (stoppingChildren > 0 ? Summary.CHILDREN_STOP : 0)
+    (stoppingChildren > 0 ? Summary.CHILDREN_STOP : 0) |
+    (marks === undefined ? 0 : Summary.MARKS)
   );
 }
 
@@ -59,6 +61,7 @@ export function outlineOf(bytes: Uint8Array): Outline {
       if (field.end - field.start > 1) outline.summary |= Summary.ENTRIES;
     } else {
       if (tag === Tag.FORMER_RUNS) outline.hasFormerRuns = true;
+      else if (tag === Tag.MARKS) outline.summary |= Summary.MARKS;
       reader.skip(tag);
     }
   }
@@ -173,6 +176,10 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     beganWithSignal: journal.beganWithSignal || null,
     hasReadSignal: journal.hasReadSignal || null,
     leasedEntries: journal.leasedEntries,
+    marks: journal.marks === undefined ? null : [...journal.marks.values()],
+    undoing: journal.undoing ?? null,
+    stableRun: journal.stable?.run ?? null,
+    stableMs: journal.stable?.ms ?? null,
     tries: journal.tries === undefined ? null : Array.from(journal.tries, ([name, ids]) => ({ name, ids })),
   };
   taskd.SavedJournal.encode(saved, writer);
@@ -200,6 +207,9 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.hasReadSignal = saved.hasReadSignal;
   journal.leasedEntries = saved.leasedEntries ?? null;
   for (const { name, ids } of saved.tries as taskd.SavedTries[]) (journal.tries ??= new Map()).set(name, ids);
+  if (saved.marks.length > 0) journal.marks = new Marks(saved.marks as taskd.SavedMark[]);
+  if (saved.undoing != null) journal.undoing = restoredUndoing(saved.undoing as taskd.SavedUndoing);
+  if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
   const { places } = saved;
   for (let i = 0; i < places.length; i += 2) (journal.places ??= new Map()).set(places[i]!, places[i + 1]!);
   if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
@@ -226,6 +236,22 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.heldCaller = saved.heldCaller ?? null;
   journal.awaitedStep = saved.awaitedStep ?? undefined;
   return journal;
+}
+
+function restoredUndoing(saved: taskd.SavedUndoing): Undoing {
+  const { state, error, errorCopy, since, hadCalls, endsAttempt, cancelled, hasWorked, undoError, failures } = saved;
+  return {
+    state,
+    error,
+    errorCopy,
+    since,
+    hadCalls,
+    endsAttempt,
+    cancelled: [...cancelled],
+    hasWorked,
+    undoError,
+    failures,
+  };
 }
 
 /** Adds the signals' starts to `starts`, each with its number. */

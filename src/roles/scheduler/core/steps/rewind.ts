@@ -14,6 +14,12 @@ export function stepWith(journal: ReadonlyJournal, id: number): number | undefin
   return undefined;
 }
 
+/** Like `stepWith`, for entries that close no wait. */
+export function stepsWith(journal: ReadonlyJournal, ids: readonly number[]): Set<number> {
+  const stepOf = stepFinder(journal);
+  return new Set(ids.map((at) => stepOf({ at, closes: -1, appendMs: 0 })));
+}
+
 /**
  * Returns the ids of the steps that the last report names, without open waits. Also without the calls that began
  * before a replay from a step: these would get another origin, and so a new child with new keys.
@@ -51,6 +57,8 @@ export function dropSteps(journal: Journal, isDropped: (step: number) => boolean
     return true;
   });
   for (const [name, ids] of journal.tries ?? []) if (isDropped(ids[0]!)) journal.tries!.delete(name);
+  journal.marks?.drop(isDropped);
+  if (journal.marks?.size === 0) journal.marks = undefined;
   const returned = journal.taken?.filter(({ at }) => closers.has(at)) ?? [];
   if (returned.length > 0) {
     journal.taken = journal.taken!.filter(({ at }) => !closers.has(at));

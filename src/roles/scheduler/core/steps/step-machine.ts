@@ -1,4 +1,5 @@
 import { closings, takesSignal } from '../../../../model/event-order.js';
+import { type ChildEnd, isMarking, Marks } from '../../../../model/marks.js';
 import { replayRulesMailbox, replayRulesTogether, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -10,6 +11,7 @@ import type { Entry, Journal, Signal, Wait } from './journal.js';
 import { countLateFailure, cutLateDelay, forgetLateFailures } from './late-failures.js';
 import { SmallMap } from './small-map.js';
 import { opensWait, stepRefusal, usageOf } from './step-rules.js';
+import { noteUndoingStep } from './undoing.js';
 
 const { RunState, StepKind } = taskd;
 
@@ -72,13 +74,19 @@ export class StepMachine {
     journal.steps++;
     journal.bytes += step.value.length;
     this.#state.continueTrace(message.run, step.traceparent);
-    // The run makes progress, so its earlier losses and stops say nothing about it.
-    runs.lost.set(row, 0);
-    runs.abandoned.set(row, 0);
-    runs.stops.set(row, 0);
+    // The run makes progress, so its earlier losses and stops say nothing about it. After a mark, it may crash again.
+    if (step.kind < StepKind.STEP_KIND_MARK) {
+      runs.lost.set(row, 0);
+      runs.abandoned.set(row, 0);
+      runs.stops.set(row, 0);
+    }
     if (step.closes == null) noteTry(journal, step, offset);
+    if (rules >= replayRulesUndo && isMarking(step)) journal.marks ??= new Marks();
+    journal.marks?.stored(step, offset);
+    if (journal.undoing !== undefined) noteUndoingStep(journal.undoing, step, offset);
     const isFirstWait = journal.waits === undefined && opensWait(step.kind);
-    if (isFirstWait || journal.tries !== undefined) this.#measure(row, step, offset, appendMs);
+    const isRetrying = journal.tries !== undefined && (journal.marks === undefined || isRetry(journal, step));
+    if (isFirstWait || isRetrying) this.#measure(row, step, offset, appendMs);
     if (step.afterEntries != null) (journal.places ??= new Map()).set(offset, step.afterEntries);
     this.#state.outputs.stepStored(row, step);
     this.add(row, { at: offset, closes: step.closes ?? -1, appendMs });
@@ -140,6 +148,7 @@ export class StepMachine {
   leaseEnded(row: number, journal: Journal): void {
     journal.stored = undefined;
     journal.isWoken = false;
+    journal.marks?.leaseEnded();
     if (this.#state.rules < replayRulesMailbox) return;
     if ((journal.waits ?? journal.taken) !== undefined) journal.leasedEntries = journal.length;
     if (!journal.isGathering) return;
@@ -237,9 +246,10 @@ export class StepMachine {
   }
 
   /** Like `add`, for the end of a child. */
-  closeCall(caller: number, entry: Entry, hasFailed: boolean): void {
+  closeCall(caller: number, entry: Entry, hasFailed: boolean, end: ChildEnd): void {
     const row = this.#state.runs.find(caller);
     const journal = this.#state.journals.ensure(row);
+    journal.marks?.childEnded(entry.closes, end);
     if (hasFailed && this.#state.rules >= replayRulesTogether) (journal.failedCalls ??= []).push(entry.closes);
     this.add(row, entry);
   }
@@ -335,8 +345,12 @@ export class StepMachine {
 function noteTry(journal: Journal, { kind, name }: taskd.Step, id: number): void {
   const ids = journal.tries?.get(name);
   if (ids !== undefined) ids.push(id);
-  else if (kind === StepKind.STEP_KIND_RETRY) (journal.tries ??= new Map()).set(name, [id]);
+  else if (kind === StepKind.STEP_KIND_RETRY || kind === StepKind.STEP_KIND_MARK)
+    (journal.tries ??= new Map()).set(name, [id]);
 }
+
+const isRetry = (journal: Journal, { kind, name }: taskd.Step): boolean =>
+  kind === StepKind.STEP_KIND_RETRY || journal.wasRetried(name);
 
 function waitOf({ kind, name, signalName, untilMs, delayMs }: taskd.Step, id: number, appendMs: number): Wait {
   const isTimed = kind !== StepKind.STEP_KIND_CALL;

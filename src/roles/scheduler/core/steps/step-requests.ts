@@ -9,7 +9,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
 import { errorLengthMax } from '../hot-records.js';
 import type { Tables } from '../shard-state.js';
-import { needsMailbox, opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
+import { needsMailbox, needsUndo, opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
 
 export interface CheckedSteps {
   /** A RunStep for each step that isn't stored yet, up to the first that is refused. */
@@ -29,6 +29,11 @@ const oldRules: Refusal = {
 const noMailbox: Refusal = {
   code: ErrorCode.UNSUPPORTED_VERSION,
   message: `statuses, replies and waits for several names need a newer release on every server: ${completeUpgrade}`,
+};
+
+const noUndo: Refusal = {
+  code: ErrorCode.UNSUPPORTED_VERSION,
+  message: `steps and calls with an undo need a newer release on every server: ${completeUpgrade}`,
 };
 
 export function checkSteps(
@@ -52,7 +57,12 @@ export function checkSteps(
   const lastWait = hasMailbox ? first + lease.steps.findLastIndex(isEvent) : 0;
   for (let sequence = next; sequence < first + lease.steps.length; sequence++) {
     const step = lease.steps[sequence - first] as taskd.Step;
-    const refusal = !hasMailbox && needsMailbox(step) ? noMailbox : stepRefusal(step, usage, state.rules);
+    const isTooNew = state.rules < replayRulesUndo && needsUndo(step);
+    const refusal = isTooNew
+      ? noUndo
+      : !hasMailbox && needsMailbox(step)
+        ? noMailbox
+        : stepRefusal(step, usage, state.rules);
     if (refusal !== undefined) return { records: withoutMore(records), refusal };
     usage.steps++;
     usage.bytes += step.value.length;

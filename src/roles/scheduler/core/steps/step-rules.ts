@@ -3,13 +3,15 @@
 import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
-import { replayRulesMailbox } from '../../../../model/replay-rules.js';
+import { isMarking } from '../../../../model/marks.js';
+import { replayRulesMailbox, replayRulesUndo } from '../../../../model/replay-rules.js';
 import {
   openWaitsMax,
   statusBytesMax,
   stepBytesMax,
   stepNameLengthMax,
   stepsMax,
+  undoingStepsMax,
   waitNamesMax,
 } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -32,10 +34,19 @@ export interface Usage {
   steps: number;
   bytes: number;
   waits: number;
+  readonly compensates: boolean;
+  readonly hasMarks: boolean;
 }
 
 export function usageOf(journal: ReadonlyJournal | undefined): Usage {
-  return { steps: journal?.steps ?? 0, bytes: journal?.bytes ?? 0, waits: journal?.waits?.size ?? 0 };
+  const { steps = 0, bytes = 0, waits, compensatesSinceMs = 0, marks } = journal ?? {};
+  return {
+    steps,
+    bytes,
+    waits: waits?.size ?? 0,
+    compensates: compensatesSinceMs !== 0,
+    hasMarks: marks !== undefined,
+  };
 }
 
 export const opensWait = (kind: taskd.StepKind): boolean =>
@@ -43,7 +54,7 @@ export const opensWait = (kind: taskd.StepKind): boolean =>
 
 /** Returns why the step can't be stored, or undefined. */
 export function stepRefusal(step: taskd.Step, usage: Usage, rules: number): Refusal | undefined {
-  const problem = formProblem(step);
+  const problem = formProblem(step, rules) || (rules >= replayRulesUndo ? undoProblem(step, usage) : '');
   if (problem !== '') return { code: ErrorCode.INVALID, message: problem };
   const refusal = rules >= replayRulesMailbox ? mailboxRefusal(step) : undefined;
   if (refusal !== undefined) return refusal;
@@ -61,6 +72,17 @@ export function needsMailbox({ signalNames, isStatus, repliesTo }: taskd.Step): 
   return signalNames.length > 0 || isStatus || repliesTo != null;
 }
 
+/** The same for `replayRulesUndo`. */
+export function needsUndo({ kind, hasUndo, undoes }: taskd.Step): boolean {
+  return kind === StepKind.STEP_KIND_MARK || kind === StepKind.STEP_KIND_UNMARK || hasUndo || undoes != null;
+}
+
+function undoProblem(step: taskd.Step, { compensates, hasMarks }: Usage): string {
+  if (compensates && isMarking(step))
+    return `the step ${JSON.stringify(step.name)} has an undo, so it can't begin after the run was stopped`;
+  return step.undoes == null || (compensates && hasMarks) ? '' : 'an undo can be stored only while its run is undone';
+}
+
 function mailboxRefusal({ signalNames, isStatus, value, valueArtifact }: taskd.Step): Refusal | undefined {
   if (signalNames.length > waitNamesMax || signalNames.some((name) => name === '' || name.length > stepNameLengthMax)) {
     const message = `a wait can have up to ${waitNamesMax} names of signals, each with 1 to ${stepNameLengthMax} characters`;
@@ -71,23 +93,18 @@ function mailboxRefusal({ signalNames, isStatus, value, valueArtifact }: taskd.S
   return { code: ErrorCode.TOO_LARGE, message };
 }
 
-function formProblem({
-  kind,
-  name,
-  signalName,
-  valueArtifact,
-  untilMs,
-  delayMs,
-  closes,
-  isCancel,
-}: taskd.Step): string {
+function formProblem(
+  { kind, name, signalName, valueArtifact, untilMs, delayMs, closes, isCancel }: taskd.Step,
+  rules: number,
+): string {
   if (name === '' || name.length > stepNameLengthMax) {
     return `a step's name must have 1 to ${stepNameLengthMax} characters, not ${name.length}`;
   }
   if (signalName.length > stepNameLengthMax) {
     return `a signal's name must have 1 to ${stepNameLengthMax} characters, not ${signalName.length}`;
   }
-  if (kind < StepKind.STEP_KIND_RESULT || kind > StepKind.STEP_KIND_CALL)
+  const isMark = rules >= replayRulesUndo && (kind === StepKind.STEP_KIND_MARK || kind === StepKind.STEP_KIND_UNMARK);
+  if (!isMark && (kind < StepKind.STEP_KIND_RESULT || kind > StepKind.STEP_KIND_CALL))
     return `a worker can't store a step of the kind ${kind}`;
   if (valueArtifact !== '' && valueArtifact.length !== digestTextLength)
     return `the artifact of the step ${JSON.stringify(name)} is no digest`;
@@ -99,9 +116,13 @@ function formProblem({
   return '';
 }
 
-function limitProblem({ kind, value, closes }: taskd.Step, { steps, bytes, waits }: Usage): string {
-  // A run that is at the limit must still be able to cancel its waits.
-  if (steps >= (closes == null ? stepsMax : stepsMax + openWaitsMax)) {
+function limitProblem(
+  { kind, value, closes }: taskd.Step,
+  { steps, bytes, waits, compensates, hasMarks }: Usage,
+): string {
+  // A run that is at the limit must still be able to cancel its waits, and to undo its steps.
+  const usualMax = closes == null ? stepsMax : stepsMax + openWaitsMax;
+  if (steps >= (compensates && hasMarks ? undoingStepsMax : usualMax)) {
     return `the run has ${stepsMax} steps, which is the limit: give parts of the work to children, or go on with restart`;
   }
   if (value.length > 0 && bytes + value.length > stepBytesMax) {

@@ -59,8 +59,8 @@ export class UndoLimits {
   }
 
   readonly #expireCompensation = (row: number): void => {
-    if (this.#postpone(this.#compensations, row)) return;
-    const { runs, ownership } = this.#state;
+    const { runs, journals, ownership } = this.#state;
+    if ((journals.hasMarks(row) && !runs.isLeased(row)) || this.#postpone(this.#compensations, row)) return;
     const message = { epoch: ownership.epoch, run: runs.id.get(row) };
     this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
   };

@@ -1,3 +1,4 @@
+import type { ChildEnd } from '../../../../model/marks.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Place } from '../runs/run-table.js';
@@ -7,14 +8,19 @@ import type { Call } from './calls.js';
 import type { ReadonlyJournal } from './journal.js';
 import { descendantOf, type Holder, type WindDown } from './wind-downs.js';
 
-type State = Tables<'runs' | 'calls' | 'windDowns' | 'rules'>;
+type State = Tables<'runs' | 'calls' | 'windDowns' | 'gates' | 'rules'>;
+
+/** Tells the wind-down's waiter that it need not wait for it any longer. `end` is known only for a remote child. */
+type Release = (windDown: WindDown, end?: ChildEnd) => void;
 
 /** Begins and ends wind-downs, and moves the runs that wait for them. See wind-downs.ts. */
 export class WindDownMachine {
   readonly #state: State;
   readonly #waiting: RunWaiting;
+  readonly #release: Release;
 
-  constructor(state: State, waiting: RunWaiting) {
+  constructor(state: State, waiting: RunWaiting, release: Release) {
+    this.#release = release;
     this.#state = state;
     this.#waiting = waiting;
   }
@@ -43,7 +49,7 @@ export class WindDownMachine {
     let holder = windDowns.holderOf(row);
     if (earlier !== undefined) {
       const places = [...new Set([...holder.places, ...earlier.places])];
-      holder = { caller: Math.min(holder.caller, earlier.caller), places };
+      holder = { ...holder, caller: Math.min(holder.caller, earlier.caller), places };
     }
     for (const call of added) {
       if (call.shard < 0) windDowns.beginLocal(call.child, holder);
@@ -70,11 +76,14 @@ export class WindDownMachine {
   }
 
   /** WindDownChanged. */
-  changed({ id, awaited }: taskd.WindDownChanged): boolean {
+  changed({ id, awaited, hasStopped, isUnknown }: taskd.WindDownChanged): boolean {
     const windDown = this.#state.windDowns.byId.get(id);
     if (windDown === undefined) return false;
-    if (awaited == null) this.#end(windDown);
-    else {
+    if (awaited == null) {
+      if (windDown.shard >= 0) this.#release(windDown, isUnknown ? 'unknown' : 'failed');
+      this.#end(windDown);
+    } else {
+      if (hasStopped && this.#state.windDowns.awaitsOnlyStop(windDown)) this.#release(windDown);
       windDown.remote = descendantOf(awaited);
       this.#passUp(windDown.caller);
     }
@@ -99,8 +108,10 @@ export class WindDownMachine {
   }
 
   #end(windDown: WindDown): void {
-    const { calls, windDowns } = this.#state;
+    const { calls, windDowns, gates } = this.#state;
     for (const row of windDowns.remove(windDown)) this.#waiting.reconsider(row);
+    if (windDown.gate !== undefined) gates.placeFreed(windDown.gate);
+    this.#release(windDown);
     calls.windDownChanged(windDown);
     this.#passUp(windDown.caller);
   }

@@ -5,15 +5,18 @@
  * A wind-down keeps its caller's *places*: in its lines (run-lines.ts), at its debounce key, and its job's turn. The run
  * that is next in such a place is held, without a permit of its gate, so it takes nothing that the descendants need.
  *
+ * It also keeps one place of the caller's concurrency (gates.ts). A cancelled caller may wait for it too: see children.ts.
+ * Another kind of wind-down stands for the children of a dead letter: see dead-letter-waits.ts.
+ *
  * A wind-down has only ids and hashes, so it doesn't matter whether its caller is erased or forgotten. It ends early if
- * its child has not begun to undo within the limit for undoing, or if a client cancels its caller a second time.
+ * its child has not begun to undo within the limit for undoing, or if a client cancels its caller finally.
  *
  * A remote call has a wind-down in each shard. That of the guest has the time limit, and shard/call-relay.ts makes that
  * of the caller follow it. `WindDownMachine` applies the changes.
  */
 
 import { SetMap } from '../../../../base/set-map.js';
-import { replayRulesTogether } from '../../../../model/replay-rules.js';
+import { replayRulesTogether, replayRulesUndo } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { JobTable } from '../jobs/job-table.js';
@@ -21,7 +24,7 @@ import type { Observer } from '../observer.js';
 import type { Debounces } from '../runs/debounces.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
-import { type RunTable, Trait } from '../runs/run-table.js';
+import { Place, type RunTable, Trait } from '../runs/run-table.js';
 import type { Journals } from './journals.js';
 
 /** An unfinished descendant. `shard` is -1 for this shard, and `run` is null until the other shard has answered. */
@@ -38,22 +41,26 @@ export interface WindDown {
   readonly caller: number;
   readonly places: readonly string[];
   remote?: Descendant;
+  waiter?: number | undefined;
+  readonly gate?: string | undefined;
+  readonly isOfDeadLetter?: boolean;
 }
 
 /** What `WindDowns` uses of `ShardState`. */
 interface WindDownState {
   readonly runs: RunTable;
-  readonly observer: Pick<Observer, 'undoLimits'> | undefined;
+  readonly observer: Pick<Observer, 'undoLimits' | 'deadLetterWaits'> | undefined;
   readonly jobs: JobTable;
   readonly relations: RunRelations;
   readonly journals: Journals;
   readonly lines: RunLines;
   readonly debounces: Debounces;
+  readonly gates: { placeOf(row: number): string | undefined };
   readonly rules: number;
   readonly appendMs: number;
 }
 
-export type Holder = Pick<WindDown, 'caller' | 'places'>;
+export type Holder = Pick<WindDown, 'caller' | 'places' | 'gate'>;
 
 const noHolder: Holder = { caller: -1, places: [] };
 const orNull = (value: number): number | null => (value < 0 ? null : value);
@@ -68,6 +75,8 @@ export class WindDowns {
   readonly byId: Map<number, WindDown> = new Map<number, WindDown>();
   readonly byCaller: SetMap<number, WindDown> = new SetMap<number, WindDown>();
   readonly #byPlace = new SetMap<string, WindDown>();
+  /** The callers that have a wind-down, by its `gate`. */
+  readonly #callersByGate = new SetMap<string, number>();
   /** The due runs that wait for a wind-down, by their rows. */
   readonly held: Map<number, WindDown> = new Map<number, WindDown>();
   readonly #heldRows = new SetMap<WindDown, number>();
@@ -83,9 +92,10 @@ export class WindDowns {
 
   /** Describes the run in `row` for the wind-downs of its calls. A part's parent holds the places for it. */
   holderOf(row: number): Holder {
-    const { runs, relations, lines } = this.#state;
+    const { runs, relations, lines, gates, rules } = this.#state;
+    const gate = rules >= replayRulesUndo ? gates.placeOf(row) : undefined;
     const caller = relations.parts.get(row)?.group.parent ?? runs.id.get(row);
-    return { caller, places: [...lines.heldBy(row), ...this.#debouncePlace(row), ...this.#jobPlace(row)] };
+    return { caller, gate, places: [...lines.heldBy(row), ...this.#debouncePlace(row), ...this.#jobPlace(row)] };
   }
 
   /** Begins the wind-down of a child in this shard, if it needs one. A guest has no holder here. */
@@ -99,13 +109,58 @@ export class WindDowns {
     this.#add({ id, appendMs, shard, ...holder, remote: { shard, run: orNull(run) } });
   }
 
+  /** `id` is the offset of the record that has ended the ordered run in `row`. */
+  beginOfDeadLetter(id: number, row: number): void {
+    const { runs, lines, appendMs, observer } = this.#state;
+    if (this.byId.has(id)) return;
+    const places = [lines.orderedPlace(row)];
+    const windDown = { id, appendMs, shard: -1, caller: runs.id.get(row), places, isOfDeadLetter: true };
+    this.#add(windDown);
+    observer?.deadLetterWaits.began(windDown);
+  }
+
+  get keepGates(): boolean {
+    return this.#callersByGate.size > 0;
+  }
+
+  /** The callers that keep a place at this gate, although they have no permit. */
+  keepersOf(gate: string): number[] {
+    const { runs } = this.#state;
+    return [...this.#callersByGate.get(gate)].filter((caller) => !runs.hasPlace(runs.find(caller), Place.PERMIT));
+  }
+
+  /** True if the wind-down's waiter needs only the end of the child's attempts. */
+  awaitsOnlyStop({ waiter }: WindDown): boolean {
+    return waiter !== undefined && !this.#state.journals.hasMarks(this.#state.runs.find(waiter));
+  }
+
+  /** True if the wind-down's waiter would take a result of the child. */
+  awaitsResult({ id, waiter }: WindDown): boolean {
+    const row = waiter === undefined ? 0 : this.#liveRow(waiter);
+    return row !== 0 && this.#state.journals.of(row)?.waits?.get(id) !== undefined;
+  }
+
+  /** True while a cancelled run, one of its parts or one of its children may execute the attempt that the cancel found. */
+  isAtWork(run: number): boolean {
+    const { runs, journals } = this.#state;
+    const row = this.#liveRow(run);
+    if (row === 0) return false;
+    return runs.isCancelledByCaller(row) || runs.hasTrait(row, Trait.PARENT) || journals.hasStoppingChildren(row);
+  }
+
   /** Returns the rows of the runs that it has held. */
   remove(windDown: WindDown): number[] {
     this.byId.delete(windDown.id);
     this.byCaller.delete(windDown.caller, windDown);
     for (const place of windDown.places) this.#byPlace.delete(place, windDown);
+    if (windDown.gate !== undefined) this.#leaveGate(windDown.gate, windDown.caller);
     this.#state.observer?.undoLimits.woundDown(windDown.id);
     return [...this.#heldRows.get(windDown)];
+  }
+
+  #leaveGate(gate: string, caller: number): void {
+    for (const other of this.byCaller.get(caller)) if (other.gate === gate) return;
+    this.#callersByGate.delete(gate, caller);
   }
 
   /** Yields the wind-downs that must end before the run in `row` starts. A run that is underway waits for none. */
@@ -115,7 +170,10 @@ export class WindDowns {
     if (runs.hasTrait(row, Trait.PARENT) && relations.groups.get(row)?.unborn.size === 0) return;
     const id = runs.id.get(row);
     for (const place of [...lines.neededBy(row), ...this.#debouncePlace(row)]) {
-      for (const windDown of this.#byPlace.get(place)) if (windDown.caller < id) yield windDown;
+      for (const windDown of this.#byPlace.get(place)) {
+        const isOwn = windDown.isOfDeadLetter && journals.rowFor(windDown.caller) === row;
+        if (windDown.caller < id && !isOwn) yield windDown;
+      }
     }
     // A job's turn doesn't follow the order of ids: an earlier run needs it again for a retry.
     for (const place of this.#jobPlace(row)) {
@@ -155,20 +213,28 @@ export class WindDowns {
   }
 
   *saved(): Generator<taskd.SavedWindDown.$Properties> {
-    for (const { id, appendMs, shard, caller, places, remote } of this.byId.values()) {
-      yield { id, appendMs, shard: orNull(shard), caller: orNull(caller), places: [...places], remote: remote ?? null };
+    for (const { id, appendMs, shard, caller, places, ...rest } of this.byId.values()) {
+      const { remote = null, waiter = null, gate = null, isOfDeadLetter = null } = rest;
+      const optional = { remote, waiter, gate, isOfDeadLetter };
+      yield { id, appendMs, shard: orNull(shard), caller: orNull(caller), places: [...places], ...optional };
     }
   }
 
-  restore({ id, appendMs, shard, caller, places, remote }: taskd.SavedWindDown): void {
-    const windDown: WindDown = { id, appendMs, shard: shard ?? -1, caller: caller ?? -1, places };
+  restore({ id, appendMs, shard, caller, places, remote, waiter, gate, isOfDeadLetter }: taskd.SavedWindDown): void {
+    const optional = {
+      waiter: waiter ?? undefined,
+      gate: gate || undefined,
+      ...(isOfDeadLetter && { isOfDeadLetter }),
+    };
+    const windDown: WindDown = { id, appendMs, shard: shard ?? -1, caller: caller ?? -1, places, ...optional };
     if (remote != null) windDown.remote = descendantOf(remote);
     this.#add(windDown);
   }
 
   #add(windDown: WindDown): void {
     this.byId.set(windDown.id, windDown);
-    this.byCaller.add(windDown.caller, windDown);
+    if (!windDown.isOfDeadLetter) this.byCaller.add(windDown.caller, windDown);
+    if (windDown.gate !== undefined) this.#callersByGate.add(windDown.gate, windDown.caller);
     for (const place of windDown.places) this.#byPlace.add(place, windDown);
   }
 

@@ -28,7 +28,7 @@ export class TwinShard extends Harness {
   }
 
   connect(): number {
-    return this.worker('w', { takesSteps: true, capacity: 8 });
+    return this.worker('w', { takesSteps: true, takesMarks: true, capacity: 8 });
   }
 
   override append(records: readonly NewRecord[], batchClass: BatchClass): number {
@@ -63,8 +63,8 @@ export class TwinShard extends Harness {
   }
 
   /** Returns the child's id. */
-  call(lease: DispatchEffect, name: string): number {
-    return this.step(lease, name, { kind: StepKind.STEP_KIND_CALL, child: { appId, processor: 'p' } });
+  call(lease: DispatchEffect, name: string, fields: taskd.IStep = {}): number {
+    return this.step(lease, name, { kind: StepKind.STEP_KIND_CALL, child: { appId, processor: 'p' }, ...fields });
   }
 
   end({ run, token }: DispatchEffect, outcome: taskd.Outcome, fields: taskd.IRunReport = {}): void {
@@ -79,8 +79,11 @@ export class TwinShard extends Harness {
     this.end(lease, Outcome.OUTCOME_FAILED, { nonRetryable: true, redoSteps });
   }
 
-  cancel(run: number, isSecond = false): number {
-    return this.client({ type: RecordType.RUN_CANCEL, value: taskd.RunCancel.encode({ run, isSecond }).finish() });
+  cancel(run: number, isSecond = false, force: boolean | null = null): number {
+    return this.client({
+      type: RecordType.RUN_CANCEL,
+      value: taskd.RunCancel.encode({ run, isSecond, force }).finish(),
+    });
   }
 
   replay(run: number, fromStep: number | null = null): number {
@@ -104,6 +107,7 @@ export class TwinShard extends Harness {
 function summary(core: ShardCore): unknown {
   const journals = Array.from({ length: core.nextOffset }, (_, id) => core.views.journal(id, 0, 1_000));
   const { parts } = taskd.SavedStates.decode(Buffer.concat(core.checkpoints.save()));
-  const saved = [parts.flatMap((part) => part.journals), parts.flatMap((part) => part.windDowns)];
+  const fields = ['journals', 'windDowns', 'stopFacts', 'finishDeadlines'] as const;
+  const saved = fields.map((field) => parts.flatMap<unknown>((part) => part[field]));
   return [canonical(core), journals, JSON.stringify(saved)];
 }

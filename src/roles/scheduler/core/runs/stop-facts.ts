@@ -1,0 +1,84 @@
+import { LargeMap } from '../../../../base/large-map.js';
+import { isBreak } from '../../../../base/sliced.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Section } from '../checkpoints/section.js';
+import { OptionalColumn } from './columns.js';
+import type { RunTable } from './run-table.js';
+
+/** Checkpoints have these bits. */
+export const StopFact = {
+  /** Its caller, a newer run or its deadline has cancelled the run, and no client has done so yet. */
+  BY_OTHERS: 1,
+  /** Its deadline to finish has stopped the run, so it ends as TIMED_OUT instead of CANCELLED. */
+  OVERDUE: 2,
+  /** See `RunView.is_undo_incomplete`. */
+  UNDO_INCOMPLETE: 4,
+  /** The run has finished its `Undoing`, and has nothing left that a replay could undo. */
+  UNDONE: 8,
+} as const;
+
+/** Why runs were stopped, and how their undoing has ended, by row. It is filled only from `replayRulesUndo` on. */
+export class StopFacts implements Section<taskd.SavedStopFacts.$Properties> {
+  readonly #runs: RunTable;
+  readonly #bits = new OptionalColumn();
+  readonly #left = new LargeMap<number, string>();
+  #size = 0;
+
+  constructor(runs: RunTable) {
+    this.#runs = runs;
+  }
+
+  has(row: number, fact: number): boolean {
+    return ((this.#bits.get(row) ?? 0) & fact) !== 0;
+  }
+
+  add(row: number, fact: number): void {
+    this.#set(row, (this.#bits.get(row) ?? 0) | fact);
+  }
+
+  remove(row: number, fact: number): void {
+    this.#set(row, (this.#bits.get(row) ?? 0) & ~fact);
+  }
+
+  /** Undefined unless the run's undoing is incomplete. Then it names the steps, as far as they are known. */
+  left(row: number): string | undefined {
+    return this.has(row, StopFact.UNDO_INCOMPLETE) ? (this.#left.get(row) ?? '') : undefined;
+  }
+
+  setIncomplete(row: number, left: string): void {
+    this.add(row, StopFact.UNDO_INCOMPLETE);
+    if (left !== '') this.#left.set(row, left);
+  }
+
+  /** The names of steps may have a user's values. */
+  erase(row: number): void {
+    this.#left.delete(row);
+  }
+
+  evict(row: number): void {
+    if (this.#size === 0) return;
+    this.#set(row, 0);
+    this.erase(row);
+  }
+
+  *saved(rows: Uint32Array): Generator<taskd.SavedStopFacts.$Properties | undefined> {
+    for (let i = 0; i < rows.length && this.#size > 0; i++) {
+      const row = rows[i]!;
+      const bits = this.#bits.get(row);
+      if (bits !== undefined) yield { run: this.#runs.id.get(row), bits, left: this.#left.get(row) ?? null };
+      else if (isBreak(i)) yield;
+    }
+  }
+
+  restore({ run, bits, left }: taskd.SavedStopFacts): void {
+    const row = this.#runs.find(run);
+    this.#set(row, bits);
+    if (left !== '') this.#left.set(row, left);
+  }
+
+  #set(row: number, bits: number): void {
+    this.#size += Number(bits !== 0) - Number(this.#bits.get(row) !== undefined);
+    if (bits === 0) this.#bits.delete(row);
+    else this.#bits.set(row, bits);
+  }
+}
