@@ -71,7 +71,7 @@ export class DeadLetterWaits {
       const leftMs = compensationMsMax - this.#state.ageMs(windDown.appendMs);
       if (leftMs > 0 && this.#isAnyBusy(-1, childrenOf(this.#state, journals.rowFor(windDown.caller)))) {
         // A test server stops at each timer when it skips time.
-        const delayMs = Math.min((compensationMsMax - leftMs) / 10, skipsTime ? leftMs : lookAgainMsMax);
+        const delayMs = Math.min(Math.ceil((compensationMsMax - leftMs) / 10), skipsTime ? leftMs : lookAgainMsMax);
         this.#timers.set(windDown.id, windDown, logClock.elapsedMs + Math.max(lookAgainMsMin, delayMs));
       } else {
         const message = { epoch: ownership.epoch, id: windDown.id };
