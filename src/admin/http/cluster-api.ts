@@ -61,7 +61,8 @@ export function clusterApi(
       client.shardLog.via = 'HTTP API';
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
-    createDriver: (token, worker, { app, processors, slots, placement, steps, prefetch = 0, defaults = [] }) => {
+    createDriver: (token, worker, profile) => {
+      const { app, processors, slots, placement, steps, undoesSteps, prefetch = 0, defaults = [] } = profile;
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
       link.loadPayload = loadingStandIns(link.loadPayload, pools);
       return new StandInDriver(runtime, link, {
@@ -77,6 +78,7 @@ export function clusterApi(
         ...placement,
         prefetch,
         takesSteps: steps === true,
+        takesMarks: undoesSteps === true,
         mayStart: worker.mayStart,
         sessionEnded: worker.sessionEnded,
       });

@@ -7,7 +7,7 @@ import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
 import { schedulerTooOld } from '../../worker/steps/execution.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
-import { HttpSteps, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
+import { HttpSteps, type MarkedTry, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
 import { StepPermits } from './step-permits.js';
@@ -22,14 +22,18 @@ const dismissalDelayMs = 5_000;
 /** A dismissed execution is suspended at the latest this long before its attempt would time out. */
 const beforeTimeoutMs = 500;
 
-/** What a try must pay before it begins. */
-export interface StepCost {
-  readonly uses: Uses;
+/** What a worker says about a try that it wants to begin. */
+export interface StepStart {
+  /** What the try must pay before it begins. */
+  readonly cost?: { readonly uses: Uses; readonly gone: AbortSignal } | undefined;
   /** Only for a step inside the functions of others: their budgets. Such a step needs no permit. */
-  readonly enclosing: readonly string[] | undefined;
-  /** Aborted when the worker no longer waits for the answer. */
-  readonly gone: AbortSignal;
+  readonly enclosing?: readonly string[] | undefined;
+  readonly hasUndo?: boolean;
+  readonly isSpared?: boolean;
 }
+
+/** A try with an undo gets its mark instead of true. 'waiting': its budgets have no room yet. 'cancelled': it never begins. */
+export type StartAnswer = boolean | MarkedTry | 'waiting' | 'cancelled';
 
 /**
  * One execution by an HTTP worker with steps. For each request, it first tells the log how far the code has come, then
@@ -46,13 +50,15 @@ export class HttpExecution {
   readonly #attempt: Attempt;
   readonly #clock: Clock;
   readonly #announces: boolean;
+  readonly #undoes: boolean;
   #timer: Timer | undefined;
 
-  constructor(context: RunContext, announces: boolean, isDraining: () => boolean) {
+  constructor(context: RunContext, announces: boolean, isDraining: () => boolean, undoes = false) {
     this.#attempt = AttemptContext.attemptOf(context);
     const { link: journalLink, start: journalStart } = this.#attempt.flow;
     this.#clock = this.#attempt.stepHost!.clock;
     this.#announces = announces;
+    this.#undoes = undoes;
     this.permits = new StepPermits(this.#clock, announces);
     this.payments = new StepPayments(
       this.#clock,
@@ -73,24 +79,54 @@ export class HttpExecution {
     return this.#attempt.stopCause === undefined || this.#attempt.flow.delaysUndoing;
   }
 
-  /** Resolves with true if the step may begin, and has paid its cost. 'waiting': its budgets have no room yet. */
-  async announce(name: string, cost?: StepCost): Promise<boolean | 'waiting'> {
+  /** Resolves with true or with a mark if the step may begin, and has paid its cost. */
+  async announce(name: string, start: StepStart = {}): Promise<StartAnswer> {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
     if (this.#attempt.flow.start.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
+    const { cost, enclosing, hasUndo = false } = start;
+    if (hasUndo) this.#checkUndoes();
+    const isNested = enclosing !== undefined;
     this.log.release();
     this.steps.asked(name);
-    if (cost === undefined) return this.#permit(name);
-    const { uses, enclosing, gone } = cost;
-    const isNested = enclosing !== undefined;
+    if (this.steps.isRefused(name, { hasUndo, isSpared: isNested || start.isSpared === true })) return 'cancelled';
     const isDenied = this.permits.isHeld || this.permits.hasDenied || this.#attempt.stopCause !== undefined;
-    if ((isNested || !isDenied) && !(await this.payments.pay({ name, uses }, enclosing ?? [], gone))) return 'waiting';
+    if (cost !== undefined && (isNested || !isDenied)) {
+      if (!(await this.payments.pay({ name, uses: cost.uses }, enclosing ?? [], cost.gone))) return 'waiting';
+    }
     if (!isNested && !(await this.#permit(name))) {
-      this.payments.end(name);
+      if (cost !== undefined) this.payments.end(name);
       return false;
     }
-    if (this.payments.begin(name)) return true;
+    // The name of an undo passes `isRefused` in a cancelled run, and needs no mark.
+    const answer = hasUndo && !this.#attempt.flow.start.isCancelled ? await this.#mark(name, isNested) : true;
+    if (answer === false || cost === undefined || this.payments.begin(name)) return answer;
+    await this.steps.endTry(name, false);
     this.permits.ended(name);
     return 'waiting';
+  }
+
+  /** Resolves with false if the run was stopped or paused while the mark was being stored. */
+  async #mark(name: string, isNested: boolean): Promise<MarkedTry | false> {
+    const isRepeat = this.steps.isTrying(name);
+    const marked = await this.steps.mark(name).catch((error: unknown) => {
+      this.endTry(name);
+      throw error;
+    });
+    if (isNested || isRepeat || (await this.#permit(name))) return marked;
+    await this.endMarkedTry(name, false);
+    return false;
+  }
+
+  #checkUndoes(): void {
+    if (!this.#undoes) throw invalid('this worker undoes no steps: create it with "undoesSteps": true');
+  }
+
+  /** Like `endTry` and `HttpSteps.endTry`. The step counts as executing until its UNMARK is on disk. */
+  async endMarkedTry(name: string, isUnknown: boolean): Promise<number | undefined> {
+    this.payments.end(name);
+    const index = await this.steps.endTry(name, isUnknown);
+    this.permits.ended(name);
+    return index;
   }
 
   /** Ends a try whose outcome is not stored now, or a step's wait for its budgets. */
@@ -107,6 +143,7 @@ export class HttpExecution {
   /** Like `HttpSteps.addTogether`. Resolves with the state of each step. */
   async addTogether(requests: readonly StepRequest[]): Promise<ToldStep[]> {
     for (const { kind, step } of requests) {
+      if (step.hasUndo) this.#checkUndoes();
       const stored = this.steps.find(step.name);
       // A request for an open wait proves nothing: the worker may have read a new outcome from the run's list of steps.
       if (this.steps.wasReached(step.name) && stored!.step.state !== 'waiting') this.log.drop();
@@ -119,10 +156,12 @@ export class HttpExecution {
     const hasEnded = ({ step }: StepRequest): boolean =>
       (this.steps.find(step.name)?.step.state ?? 'waiting') !== 'waiting';
     if (requests.some(hasEnded) && !this.#mayGoOn()) return this.#dismiss();
-    return requests.map(({ kind, step: { name } }) => {
+    return requests.map(({ kind, step: request }) => {
+      const { name } = request;
       if (this.steps.find(name) !== undefined) return this.steps.tell(name);
-      // The wait was deferred. The worker suspends the run, as for any open wait, and its next execution asks again.
-      const step = { name, kind, state: 'waiting', startedMs: this.#clock.wallMs() } as const;
+      // Otherwise the wait was deferred. The worker suspends the run, as for any open wait, and its next execution asks again.
+      const state = kind === 'call' && this.steps.isRefused(name, request) ? 'cancelled' : 'waiting';
+      const step = { name, kind, state, startedMs: this.#clock.wallMs() } as const;
       return { step, outcome: undefined, isSeen: false };
     });
   }
@@ -160,7 +199,8 @@ export class HttpExecution {
 
   /** True if the run may have work left. Only an earlier server knew what the worker of an adopted attempt has seen. */
   get #isReady(): boolean {
-    return this.permits.hasDenied || this.steps.defersWaits || this.#attempt.adoption?.earlier !== undefined;
+    const { permits, steps } = this;
+    return permits.hasDenied || steps.defersWaits || steps.hasNewUndos || this.#attempt.adoption?.earlier !== undefined;
   }
 
   /** Keeps a child in the run's trace, and stores the worker's span only if the run has no trace context. */

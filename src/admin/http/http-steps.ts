@@ -13,6 +13,7 @@ import type {
   Step,
 } from '../../worker/steps/journal-link.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
+import { HttpMarks, isMarkEntry, type OpenUndo } from './http-marks.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
 
 const { StepKind } = taskd;
@@ -38,10 +39,19 @@ export interface ToldStep extends ListedStep {
   readonly wait?: { readonly signal?: string; readonly signals?: string[]; readonly number: number };
   /** For a reply: the name of its wait. */
   readonly repliesTo?: string;
+  /** For an undo: the name of its step. */
+  readonly undoes?: string;
   /** The entry that has the error of a failed step or call. */
   readonly failure?: Step;
   /** Set for a step with a failed try. `isDue`: the next try may begin. */
   readonly retry?: { readonly tries: number; readonly isDue: boolean; readonly idempotencyKey: string };
+}
+
+/** The mark of a try that may begin. */
+export interface MarkedTry {
+  readonly idempotencyKey: string;
+  /** The index of the mark in the journal. */
+  readonly index: number;
 }
 
 /** What a worker says about its code when that has failed. See worker-trail.ts. */
@@ -62,7 +72,10 @@ export class HttpSteps {
   readonly #link: JournalLink;
   readonly #start: JournalStart;
   readonly #mustSuspend: () => void;
-  /** The entries of each step. The steps are in the order of their last entries. */
+  readonly #marks = new HttpMarks();
+  /** The names of the undos that the worker has got with the run. */
+  #toldUndos = new Set<string>();
+  /** The entries of each step, without marks. The steps are in the order of their last entries. */
   readonly #byName = new Map<string, taskd.StepEntry[]>();
   readonly #names = new Map<number, string>();
   /** The entries of the open waits for signals, by name. */
@@ -112,7 +125,8 @@ export class HttpSteps {
         const { state, kind } = this.#get(name).step;
         // An interrupted execution may have left a sleep or a wait for a signal open, and only the cancel can close it.
         if (state !== 'waiting' || !(isFirst || kind === 'sleep' || kind === 'waitFor')) continue;
-        if (this.#byName.get(name)![0]!.step!.isSpared) continue;
+        const { isSpared, undoes } = this.#byName.get(name)![0]!.step!;
+        if (isSpared || undoes != null) continue;
         // A step whose next try is due has no wait to close.
         await this.#store({ ...cancelled, name, closes: this.#byName.get(name)!.at(-1)!.id || null });
       }
@@ -121,7 +135,58 @@ export class HttpSteps {
     const told = names().map((name) => this.tell(name));
     this.#inferred = trailOfJournal(this.#journalSteps(), (name) => this.#isSeen(name));
     this.#asked = new Set(names());
+    this.#toldUndos = new Set(this.undos.map(({ name }) => name));
     return told;
+  }
+
+  /** The number of entries that were read, with the marks. */
+  get length(): number {
+    return this.#length;
+  }
+
+  get undos(): OpenUndo[] {
+    return this.#start.isUndoing ? this.#marks.undos : [];
+  }
+
+  /** True if a call with an undo has succeeded after the worker got the run, so that its list lacks that undo. */
+  get hasNewUndos(): boolean {
+    return this.undos.some(({ name }) => !this.#toldUndos.has(name));
+  }
+
+  /** True if the run's cancel keeps this step or call from beginning. */
+  isRefused(name: string, { hasUndo, isSpared }: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
+    if (!this.#start.isCancelled || this.#marks.undoneBy(name) !== undefined) return false;
+    return hasUndo === true || (this.#start.isUndoing === true && !isSpared);
+  }
+
+  /** True if this execution has marked a try of the step, and has not ended it. */
+  isTrying(name: string): boolean {
+    return this.#marks.isTrying(name);
+  }
+
+  /** Stores the mark of a try, unless it is under way. */
+  mark(name: string): Promise<MarkedTry> {
+    return this.#inTurn(async () => {
+      if (this.#used.has(name)) throw usedTwice({ name });
+      const stored = this.find(name)?.step;
+      this.#checkKind(name, 'step');
+      if (stored !== undefined && stored.state !== 'waiting') {
+        throw invalid(`the step ${shown(name)} has ended: give the code its stored outcome`);
+      }
+      const idempotencyKey = this.#keyOf(name);
+      if (!this.#marks.isTrying(name)) await this.#store({ kind: StepKind.STEP_KIND_MARK, name, idempotencyKey });
+      this.#marks.tryBegins(name);
+      return { idempotencyKey, index: this.#marks.of(name)!.lastIndex };
+    });
+  }
+
+  /** Ends a try whose outcome is not stored now. Resolves with the index of its UNMARK, if it gets one. */
+  endTry(name: string, isUnknown: boolean): Promise<number | undefined> {
+    return this.#inTurn(async () => {
+      if (!this.#marks.tryEnds(name, isUnknown)) return undefined;
+      await this.#store({ kind: StepKind.STEP_KIND_UNMARK, name });
+      return this.#marks.of(name)!.lastIndex;
+    });
   }
 
   /** Like `load`, for an execution that began at another server. If it has stored a step, it is past the earlier ones. */
@@ -167,21 +232,33 @@ export class HttpSteps {
   /** Checks a request, and returns its entry unless that is stored. `fresh` has the entries that are stored with it. */
   #toStore({ kind, step, number }: StepRequest, fresh: readonly NamedStep[]): NamedStep[] {
     const { name } = step;
-    if ((this.#used.has(name) && kind !== 'waitFor') || fresh.some((each) => each.name === name)) {
-      const remedy =
-        step.repliesTo == null ? "in a loop, put the item's id into the name" : 'reply to each signal once';
-      throw invalid(`the name ${shown(name)} is used twice in this run: ${remedy}`);
-    }
+    if ((this.#used.has(name) && kind !== 'waitFor') || fresh.some((each) => each.name === name)) throw usedTwice(step);
     const { step: stored, retry } = this.find(name) ?? {};
     const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
-    if (stored !== undefined && stored.kind !== kind) {
-      throw invalid(`the name ${shown(name)} is stored as a ${stored.kind}, not as a ${kind}: choose another name`);
-    }
+    this.#checkKind(name, kind);
     if (kind === 'waitFor' && !step.signalNames) this.#checkWait(name, step.signalName || name, number);
     if (kind === 'waitFor' && stored === undefined) checkNoRival(step, [...this.#openWaits.values(), ...fresh]);
     if (stored !== undefined && !(kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue)))
       return [];
-    return [isRetry ? { ...step, idempotencyKey: retry?.idempotencyKey ?? stepKey(this.#start, name) } : step];
+    if (kind === 'call' && this.isRefused(name, step)) return [];
+    if (kind !== 'step') return [step];
+    if (!this.#start.isUndoing && this.#marks.undoneBy(name) !== undefined) {
+      throw invalid(`${shown(name)} is the name of an undo: store it only for a run with "isUndoing"`);
+    }
+    return [{ ...this.#marks.completed(step), name, ...(isRetry && { idempotencyKey: this.#keyOf(name) }) }];
+  }
+
+  #checkKind(name: string, kind: StepRequest['kind']): void {
+    const isStep = this.#marks.of(name)?.key !== undefined || this.#marks.undoneBy(name) !== undefined;
+    const stored = this.find(name)?.step.kind ?? (isStep ? 'step' : kind);
+    if (stored === kind) return;
+    throw invalid(`the name ${shown(name)} is stored as a ${stored}, not as a ${kind}: choose another name`);
+  }
+
+  /** A step keeps the key of its first try. */
+  #keyOf(name: string): string {
+    const stored = this.#marks.of(name)?.key ?? this.#byName.get(name)?.[0]!.step!.idempotencyKey;
+    return stored || stepKey(this.#start, name);
   }
 
   /** Resolves with the id of a wait, for `Step.replies_to`. Rejects with INVALID unless a signal has closed it. */
@@ -250,10 +327,12 @@ export class HttpSteps {
       const retry = first.kind === StepKind.STEP_KIND_RETRY && {
         tries: listed.step.tries!,
         isDue: last.kind === StepKind.STEP_KIND_DUE,
-        idempotencyKey: first.idempotencyKey || stepKey(this.#start, name),
+        idempotencyKey: this.#keyOf(name),
       };
       const reply = first.repliesTo != null && { repliesTo: this.#names.get(first.repliesTo)! };
-      return { ...listed, ...reply, ...(retry && { retry }), ...(listed.step.state === 'failed' && { failure: last }) };
+      const undo = first.undoes != null && { undoes: this.#marks.undoneBy(name)?.name ?? '' };
+      const failure = listed.step.state === 'failed' && { failure: last };
+      return { ...listed, ...reply, ...undo, ...(retry && { retry }), ...failure };
     }
     const number = Number(/ #(\d+)$/.exec(name)?.[1] ?? 1);
     if (first.signalNames?.length) {
@@ -362,10 +441,15 @@ export class HttpSteps {
       if (length === this.#length + 1 && isHeld) this.#note({ id: ids[0]!, step });
       await this.#readTo(length);
       // An earlier server's last steps may have taken these places in the lease's sequence.
-      const isTaken = ({ name }: Step, id: number): boolean =>
-        this.#isInherited && this.#names.has(id) && !this.#byName.get(name!)?.some((entry) => entry.id === id);
-      steps = steps.filter((each, i) => i >= ids.length || isTaken(each, ids[i]!));
+      steps = steps.filter((each, i) => i >= ids.length || (this.#isInherited && this.#isOther(ids[i]!, each)));
     }
+  }
+
+  /** True if the entry with this id is not `step`. */
+  #isOther(id: number, step: Step): boolean {
+    const mark = this.#marks.entry(id);
+    if (mark !== undefined) return mark.kind !== step.kind || mark.name !== step.name;
+    return this.#names.has(id) && (isMarkEntry(step) || !this.#byName.get(step.name!)?.some((entry) => entry.id === id));
   }
 
   async #readTo(length: number): Promise<void> {
@@ -378,6 +462,8 @@ export class HttpSteps {
 
   #note({ id, step, childRun = '', appendMs = 0 }: JournalEntry): void {
     const last = this.#length++;
+    this.#marks.note(id, step, last);
+    if (isMarkEntry(step)) return;
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;
     if (step.closes == null) this.#names.set(id, name);
     if (step.kind === StepKind.STEP_KIND_WAIT) this.#openWaits.set(name, step);
@@ -395,6 +481,11 @@ export class HttpSteps {
     this.#byName.delete(name);
     this.#byName.set(name, entries);
   }
+}
+
+function usedTwice({ name, repliesTo }: Step): TaskdError {
+  const remedy = repliesTo == null ? "in a loop, put the item's id into the name" : 'reply to each signal once';
+  return invalid(`the name ${shown(name)} is used twice in this run: ${remedy}`);
 }
 
 /** Throws INVALID if one of the `open` waits would take a signal that `wait` is for. */

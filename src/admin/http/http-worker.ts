@@ -20,6 +20,7 @@ import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
 import { HttpExecution } from './http-execution.js';
+import type { OpenUndo } from './http-marks.js';
 import { type FailureFacts, refused, type ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 
@@ -52,8 +53,8 @@ export interface HttpRun {
   readonly processor: string;
   readonly arguments: Uint8Array;
   readonly context: RunContext;
-  /** For a worker that uses steps: the steps of earlier executions. Undefined until they are loaded. */
-  stored?: readonly ToldStep[];
+  /** For a worker that uses steps: what earlier executions have stored. Undefined until it is loaded. */
+  stored?: { readonly steps: readonly ToldStep[]; readonly entries: number; readonly undos: readonly OpenUndo[] };
   /** True if the worker had no free slot when the run was sent. */
   isAhead?: boolean;
   /** For a batch processor: the number that the runs of one batch share. */
@@ -85,6 +86,8 @@ export interface StepUse {
   readonly steps?: boolean;
   /** True if the worker asks before it begins a step. */
   readonly announcesSteps?: boolean;
+  /** True if the worker marks and undoes steps. Otherwise it gets no run that has marks. */
+  readonly undoesSteps?: boolean;
 }
 
 interface HttpWorkerOptions extends StepUse {
@@ -156,6 +159,7 @@ export class HttpWorker {
   readonly #wakers = new Map<number, Waker>();
   readonly #usesSteps: boolean;
   readonly #announcesSteps: boolean;
+  readonly #undoesSteps: boolean;
   #poll: { readonly isExchange: boolean; end(): void } | undefined;
   #lostWhy: string | undefined;
   #stopsInOrder = false;
@@ -169,6 +173,7 @@ export class HttpWorker {
     {
       steps = false,
       announcesSteps = false,
+      undoesSteps = false,
       slots = Number.POSITIVE_INFINITY,
       heldStepBytesMax = Number.POSITIVE_INFINITY,
       batches,
@@ -178,6 +183,7 @@ export class HttpWorker {
     this.id = id;
     this.#usesSteps = steps;
     this.#announcesSteps = announcesSteps;
+    this.#undoesSteps = undoesSteps;
     this.#slots = slots;
     this.#heldStepBytesMax = heldStepBytesMax;
     this.batches = batches ?? new Map();
@@ -396,7 +402,7 @@ export class HttpWorker {
   }
 
   /**
-   * Reports that a run has succeeded, restarts, or has compensated for its cancel. Resolves once the report is on disk.
+   * Reports that a run has succeeded, restarts, or has undone its work. Resolves once the report is on disk.
    * Rejects with OUTCOME_UNKNOWN if that takes longer than `storeMsMax`.
    */
   succeeded(token: number, success: HttpSuccess): Promise<void> {
@@ -407,8 +413,12 @@ export class HttpWorker {
     const { result, unreadWaits }: MailboxEnd = success instanceof Uint8Array ? { result: success } : success;
     const run = this.#removeForReport(token);
     const { flow } = AttemptContext.attemptOf(run.context);
-    if (run.execution?.isDismissed || run.execution?.steps.defersWaits) run.execution.suspend();
-    else if (flow.start.isCancelled) {
+    const { execution } = run;
+    if (execution?.isDismissed || execution?.steps.defersWaits || execution?.steps.hasNewUndos) execution.suspend();
+    else if (flow.start.isUndoing) {
+      const { error = '', errorCopy = '' } = flow.start;
+      run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_UNDONE, error, errorCopy }));
+    } else if (flow.start.isCancelled) {
       run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_CANCELLED, error: 'the run was cancelled' }));
     } else if (result instanceof Restart && run.execution === undefined) {
       run.reject(invalid(run.batch === undefined ? usesNoSteps : stepsInBatch));
@@ -575,7 +585,7 @@ export class HttpWorker {
   }
 
   async #load(run: HeldRun): Promise<void> {
-    run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining);
+    run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining, this.#undoesSteps);
     run.execution.steps.heldBytesMax = this.#heldStepBytesMax;
     try {
       if (run.isGiven) {
@@ -585,7 +595,8 @@ export class HttpWorker {
           AttemptContext.attemptOf(run.context).adoption!.earlier!.storedSteps > 0,
         );
       }
-      run.stored = await run.execution.steps.load();
+      const { steps } = run.execution;
+      run.stored = { steps: await steps.load(), entries: steps.length, undos: steps.undos };
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();
     } catch (error) {
       if (this.#runs.get(run.leaseToken) === run) this.#runs.delete(run.leaseToken);

@@ -80,6 +80,9 @@ export class HttpWorkers {
     if (profile.announcesSteps && !profile.steps) {
       throw new TaskdError(ErrorCode.INVALID, '"announcesSteps" is only for workers with steps: add "steps": true');
     }
+    if (profile.undoesSteps && !profile.announcesSteps) {
+      throw invalid('"undoesSteps" is only for workers that announce their steps: add "announcesSteps": true');
+    }
     const batches = checkedBatches(profile);
     const suffix = `-${randomBytes(8).toString('hex')}`;
     const [bytes, bytesMax] = [Buffer.byteLength(name), nameLengthMax - suffix.length];

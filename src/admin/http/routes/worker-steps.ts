@@ -80,6 +80,7 @@ export interface StoredStepJson {
   readonly form?: 'json' | 'bytes' | 'undecodable' | undefined;
   readonly valueBase64?: string | undefined;
   readonly repliesTo?: string | undefined;
+  readonly undoes?: string | undefined;
   readonly started?: string | undefined;
   readonly ended?: string | undefined;
   readonly traceparent?: string | undefined;
@@ -116,6 +117,7 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
     ),
   valueBase64: z.string().optional().describe('With the form "bytes": the exact bytes, unless they are large'),
   repliesTo: z.string().optional().describe('For a reply: the name of its wait'),
+  undoes: z.string().optional().describe('For an undo: the name of its step or call'),
   started: z.iso
     .datetime()
     .optional()
@@ -134,6 +136,7 @@ export function storedStepJson({
   failure,
   retry,
   repliesTo,
+  undoes,
   isSeen,
   order,
 }: ToldStep): StoredStepJson {
@@ -145,7 +148,7 @@ export function storedStepJson({
     state,
     value,
     error,
-    ...definedFields({ child: child?.runId, repliesTo, errorFields: failure && errorFieldsOf(failure) }),
+    ...definedFields({ child: child?.runId, repliesTo, undoes, errorFields: failure && errorFieldsOf(failure) }),
     ...wait,
     ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, value)),
     ...retry,
@@ -277,28 +280,61 @@ export const workerStepRoutes: readonly Route[] = [
         .max(budgetsMax)
         .nullish()
         .describe(
-          'Only with "uses", for a step inside the functions of others: the budgets that those have paid, if any. A pause or a cancel does not hold such a step back',
+          'Only with "uses" or "hasUndo", for a step inside the functions of others: the budgets that those have paid, if any. A pause or a cancel does not hold such a step back',
         ),
+      hasUndo: z
+        .boolean()
+        .default(false)
+        .describe('Only for a step. It declares an undo, so its try is marked on disk before the answer'),
+      cancellable: z
+        .boolean()
+        .default(true)
+        .describe('If false, a step or call without an undo also begins in a run with "isUndoing"'),
     }),
     status: 200,
     answer: namedObject('StartAnswer', {
       mayBegin: z
         .boolean()
         .describe(
-          'If false without "isWaiting", the run was paused or stopped: store its executing steps, and then suspend it',
+          'If false without "isWaiting" or "isCancelled", the run was paused or stopped: store its executing steps, and then suspend it',
         ),
       isWaiting: z
         .boolean()
         .optional()
         .describe('The budgets have no room yet. Repeat the request, or suspend the run if no step is executing'),
+      isCancelled: z.boolean().optional().describe('The step will never begin: give the code the cancel'),
+      idempotencyKey: z.string().optional().describe('For a marked try: its key'),
+      index: z.int().optional().describe("For a marked try: the index of its mark in the run's journal"),
     }),
     handle: async (call) => {
+      const { name, hasUndo, cancellable } = call.body;
       const enclosing = call.body.enclosing ?? undefined;
       const uses = checkedUses(call.body.uses ?? {});
-      if (uses.length === 0 && enclosing !== undefined) throw invalidBody('enclosing needs uses');
-      const cost = uses.length === 0 ? undefined : { uses, enclosing, gone: call.gone };
-      const answer = await withExecution(call, (execution) => execution.announce(call.body.name, cost));
-      return answer === 'waiting' ? { mayBegin: false, isWaiting: true } : { mayBegin: answer };
+      if (uses.length === 0 && !hasUndo && enclosing !== undefined) throw invalidBody('enclosing needs uses or hasUndo');
+      const cost = uses.length === 0 ? undefined : { uses, gone: call.gone };
+      const start = { cost, enclosing, ...(hasUndo && { hasUndo }), ...(!cancellable && { isSpared: true }) };
+      const answer = await withExecution(call, (execution) => execution.announce(name, start));
+      if (answer === 'waiting') return { mayBegin: false, isWaiting: true };
+      if (answer === 'cancelled') return { mayBegin: false, isCancelled: true };
+      return typeof answer === 'boolean' ? { mayBegin: answer } : { mayBegin: true, ...answer };
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/try-ends',
+    id: 'endTry',
+    summary: 'End a marked try whose outcome is not stored now, and say whether it may have had its effect.',
+    body: namedObject('TryEnd', {
+      ...named,
+      isUnknown: z.boolean().default(false).describe('The try may have had its effect. If false, it has had none'),
+    }),
+    status: 200,
+    answer: namedObject('EndedTry', {
+      index: z.int().optional().describe("The index in the run's journal of the entry that was stored, if any"),
+    }),
+    handle: async (call) => {
+      const { name, isUnknown } = call.body;
+      return definedFields({ index: await withExecution(call, (execution) => execution.endMarkedTry(name, isUnknown)) });
     },
   }),
   route({
@@ -347,27 +383,33 @@ export const workerStepRoutes: readonly Route[] = [
       afterEntries: entryCount
         .optional()
         .describe('For a final failure that the code has got already: the number of entries that the worker knew then'),
+      isUnknown: z
+        .boolean()
+        .optional()
+        .describe('Only with "error". The marked try may have had its effect all the same, as after a timeout'),
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
-      const { result, error, errorFields, retryAfterMs, afterEntries } = call.body;
+      const { result, error, errorFields, retryAfterMs, afterEntries, isUnknown } = call.body;
       if (error == null) {
         if ((errorFields ?? retryAfterMs) !== undefined)
           throw invalidBody('errorFields and retryAfterMs need an error');
+        if (isUnknown) throw invalidBody('isUnknown needs an error');
         return add(call, 'step', resultOf(result));
       }
       if (result != null) throw invalidBody('send either a result or an error');
       const text = withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
       if (retryAfterMs !== undefined) {
         const delayMs = Math.min(retryAfterMs, retryDelayMsMax);
-        return add(call, 'step', { kind: StepKind.STEP_KIND_RETRY, error: text, delayMs });
+        return add(call, 'step', { kind: StepKind.STEP_KIND_RETRY, error: text, delayMs, ...(isUnknown && { isUnknown }) });
       }
       return add(call, 'step', {
         kind: StepKind.STEP_KIND_FAILURE,
         error: text,
         errorCopy: errorCopyOf(errorFields),
         ...definedFields({ afterEntries }),
+        ...(isUnknown && { isUnknown }),
       });
     },
   }),
@@ -459,6 +501,7 @@ export const workerStepRoutes: readonly Route[] = [
         .boolean()
         .default(true)
         .describe('If false, a cancel of the run leaves the child and this call alone'),
+      hasUndo: z.boolean().default(false).describe('The call declares an undo. For workers with "undoesSteps"'),
     }),
     status: 200,
     answer: storedStep,
@@ -473,6 +516,7 @@ export const workerStepRoutes: readonly Route[] = [
         child,
         ...definedFields({ app }),
         ...(!call.body.cancellable && { isSpared: true }),
+        ...(call.body.hasUndo && { hasUndo: true }),
       });
     },
   }),

@@ -39,6 +39,10 @@ const instant = z.iso.datetime().nullable();
 const takenRun = namedObject('TakenRun', {
   id: z.string(),
   leaseToken: leaseToken.describe('Identifies the attempt in reports. Increases with each attempt of a run'),
+  stableId: z
+    .string()
+    .optional()
+    .describe('A UUID that is the same in each attempt and replay. It changes with a restart, and after an undoing'),
   app: z.string(),
   processor: z.string(),
   arguments: z.unknown().describe('A JSON value. Non-JSON text is sent as a string, binary data as { "base64": … }'),
@@ -96,6 +100,16 @@ const takenRun = namedObject('TakenRun', {
       "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
     ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
+  isUndoing: z.boolean().optional().describe('Set with "isCancelled" if the run must execute its "undos"'),
+  undos: z
+    .array(
+      namedObject('OpenUndo', {
+        step: z.string().describe('The step or call to undo'),
+        name: z.string().describe('The name under which to announce and store the undo'),
+      }),
+    )
+    .optional()
+    .describe('With "isUndoing": the undos that have not ended, in the order in which to execute them'),
   stepsError: z
     .string()
     .optional()
@@ -145,7 +159,7 @@ function takenJson({
   const { attemptsMax } = AttemptContext.attemptOf(context);
   return {
     ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
-    ...{ app: context.app!, created: isoInstant(context.createdMs) },
+    ...{ stableId: AttemptContext.attemptOf(context).flow.stableId, app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...(attemptsMax > 0 && { attemptsMax }),
@@ -155,9 +169,10 @@ function takenJson({
     ...budgetsJson(context),
     ...(stored && AttemptContext.attemptOf(context).flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && {
-      steps: stored.map(storedStepJson),
-      entries: (stored.at(-1)?.order?.index ?? -1) + 1,
+      steps: stored.steps.map(storedStepJson),
+      entries: stored.entries,
       ...journalJson(context),
+      ...(AttemptContext.attemptOf(context).flow.start.isUndoing && { isUndoing: true, undos: [...stored.undos] }),
     }),
   };
 }
@@ -294,6 +309,10 @@ export const workerRoutes: readonly Route[] = [
         .boolean()
         .default(false)
         .describe('The worker asks at /workers/{worker}/starts before it begins a step or a call'),
+      undoesSteps: z
+        .boolean()
+        .default(false)
+        .describe('Only with "announcesSteps". The worker executes undos. Only such workers get runs with "hasUndo"'),
       prefetch: z
         .int()
         .min(0)

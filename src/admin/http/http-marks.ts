@@ -1,0 +1,105 @@
+import { isMarking, MarkState, Marks } from '../../model/marks.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import type { Step } from '../../worker/steps/journal-link.js';
+import { undoName } from '../../worker/steps/step-keys.js';
+
+const { StepKind } = taskd;
+
+/** An undo that has no outcome yet. `name` is its own name as a step. */
+export interface OpenUndo {
+  readonly step: string;
+  readonly name: string;
+}
+
+interface MarkedStep {
+  readonly name: string;
+  /** The id of its first entry. */
+  readonly id: number;
+  /** The idempotency key of its first try. Undefined for a call. */
+  readonly key: string | undefined;
+  /** The index of the last entry about its tries, and whether that is a MARK. */
+  lastIndex: number;
+  isMarked: boolean;
+}
+
+export const isMarkEntry = ({ kind }: Step): boolean =>
+  kind === StepKind.STEP_KIND_MARK || kind === StepKind.STEP_KIND_UNMARK;
+
+/** The marks in the journal of one execution by an HTTP worker, and the marked tries of that execution. */
+export class HttpMarks {
+  readonly #ledger = new Marks();
+  readonly #byName = new Map<string, MarkedStep>();
+  readonly #byUndoName = new Map<string, MarkedStep>();
+  /** The MARK and UNMARK entries, by id. */
+  readonly #entries = new Map<number, Step>();
+  /** The steps with a try that this execution has marked, and has not ended. */
+  readonly #trying = new Set<string>();
+  /** The steps with a try in this execution whose outcome is unknown. */
+  readonly #unknown = new Set<string>();
+
+  /** Call this for each entry of the journal, in order. */
+  note(id: number, step: Step, index: number): void {
+    if (step.closes != null) {
+      if (step.kind === StepKind.STEP_KIND_RESULT) this.#ledger.childEnded(step.closes, 'succeeded');
+      return;
+    }
+    const name = step.name!;
+    if (isMarking(step) && !this.#byName.has(name)) {
+      const marked = { name, id, key: step.idempotencyKey || undefined, lastIndex: index, isMarked: false };
+      this.#byName.set(name, marked);
+      this.#byUndoName.set(undoName(name), marked);
+    }
+    this.#ledger.stored(step, id);
+    if (isMarkEntry(step)) this.#entries.set(id, step);
+    const marked = this.#byName.get(name);
+    if (marked === undefined || step.isCancel) return;
+    marked.lastIndex = index;
+    marked.isMarked = step.kind === StepKind.STEP_KIND_MARK;
+    if (!marked.isMarked) this.#trying.delete(name);
+  }
+
+  of(name: string): Readonly<MarkedStep> | undefined {
+    return this.#byName.get(name);
+  }
+
+  /** The step that the undo with this name is for. */
+  undoneBy(name: string): Readonly<MarkedStep> | undefined {
+    return this.#byUndoName.get(name);
+  }
+
+  entry(id: number): Step | undefined {
+    return this.#entries.get(id);
+  }
+
+  /** In the order in which they must be executed. */
+  get undos(): OpenUndo[] {
+    return this.#ledger
+      .withState(MarkState.DONE)
+      .map(({ name }) => ({ step: name, name: undoName(name) }))
+      .reverse();
+  }
+
+  isTrying(name: string): boolean {
+    return this.#trying.has(name);
+  }
+
+  tryBegins(name: string): void {
+    this.#trying.add(name);
+  }
+
+  /** Returns true if an UNMARK must be stored. */
+  tryEnds(name: string, isUnknown: boolean): boolean {
+    const isOpen = this.#byName.get(name)?.isMarked === true;
+    this.#trying.delete(name);
+    if (isOpen && isUnknown) this.#unknown.add(name);
+    return isOpen && !this.#unknown.has(name);
+  }
+
+  /** Adds what the marks say about an entry that the worker stores for a step. */
+  completed({ isUnknown, ...step }: Step): Step {
+    const undone = this.#byUndoName.get(step.name!);
+    if (undone !== undefined) return { ...step, value: null, undoes: undone.id };
+    const mayHaveWorked = (isUnknown && this.#byName.has(step.name!)) || this.#unknown.has(step.name!);
+    return mayHaveWorked && step.kind !== StepKind.STEP_KIND_RESULT ? { ...step, isUnknown: true } : step;
+  }
+}
