@@ -55,6 +55,14 @@ export interface RunStep {
   readonly signal?: string;
   /** Set for a step that `setStatus` or a message's `reply` has stored. */
   readonly role?: 'status' | 'reply';
+  /** Set if the step or the call declares an `undo`. */
+  readonly hasUndo?: true;
+  /** Set once its undo has succeeded. */
+  readonly isUndone?: true;
+  /** Set if it has an `undo`, and may have had its effect although it has no result, as after a timeout. Nothing undoes that. */
+  readonly isUnknown?: true;
+  /** Set for a step that is an undo: the name of the step or the call that it undoes. */
+  readonly undoes?: string;
   /** For `call`: the child's processor, and its id once it is known. */
   readonly child?: { readonly processor: string; readonly runId?: string };
 }

@@ -65,7 +65,7 @@ export const cancelRun: Action<Run> = {
   name: 'cancelRun',
   isAllowed: maySubmit,
   applies: canCancel,
-  perform: ({ id }) => send('POST', pathOf(['runs', id, 'cancel'])),
+  perform: ({ id }) => send('POST', pathOf(['runs', id, 'cancel']), { force: false }),
 };
 
 /** The reasons of a run that waits until it is due. */
@@ -87,12 +87,13 @@ export const retryNow: Action<Run> = {
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
 };
 
-/** A second cancel, which ends a run with steps without waiting for it to compensate. */
-export const endRun: Action<Run> = {
-  ...cancelRun,
-  name: 'endRun',
-  question: 'endRunSure',
+export const skipUndoing: Action<Run> = {
+  name: 'skipUndoing',
+  isAllowed: maySubmit,
+  question: 'skipUndoingSure',
+  look: 'danger',
   applies: ({ state }) => state === 'CANCELLING',
+  perform: ({ id }) => send('POST', pathOf(['runs', id, 'cancel']), { force: true }),
 };
 
 export const replayRun: Action<Run> = {

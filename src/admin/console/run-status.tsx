@@ -1,7 +1,7 @@
 /** The top of a run's page: what the run waits for, or why it has failed, and the action that helps. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Reason } from '../../base/reason.js';
-import { delayCodes, endRun, purgeRun, replayWith, retryNow } from './actions.js';
+import { delayCodes, purgeRun, replayWith, retryNow, skipUndoing } from './actions.js';
 import type { TimelineStep } from './generated/api.js';
 import { ActionButton } from './list.js';
 import { attempt } from './notices.js';
@@ -32,8 +32,14 @@ export const waitsForSignal = ({ waitReason }: KnownRun): boolean =>
 export function RunStatus(props: StatusProps): VNode | null {
   const { run, onEdit, onChanged } = props;
   const go = goIfStillHere();
-  if (run.isErased) return <Panel colour="neutral" title={text('erased')} words={text('erasedNote')} />;
-  const colour = stateColours[run.state];
+  const colour = run.isUndoIncomplete ? 'dead' : stateColours[run.state];
+  if (run.isErased) {
+    return (
+      <Panel colour={run.isUndoIncomplete ? colour : 'neutral'} title={text('erased')} words={text('erasedNote')}>
+        {run.isUndoIncomplete && <p>{text('erasedUndoNote')}</p>}
+      </Panel>
+    );
+  }
   const error = run.error === null ? '' : plainText(messageText(run.error));
   const whole = error !== shortError(error) && (
     <details>
@@ -59,10 +65,11 @@ export function RunStatus(props: StatusProps): VNode | null {
         <ActionButton action={purgeRun} row={run} name={run.id} onDone={onChanged} />
       </>
     );
-    const title = text(run.state === 'CANCELLED' ? 'reason' : 'error');
+    const title = text(run.isUndoIncomplete ? 'undoIncomplete' : run.state === 'CANCELLED' ? 'reason' : 'error');
     return (
       <Panel {...{ colour, title, actions }} words={shortError(error) || text('noErrorText')}>
         {whole}
+        {run.isUndoIncomplete && <p>{text('undoIncompleteNote')}</p>}
         {run.isUnlisted && <p class="quiet">{text('unlistedNote')}</p>}
       </Panel>
     );
@@ -129,7 +136,7 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
       <ActionButton action={retryNow} row={run} name={run.id} onDone={onChanged} />
       {has('appPaused') && <PauseButton app={run.app} isPaused onDone={onChanged} />}
       {has('processorPaused') && <PauseButton app={run.app} processor={run.processor} isPaused onDone={onChanged} />}
-      {steps.length > 0 && <ActionButton action={endRun} row={run} name={run.id} onDone={onChanged} />}
+      {(run.hasUndo || steps.length > 0) && <ActionButton action={skipUndoing} row={run} name={run.id} onDone={onChanged} />}
       {[...links].map(([title, link]) => (
         <a key={title} class="button" href={link}>
           {text(title)}

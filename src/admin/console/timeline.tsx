@@ -112,6 +112,7 @@ export function TimelineRows({ run, flow, onUnfold }: TimelineProps): VNode {
   };
   const buttons = (row: TreeRow): ComponentChildren =>
     row.kind === 'step' &&
+    row.step.undoes === undefined &&
     row.depth === 0 && (
       <button type="button" onClick={() => replay(row.step)}>
         {text('replayFrom')}
@@ -176,9 +177,14 @@ const stepStates: Readonly<Record<TimelineStep['state'], ShownState>> = {
   cancelled: ['CANCELLED', stateColours.CANCELLED],
 };
 
+function stepStateOf({ state, isUndone, isUnknown, due }: TimelineStep): ShownState {
+  if (isUndone) return ['undone', 'neutral'];
+  return isUnknown && due === null ? ['outcomeUnknown', 'dead'] : stepStates[state];
+}
+
 /** Undefined for a row that has no state of its own, such as a delay that is over. */
 function stateOf(row: TreeRow): ShownState | undefined {
-  if (row.kind === 'step') return stepStates[row.step.state];
+  if (row.kind === 'step') return stepStateOf(row.step);
   if (row.kind !== 'attempt') return row.kind === 'inbox' || row.endMs === undefined ? waiting : undefined;
   if (row.past !== undefined) return [row.past.isLost ? 'lostWorker' : 'failedStates', stateColours.DEAD];
   // Between its steps a run is SCHEDULED. The step shows what it waits for.
@@ -186,7 +192,7 @@ function stateOf(row: TreeRow): ShownState | undefined {
 }
 
 function titleOf(row: TreeRow): string {
-  if (row.kind === 'step') return plainText(row.step.name);
+  if (row.kind === 'step') return plainText(row.step.undoes ?? row.step.name);
   if (row.kind === 'inbox') return plainText(row.name);
   return row.kind === 'attempt' ? text('attemptNumber', row.attempt) : text(row.kind);
 }
@@ -255,6 +261,8 @@ const kinds = {
   reply: 'kindReply',
 } as const;
 
+const kindOf = ({ undoes, role, kind }: TimelineStep): TextKey => (undoes === undefined ? kinds[role ?? kind] : 'kindUndo');
+
 function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['onUnfold'] }): VNode {
   const isInner = row.kind === 'step' || row.kind === 'inbox';
   const child = row.kind === 'step' ? row.step.child?.id : undefined;
@@ -266,7 +274,7 @@ function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['on
         {titleOf(row)}
       </span>
       {isInner && (
-        <small class="kind">{text(row.kind === 'step' ? kinds[row.step.role ?? row.step.kind] : 'kindSignal')}</small>
+        <small class="kind">{text(row.kind === 'step' ? kindOf(row.step) : 'kindSignal')}</small>
       )}
       {child && <RunLink id={child} />}
       <Outcome of={row} />
@@ -281,6 +289,7 @@ function Outcome({ of: row }: { of: TreeRow }): VNode | null {
     row.kind === 'inbox' && text('inInbox'),
     row.kind === 'attempt' && row.past && shortError(messageText(row.past.error)),
     step?.child?.processor !== step?.name && step?.child?.processor,
+    step?.hasUndo && !step.isUndone && !step.isUnknown && text('hasUndo'),
     (step?.tries ?? 0) > 1 && text('tries', step!.tries!),
     step?.signal !== undefined && text('gotSignal', step.signal),
     step && messageText(step.outcome),

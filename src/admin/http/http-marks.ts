@@ -1,4 +1,5 @@
 import { isMarking, MarkState, Marks } from '../../model/marks.js';
+import { isMarkEntry } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Step } from '../../worker/steps/journal-link.js';
 import { undoName } from '../../worker/steps/step-keys.js';
@@ -21,9 +22,6 @@ interface MarkedStep {
   lastIndex: number;
   isMarked: boolean;
 }
-
-export const isMarkEntry = ({ kind }: Step): boolean =>
-  kind === StepKind.STEP_KIND_MARK || kind === StepKind.STEP_KIND_UNMARK;
 
 /** The marks in the journal of one execution by an HTTP worker, and the marked tries of that execution. */
 export class HttpMarks {

@@ -2,7 +2,7 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
 import { hasPassed, placeOf, type Redo, toRedo } from '../../model/flow-rules.js';
-import { beginsWait } from '../../model/step-kinds.js';
+import { beginsWait, isMarkEntry } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type {
   JournalEntry,
@@ -13,7 +13,7 @@ import type {
   Step,
 } from '../../worker/steps/journal-link.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
-import { HttpMarks, isMarkEntry, type OpenUndo } from './http-marks.js';
+import { HttpMarks, type OpenUndo } from './http-marks.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
 
 const { StepKind } = taskd;

@@ -15,11 +15,11 @@ const outcomeLengthMax = 200;
 
 /** A step without its value and error. */
 export function stepHeadJson(step: RunStep): Record<string, unknown> {
-  const { name, kind, state, tries, signals, signal, role, child } = step;
+  const { name, kind, state, tries, signals, signal, role, child, hasUndo, isUndone, isUnknown, undoes } = step;
   return {
     ...{ name, kind, state },
     ...{ started: isoInstant(step.startedMs), ended: isoInstant(step.endedMs), due: isoInstant(step.dueMs) },
-    ...definedFields({ tries, signals, signal, role }),
+    ...definedFields({ tries, signals, signal, role, hasUndo, isUndone, isUnknown, undoes }),
     ...(child === undefined ? {} : { child: { processor: child.processor, id: child.runId ?? null } }),
   };
 }

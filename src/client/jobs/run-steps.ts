@@ -24,7 +24,7 @@ export interface StoredTimeline extends Omit<RunTimeline, 'steps'> {
   readonly steps: readonly StoredStep[];
 }
 
-interface Journal extends Pick<taskd.ReadStepsResponse, 'app' | 'inbox' | 'attempts' | 'isOver'> {
+interface Journal extends Pick<taskd.ReadStepsResponse, 'app' | 'inbox' | 'attempts' | 'isOver' | 'isIdle'> {
   readonly entries: readonly taskd.StepEntry[];
 }
 
@@ -54,11 +54,11 @@ export class RunSteps {
   }
 
   async storedTimeline(id: string): Promise<StoredTimeline> {
-    const { app, entries, inbox, attempts, isOver } = await this.#journal(id);
+    const { app, entries, inbox, attempts, isOver, isIdle } = await this.#journal(id);
     const past = attempts as taskd.PastAttempt[];
     const throttled = past.find(({ throttles }) => throttles > 0);
     return {
-      steps: stepList(entries, isOver).map((listed) => this.#stored(app, listed)),
+      steps: stepList(entries, isOver, isIdle).map((listed) => this.#stored(app, listed)),
       inbox: inbox.map(({ step, appendMs }) => ({ name: step!.name!, sentMs: appendMs! })),
       attempts: past.filter((each) => each !== throttled).map(pastAttemptOf),
       ...(throttled && { throttles: pastThrottlesOf(throttled) }),
@@ -91,7 +91,7 @@ export class RunSteps {
       first ??= page;
       for (const entry of page.entries) entries.push(entry as taskd.StepEntry);
       const { app, inbox, attempts } = first;
-      if (entries.length >= page.length) return { app, entries, inbox, attempts, isOver: page.isOver };
+      if (entries.length >= page.length) return { app, entries, inbox, attempts, isOver: page.isOver, isIdle: page.isIdle };
     }
   }
 
@@ -120,6 +120,7 @@ export class RunSteps {
       inbox: pieces.flatMap(({ inbox }) => inbox),
       attempts: pieces.flatMap(({ attempts }) => attempts),
       isOver: true,
+      isIdle: true,
     };
   }
 

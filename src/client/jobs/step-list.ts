@@ -1,5 +1,7 @@
 /** Turns the entries of a run's journal into the steps that users see. See proto/steps.proto. */
 
+import { isMarking } from '../../model/marks.js';
+import { isMarkEntry } from '../../model/step-kinds.js';
 import type { RunStep } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 
@@ -19,23 +21,64 @@ const waitKinds = new Map<taskd.StepKind, RunStep['kind']>([
   [StepKind.STEP_KIND_CALL, 'call'],
 ]);
 
-/** `isOver`: the run has ended for good, so its open waits count as cancelled. */
-export function stepList(entries: readonly taskd.StepEntry[], isOver: boolean): ListedStep[] {
+/**
+ * `isOver`: the run has ended for good, so its open waits count as cancelled. `isIdle`: no worker has the run, so a marked
+ * try without an outcome will never get one.
+ */
+export function stepList(entries: readonly taskd.StepEntry[], isOver: boolean, isIdle: boolean = isOver): ListedStep[] {
   const byName = new Map<string, ListedStep>();
   const byId = new Map<number, ListedStep>();
+  const tries = new MarkedTries();
   for (const entry of entries) {
     const stored = entry.step as taskd.Step;
     const listed = (stored.closes == null ? byName.get(stored.name) : byId.get(stored.closes)) ?? begun(entry, stored);
     byName.set(listed.step.name, listed);
     if (stored.closes == null) byId.set(entry.id, listed);
-    apply(listed, entry, stored);
+    if (!isMarkEntry(stored)) apply(listed, entry, stored);
+    tries.note(listed.step, stored, stored.undoes == null ? undefined : byId.get(stored.undoes)?.step);
   }
-  const list = [...byName.values()];
+  if (isIdle) tries.lose();
+  const list = [...byName.values()].filter(({ step }) => tries.isListed(step));
   for (const { step } of list) {
     if (isOver && step.state === 'waiting') step.state = 'cancelled';
     if (step.state !== 'waiting') delete step.dueMs;
   }
   return list;
+}
+
+/** Sets the fields of steps that are about undoing. It follows the rules of `Marks` in model/marks.ts. */
+class MarkedTries {
+  /** The steps whose latest try has a mark and no outcome. */
+  readonly #open = new Set<Draft>();
+
+  /** `undone` is the step that the entry is an undo of. */
+  note(step: Draft, stored: taskd.Step, undone: Draft | undefined): void {
+    const isResult = stored.kind === StepKind.STEP_KIND_RESULT;
+    if (undone !== undefined) {
+      step.undoes = undone.name;
+      if (isResult) undone.isUndone = true;
+      // The undos begin after all marked tries have stopped.
+      this.lose();
+    }
+    if (isMarking(stored)) step.hasUndo = true;
+    if (!step.hasUndo || stored.isCancel || stored.kind === StepKind.STEP_KIND_DUE) return;
+    const wasOpen = this.#open.delete(step);
+    const isMark = stored.kind === StepKind.STEP_KIND_MARK;
+    if (isMark) this.#open.add(step);
+    if (isResult) delete step.isUnknown;
+    else if (stored.isUnknown || (isMark && wasOpen)) step.isUnknown = true;
+  }
+
+  /** The open tries will get no outcome. */
+  lose(): void {
+    for (const step of this.#open) step.isUnknown = true;
+    this.#open.clear();
+  }
+
+  /** False for a step that has only marks, and whose tries still execute or have had no effect. */
+  isListed({ kind, state, tries, isUnknown }: Draft): boolean {
+    return kind !== 'step' || state !== 'waiting' || tries !== undefined || isUnknown === true;
+  }
 }
 
 function begun({ appendMs }: taskd.StepEntry, stored: taskd.Step): ListedStep {

@@ -2,7 +2,7 @@ import { stepList } from '../../../src/client/jobs/step-list.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 
-type Kind = 'RESULT' | 'FAILURE' | 'RETRY' | 'SLEEP' | 'WAIT' | 'CALL' | 'DUE' | 'SIGNAL';
+type Kind = 'RESULT' | 'FAILURE' | 'RETRY' | 'SLEEP' | 'WAIT' | 'CALL' | 'DUE' | 'SIGNAL' | 'MARK' | 'UNMARK';
 type Entry = readonly [kind: Kind, fields?: taskd.Step.$Properties, childRun?: string];
 
 /** The entries have the ids 0, 1, … and are stored at 100 ms, 200 ms, … */
@@ -54,5 +54,43 @@ t.test('steps keep the order of their first entries, and the end of the run canc
   t.strictSame(stepsOf([['SLEEP'], ['WAIT', { name: 'open', delayMs: 50 }], due], true), [
     { name: 's', kind: 'sleep', state: 'succeeded', startedMs: 100, endedMs: 300 },
     { name: 'open', kind: 'waitFor', state: 'cancelled', startedMs: 200 },
+  ]);
+});
+
+t.test('a mark is no try, and shows only if its try may have had an effect', async (t) => {
+  const [mark, unmark, result]: Entry[] = [['MARK'], ['UNMARK'], ['RESULT']];
+  const lost: Entry = ['RETRY', { isUnknown: true }];
+  const rows: [entries: (Entry | undefined)[], isOver: boolean, step: object | undefined][] = [
+    [[mark], false, undefined],
+    [[mark, unmark], true, undefined],
+    [[mark], true, { state: 'cancelled', isUnknown: true }],
+    [[mark, mark, unmark], false, { state: 'waiting', isUnknown: true }],
+    [[mark, mark, result], true, { state: 'succeeded', tries: 1, endedMs: 300 }],
+    [[mark, retry, ['DUE', { closes: 1 }], mark], false, { state: 'waiting', tries: 1, error: 'first' }],
+    [[mark, lost, mark, ['FAILURE']], true, { state: 'failed', tries: 2, endedMs: 400, isUnknown: true }],
+    [[mark, ['FAILURE', { isCancel: true }]], true, { state: 'cancelled', endedMs: 200, isUnknown: true }],
+  ];
+  for (const [entries, isOver, step] of rows) {
+    const expected = step ? [{ name: 's', kind: 'step', startedMs: 100, hasUndo: true, ...step }] : [];
+    t.strictSame(stepsOf(entries as Entry[], isOver), expected, JSON.stringify(entries));
+  }
+});
+
+t.test('an undo names its step, which is undone once the undo has succeeded', async (t) => {
+  const steps = stepsOf([
+    ['MARK'],
+    ['RESULT'],
+    ['CALL', { name: 'c', hasUndo: true }],
+    ['RESULT', { closes: 2 }],
+    ['MARK', { name: 'lost' }],
+    ['FAILURE', { name: 'taskd.undo c', undoes: 2 }],
+    ['RESULT', { name: 'taskd.undo s', undoes: 0 }],
+  ]);
+  t.match(steps, [
+    { name: 's', state: 'succeeded', isUndone: true },
+    { name: 'c', hasUndo: true, isUndone: undefined },
+    { name: 'lost', isUnknown: true },
+    { undoes: 'c', state: 'failed' },
+    { undoes: 's', state: 'succeeded' },
   ]);
 });

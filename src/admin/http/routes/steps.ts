@@ -27,6 +27,10 @@ const stepHead = {
   role: namedEnum('StepRole', ['status', 'reply'])
     .optional()
     .describe('Set for a step that stores a status or a reply'),
+  hasUndo: z.boolean().optional().describe('Set if the step or call declares an undo'),
+  isUndone: z.boolean().optional().describe('Set once its undo has succeeded'),
+  isUnknown: z.boolean().optional().describe('Set if it has an undo, and may have had its effect without a result'),
+  undoes: text.optional().describe('For an undo: the name of its step or call'),
   child: namedObject('StepChild', { processor: text, id: text.nullable().describe('Null until the child exists') })
     .optional()
     .describe('For call: the child run'),

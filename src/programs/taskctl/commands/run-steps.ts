@@ -135,7 +135,7 @@ function parsed<T>(what: string, text: string, parse: (text: string) => T): T {
 function stepColumns(nowMs: number): Column<StoredStep>[] {
   return [
     ['NAME', (step) => step.name],
-    ['KIND', (step) => step.role ?? step.kind],
+    ['KIND', (step) => (step.undoes === undefined ? (step.role ?? step.kind) : 'undo')],
     ['STATE', (step) => step.state],
     ['STARTED', (step) => pastDistance(step.startedMs, nowMs)],
     ['TOOK', (step) => (step.endedMs === undefined ? '-' : duration(Math.max(0, step.endedMs - step.startedMs)))],
@@ -144,8 +144,11 @@ function stepColumns(nowMs: number): Column<StoredStep>[] {
   ];
 }
 
-function details({ tries = 0, child, signals, signal, dueMs }: RunStep, nowMs: number): string {
+function details(step: RunStep, nowMs: number): string {
+  const { tries = 0, child, signals, signal, dueMs, hasUndo, isUndone, isUnknown, undoes } = step;
   const all = [
+    undoes !== undefined && `undoes ${cut(undoes, 60)}`,
+    hasUndo && (isUndone ? 'undone' : isUnknown ? 'outcome unknown' : 'has an undo'),
     child && `${child.processor} ${child.runId ?? ''}`.trim(),
     signal === undefined ? signals && `takes ${cut(signals.join(' or '), 60)}` : `got ${signal}`,
     tries > 1 && `${tries} tries`,

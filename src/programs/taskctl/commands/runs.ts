@@ -372,6 +372,8 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     uses: run.uses && labelsText(run.uses),
     labels: run.labels && labelsText(run.labels),
     ...{ isErased: '', erased: run.isErased && 'yes' },
+    ...{ hasUndo: '', isUndoIncomplete: '' },
+    undoing: run.isUndoIncomplete ? 'incomplete' : run.hasUndo && 'declared; only "runs cancel --force" skips it',
     tries: `${run.attempt} of ${run.attemptsMax}`,
     attempt: '',
     attemptsMax: '',

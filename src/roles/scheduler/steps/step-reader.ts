@@ -103,8 +103,8 @@ export class StepReader {
     view: JournalView,
     call: ReadCall,
   ): Promise<taskd.IReadStepsResponse> {
-    const { run, length, isOver, isForgotten } = view;
-    const head = { length, isOver, isForgotten, app: this.#apps.nameOf(view.appId), rules: driver.core.rules };
+    const { run, length, isOver, isIdle, isForgotten } = view;
+    const head = { length, isOver, isIdle, isForgotten, app: this.#apps.nameOf(view.appId), rules: driver.core.rules };
     const inbox = withTimeline ? listed(view.inbox) : [];
     const attempts = withTimeline ? await readAttempts(driver, view.attempts) : [];
     return { ...head, inbox, attempts, entries: await readEntries(driver, run, view.entries, call) };

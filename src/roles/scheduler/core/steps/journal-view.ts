@@ -10,6 +10,7 @@ export interface JournalView {
   readonly isLive: boolean;
   /** True if the run has ended, and is no dead letter. */
   readonly isOver: boolean;
+  readonly isIdle: boolean;
   /** True if the run has had a journal, which was removed to make room. */
   readonly isForgotten: boolean;
   /** Number of entries of the whole journal. */
@@ -48,6 +49,7 @@ export function journalView(
     appId: queues.of(row).app.id,
     isLive,
     isOver: !isLive && !runs.isDeadLetter(row) && !journals.awaitsReplay(row),
+    isIdle: !runs.isLeased(row),
     length,
     entries,
     inbox: journal?.inbox ?? [],
