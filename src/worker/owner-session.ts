@@ -83,6 +83,8 @@ export interface WorkerProfile {
   readonly weight?: number;
   /** False if the worker must not get runs that have stored steps. Default: true. */
   readonly takesSteps?: boolean;
+  /** False if the worker must not get runs with a step or a call that has an undo. Default: true. */
+  readonly takesMarks?: boolean;
   /** See `AttachRequest.any_processor`. */
   readonly takesAny?: boolean;
   /** Called for each ping. See `SessionPingRequest.is_serial`. */
@@ -401,7 +403,7 @@ export class OwnerSession {
     const isRefused = inherited.length > 0 && (location.rules ?? 0) < replayRulesResumptions;
     const incarnation = (this.#incarnation ??= isRefused ? succession!.generation : this.#profile.incarnation);
     const { workerId, processors, processorSlots, slots, prefetch } = this.#profile;
-    const { tags = [], zone = '', weight = slots, takesSteps = true } = this.#profile;
+    const { tags = [], zone = '', weight = slots, takesSteps = true, takesMarks = true } = this.#profile;
     session.stream = connection.open(
       attach,
       {
@@ -419,6 +421,7 @@ export class OwnerSession {
         followsSplits: true,
         holdsLeases: true,
         takesSteps,
+        takesMarks: takesSteps && takesMarks,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
         defaults: [...(this.#profile.defaults ?? [])],

@@ -622,7 +622,8 @@ export const english = {
   replayFrom: 'Replay from here',
   replayFromSure: 'Replay from {0}? This step and all later ones run again, with new idempotency keys.',
   skipUndoing: 'Skip the undoing',
-  skipUndoingSure: 'End {0} now, without undoing its remaining steps? Their effects stay, such as a payment that is not refunded.',
+  skipUndoingSure:
+    'End {0} now, without undoing its remaining steps? Their effects stay, such as a payment that is not refunded.',
   undoIncomplete: 'Undoing incomplete',
   undoIncompleteNote: 'Some effects of this run may remain. The timeline shows which steps were undone.',
   erasedUndoNote: 'Its undoing was incomplete, so some of its effects may remain.',

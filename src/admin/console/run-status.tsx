@@ -136,7 +136,9 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
       <ActionButton action={retryNow} row={run} name={run.id} onDone={onChanged} />
       {has('appPaused') && <PauseButton app={run.app} isPaused onDone={onChanged} />}
       {has('processorPaused') && <PauseButton app={run.app} processor={run.processor} isPaused onDone={onChanged} />}
-      {(run.hasUndo || steps.length > 0) && <ActionButton action={skipUndoing} row={run} name={run.id} onDone={onChanged} />}
+      {(run.hasUndo || steps.length > 0) && (
+        <ActionButton action={skipUndoing} row={run} name={run.id} onDone={onChanged} />
+      )}
       {[...links].map(([title, link]) => (
         <a key={title} class="button" href={link}>
           {text(title)}

@@ -261,7 +261,8 @@ const kinds = {
   reply: 'kindReply',
 } as const;
 
-const kindOf = ({ undoes, role, kind }: TimelineStep): TextKey => (undoes === undefined ? kinds[role ?? kind] : 'kindUndo');
+const kindOf = ({ undoes, role, kind }: TimelineStep): TextKey =>
+  undoes === undefined ? kinds[role ?? kind] : 'kindUndo';
 
 function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['onUnfold'] }): VNode {
   const isInner = row.kind === 'step' || row.kind === 'inbox';
@@ -273,9 +274,7 @@ function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['on
       <span class={isInner ? 'line name' : 'line'} title={titleOf(row)}>
         {titleOf(row)}
       </span>
-      {isInner && (
-        <small class="kind">{text(row.kind === 'step' ? kindOf(row.step) : 'kindSignal')}</small>
-      )}
+      {isInner && <small class="kind">{text(row.kind === 'step' ? kindOf(row.step) : 'kindSignal')}</small>}
       {child && <RunLink id={child} />}
       <Outcome of={row} />
     </div>

@@ -257,7 +257,7 @@ export class HttpSteps {
 
   /** A step keeps the key of its first try. */
   #keyOf(name: string): string {
-    const stored = this.#marks.of(name)?.key ?? this.#byName.get(name)?.[0]!.step!.idempotencyKey;
+    const stored = this.#marks.of(name)?.key ?? this.#byName.get(name)?.[0]?.step?.idempotencyKey;
     return stored || stepKey(this.#start, name);
   }
 
@@ -449,7 +449,9 @@ export class HttpSteps {
   #isOther(id: number, step: Step): boolean {
     const mark = this.#marks.entry(id);
     if (mark !== undefined) return mark.kind !== step.kind || mark.name !== step.name;
-    return this.#names.has(id) && (isMarkEntry(step) || !this.#byName.get(step.name!)?.some((entry) => entry.id === id));
+    return (
+      this.#names.has(id) && (isMarkEntry(step) || !this.#byName.get(step.name!)?.some((entry) => entry.id === id))
+    );
   }
 
   async #readTo(length: number): Promise<void> {

@@ -91,7 +91,8 @@ export class RunSteps {
       first ??= page;
       for (const entry of page.entries) entries.push(entry as taskd.StepEntry);
       const { app, inbox, attempts } = first;
-      if (entries.length >= page.length) return { app, entries, inbox, attempts, isOver: page.isOver, isIdle: page.isIdle };
+      if (entries.length >= page.length)
+        return { app, entries, inbox, attempts, isOver: page.isOver, isIdle: page.isIdle };
     }
   }
 

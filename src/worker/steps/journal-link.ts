@@ -30,6 +30,11 @@ export interface JournalStart {
   /** 0 if the scheduler is too old for steps. */
   readonly originMs: number;
   readonly isCancelled: boolean;
+  readonly isUndoing?: boolean;
+  readonly error?: string;
+  readonly errorCopy?: string;
+  readonly stableRun?: number | undefined;
+  readonly stableMs?: number;
   readonly seenEntries?: number;
   readonly answeredEntries?: number;
   readonly busyMs?: number;

@@ -9,6 +9,7 @@
 import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { isMarking } from '../../model/marks.js';
 import { settingBeyond } from '../../model/needed-rules.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import {
@@ -16,6 +17,7 @@ import {
   replayRulesNewest,
   replayRulesResumptions,
   replayRulesTogether,
+  replayRulesUndo,
 } from '../../model/replay-rules.js';
 import { usesMailbox } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -310,9 +312,12 @@ export class SessionSteps implements StepHost<Attempt> {
         const problem = invalid(`${newer.name} needs newer schedulers: update the scheduler of an older release first`);
         return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };
       }
-      if (rules < replayRulesMailbox && usesMailbox(step)) {
+      const lacksMarks = rules < replayRulesUndo && isMarking(step);
+      if (lacksMarks || (rules < replayRulesMailbox && usesMailbox(step))) {
         if (steps.length > 0) break;
-        const message = mailboxTooOld('setStatus, reply, and waitFor with a list or until');
+        const message = mailboxTooOld(
+          lacksMarks ? 'steps and calls with undo' : 'setStatus, reply, and waitFor with a list or until',
+        );
         return { indexes: [], ids: [], length: 0, refusal: { code: ErrorCode.UNSUPPORTED_VERSION, message } };
       }
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {

@@ -8,6 +8,11 @@ export function idempotencyBase({ shard, originRun, originMs }: JournalStart): s
   return uuidV8(`${shard}:${originRun}:${originMs}`);
 }
 
+/** See `RunContext.stableId`. */
+export function stableId({ shard, originRun, originMs, stableRun, stableMs }: JournalStart): string {
+  return uuidV8(`stable ${shard}:${stableRun ?? originRun}:${stableRun === undefined ? originMs : stableMs}`);
+}
+
 /** An HTTP worker gets the base and computes this itself, so it is a function that each UUID library has. */
 export function stepKey(start: JournalStart, name: string): string {
   return uuidV5(idempotencyBase(start), name);

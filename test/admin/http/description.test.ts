@@ -172,6 +172,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   const [{ leaseToken }] = (await call('takeRuns', { worker }, {})).body.runs;
   await call('announceStep', { worker }, { leaseToken, name: 'a' });
   await call('changePayment', { worker }, { leaseToken, name: 'a', ends: true });
+  await call('endTry', { worker }, { leaseToken, name: 'a' });
   await call('storeStep', { worker }, { leaseToken, name: 'a', result: 1 });
   await call('openWait', { worker }, { leaseToken, name: 'b', timeoutMs: 3_600_000 });
   await call('openCall', { worker }, { leaseToken, name: 'c', run: { processor: 'absent' } });

@@ -32,7 +32,7 @@ async function begin({ runtime, client }: Stage, announcesSteps: boolean, timeou
       context,
     } = (await worker.take(new Set(), 30_000, new AbortController().signal))[0]!;
     return {
-      ...{ token, context, attempt: context.attempt, names: stored!.map(({ step }) => step.name) },
+      ...{ token, context, attempt: context.attempt, names: stored!.steps.map(({ step }) => step.name) },
       announce: (name: string) => worker.withSteps(token, async (execution) => execution.announce(name)),
       store: (name: string) =>
         worker.withSteps(token, (execution) => execution.add('step', { kind: StepKind.STEP_KIND_RESULT, name })),

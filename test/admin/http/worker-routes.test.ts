@@ -2,6 +2,7 @@
 import { retryDelayMsMax } from '../../../src/model/job-definition.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { schedulerTooOld } from '../../../src/worker/steps/execution.js';
+import { stableId } from '../../../src/worker/steps/step-keys.js';
 import type { Values } from '../../support/options/row.js';
 import t from '../../support/tap.js';
 import { ask, bytes, falsyValues, iso, type Row, testRows } from './route-rig.js';
@@ -32,6 +33,7 @@ testRows(
   ],
 );
 
+const origin = { shard: 3, originRun: 4, originMs: 1, length: 0, isCancelled: false };
 const lease = { leaseToken: 7, processor: 'p' };
 const taken = (run: object, context: object, taskdAttempt: object) => ({
   take: [
@@ -48,7 +50,7 @@ const taken = (run: object, context: object, taskdAttempt: object) => ({
         dueMs: 2,
         traceparent: '',
         ...context,
-        taskdAttempt,
+        taskdAttempt: { flow: { start: origin }, ...taskdAttempt },
       },
     },
   ],
@@ -56,6 +58,7 @@ const taken = (run: object, context: object, taskdAttempt: object) => ({
 const bare = {
   ...lease,
   id: '3:4',
+  stableId: stableId(origin),
   app: 'shop',
   arguments: 0,
   job: null,
@@ -67,7 +70,7 @@ const bare = {
 };
 const links = { part: { parent: '3:1', index: 0, total: 2 }, parts: { total: 3, succeeded: 2, failed: 1 } };
 const journal = (start: object) =>
-  taken({ stored: [] }, {}, { flow: { start: { shard: 3, originRun: 4, originMs: 1, ...start } } });
+  taken({ stored: { steps: [], entries: 0, undos: [] } }, {}, { flow: { start: { ...origin, ...start } } });
 testRows('a taken run has its links and the state of its journal, if it has any', { request: 'POST /workers/w/take' }, [
   { fakes: taken({}, { labels: {} }, {}), sent: { take: [[], 30_000, 'gone'] }, json: { runs: [bare] } },
   {

@@ -310,7 +310,8 @@ export const workerStepRoutes: readonly Route[] = [
       const { name, hasUndo, cancellable } = call.body;
       const enclosing = call.body.enclosing ?? undefined;
       const uses = checkedUses(call.body.uses ?? {});
-      if (uses.length === 0 && !hasUndo && enclosing !== undefined) throw invalidBody('enclosing needs uses or hasUndo');
+      if (uses.length === 0 && !hasUndo && enclosing !== undefined)
+        throw invalidBody('enclosing needs uses or hasUndo');
       const cost = uses.length === 0 ? undefined : { uses, gone: call.gone };
       const start = { cost, enclosing, ...(hasUndo && { hasUndo }), ...(!cancellable && { isSpared: true }) };
       const answer = await withExecution(call, (execution) => execution.announce(name, start));
@@ -334,7 +335,9 @@ export const workerStepRoutes: readonly Route[] = [
     }),
     handle: async (call) => {
       const { name, isUnknown } = call.body;
-      return definedFields({ index: await withExecution(call, (execution) => execution.endMarkedTry(name, isUnknown)) });
+      return definedFields({
+        index: await withExecution(call, (execution) => execution.endMarkedTry(name, isUnknown)),
+      });
     },
   }),
   route({
@@ -402,7 +405,12 @@ export const workerStepRoutes: readonly Route[] = [
       const text = withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
       if (retryAfterMs !== undefined) {
         const delayMs = Math.min(retryAfterMs, retryDelayMsMax);
-        return add(call, 'step', { kind: StepKind.STEP_KIND_RETRY, error: text, delayMs, ...(isUnknown && { isUnknown }) });
+        return add(call, 'step', {
+          kind: StepKind.STEP_KIND_RETRY,
+          error: text,
+          delayMs,
+          ...(isUnknown && { isUnknown }),
+        });
       }
       return add(call, 'step', {
         kind: StepKind.STEP_KIND_FAILURE,

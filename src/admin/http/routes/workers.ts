@@ -9,7 +9,7 @@ import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { Restart } from '../../../worker/attempts/restart.js';
 import { placementOf } from '../../../worker/placement.js';
 import { schedulerTooOld } from '../../../worker/steps/execution.js';
-import { idempotencyBase } from '../../../worker/steps/step-keys.js';
+import { idempotencyBase, stableId } from '../../../worker/steps/step-keys.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpRun, HttpSuccess } from '../http-worker.js';
@@ -156,10 +156,10 @@ function takenJson({
   batch,
 }: HttpRun): z.infer<typeof takenRun> {
   const { runId, job, attempt, dueMs, deadline, traceparent, key, labels = {}, fireMs, part, parts, caller } = context;
-  const { attemptsMax } = AttemptContext.attemptOf(context);
+  const { attemptsMax, flow } = AttemptContext.attemptOf(context);
   return {
     ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
-    ...{ stableId: AttemptContext.attemptOf(context).flow.stableId, app: context.app!, created: isoInstant(context.createdMs) },
+    ...{ stableId: stableId(flow.start), app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
     ...(attemptsMax > 0 && { attemptsMax }),
@@ -167,12 +167,12 @@ function takenJson({
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, after: afterJson(context) }),
     ...budgetsJson(context),
-    ...(stored && AttemptContext.attemptOf(context).flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
+    ...(stored && flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && {
       steps: stored.steps.map(storedStepJson),
       entries: stored.entries,
       ...journalJson(context),
-      ...(AttemptContext.attemptOf(context).flow.start.isUndoing && { isUndoing: true, undos: [...stored.undos] }),
+      ...(flow.start.isUndoing && { isUndoing: true, undos: [...stored.undos] }),
     }),
   };
 }

@@ -36,6 +36,7 @@ const inPayments = { testedIn: 'admin/http/worker-payments' };
 const inStories = { testedIn: 'stories/python' };
 const inServices = { testedIn: 'admin/http/worker-services' };
 
+const inUndo = { testedIn: 'admin/http/worker-undo' };
 const inMailbox = { testedIn: 'admin/http/worker-mailbox' };
 
 const line = { text: { value: 'halfway' }, progress: { value: 0.5 } };
@@ -83,6 +84,7 @@ export const workerOperations: readonly Operation[] = [
       weight: { value: 9 },
       steps: { value: true, at: 'takesSteps' },
       announcesSteps: { value: true, refusal: /only for workers with steps/ },
+      undoesSteps: { value: true, refusal: /only for workers that announce their steps/ },
       prefetch: { value: 11, at: 'capacity', as: 12 },
       resumable: { value: true, at: 'generation', as: /^[1-9]/ },
       resumes: { testedIn: 'admin/http/resumable-workers' },
@@ -203,8 +205,16 @@ export const workerOperations: readonly Operation[] = [
   {
     id: 'announceStep',
     ...step,
-    rows: { leaseToken, name: { testedIn: 'admin/http/http-execution' }, uses: inPayments, enclosing: inPayments },
+    rows: {
+      leaseToken,
+      name: { testedIn: 'admin/http/http-execution' },
+      uses: inPayments,
+      enclosing: inPayments,
+      hasUndo: inUndo,
+      cancellable: inUndo,
+    },
   },
+  { id: 'endTry', ...step, rows: { leaseToken, name: inUndo, isUnknown: inUndo } },
   {
     id: 'changePayment',
     ...step,
@@ -221,6 +231,7 @@ export const workerOperations: readonly Operation[] = [
       errorFields,
       retryAfterMs: { value: 3_600_500, ...failed, at: 'delayMs', isAlone: true },
       afterEntries: { value: 7, ...failed },
+      isUnknown: inUndo,
     },
   },
   {
@@ -273,6 +284,7 @@ export const workerOperations: readonly Operation[] = [
       name: { value: 'charge', at: `${step.at}.name` },
       inOrder: { value: true, at: `${step.at}.inOrder` },
       cancellable: { value: false, at: `${step.at}.isSpared`, as: true },
+      hasUndo: inUndo,
       ...within('run', except(runSettings, 'idempotencyKey', 'idempotencyMs')),
       'run.app': { value: '{app}', at: `${step.at}.app` },
     },
