@@ -67,6 +67,7 @@ const pages = [
   'guide/time-limits.md',
   'guide/topics.md',
   'guide/types.md',
+  'guide/undo.md',
   'guide/watch.md',
   'guide/workers.md',
 ];

@@ -233,7 +233,7 @@ t.test('examples/checkout.mjs ships one order, and refunds another', async (t) =
   t.match(await checkout.exited, { code: 0 });
   t.strictSame(
     checkout.lastLines.map((line) => line.replace(/^.*: | [\da-f-]{36}$/g, '')),
-    ['reserved', 'charged', 'shipped in box 7', 'reserved', 'charged', 'refunded', 'released', 'not packed in time'],
+    ['reserved', 'charged', 'shipped in box 7', 'reserved', 'charged', 'refunded', 'released', 'TIMED_OUT'],
   );
 });
 
