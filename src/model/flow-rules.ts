@@ -5,7 +5,7 @@
  */
 
 /** What an execution knows of one step, wait or call. */
-export interface Mark {
+export interface StepFacts {
   /** The id of its first entry. 0 if it has none. */
   readonly firstId: number;
   /** The index of its first entry. Infinite if it has none. */
@@ -57,8 +57,8 @@ export function placeOf(outcome: { readonly afterEntries?: number | null }, inde
   return outcome.afterEntries == null ? index : Math.min(index, outcome.afterEntries) - 0.5;
 }
 
-/** The position after the code has got the outcome of `mark`. */
-export function advanced(past: Past, from: Position, { firstIndex, asksBefore }: Mark, place: number): Position {
+/** The position after the code has got the outcome of `step`. */
+export function advanced(past: Past, from: Position, { firstIndex, asksBefore }: StepFacts, place: number): Position {
   const isOnNewWork = firstIndex >= past.length;
   return { place: isOnNewWork ? from.place : Math.max(from.place, place), isOnNewWork, asksBefore };
 }
@@ -67,9 +67,9 @@ export function advanced(past: Past, from: Position, { firstIndex, asksBefore }:
  * True if an earlier execution has passed the position: after the same outcomes, it was suspended, or began something
  * that still lies ahead. `isPrompt`: the code has done no slow work since its latest outcome.
  */
-export function hasPassed(past: Past, at: Position, marks: Iterable<Mark>, isPrompt: boolean): boolean {
+export function hasPassed(past: Past, at: Position, steps: Iterable<StepFacts>, isPrompt: boolean): boolean {
   if (!at.isOnNewWork && wasSuspendedLater(past, at, isPrompt)) return true;
-  for (const { firstIndex, askNumber, isPatch } of marks) {
+  for (const { firstIndex, askNumber, isPatch } of steps) {
     const isAhead = !isPatch && (askNumber === 0 || (isPrompt && askNumber > at.asksBefore));
     if (isAhead && firstIndex > at.place && firstIndex < past.length) return true;
   }
@@ -83,12 +83,12 @@ export function hasPassed(past: Past, at: Position, marks: Iterable<Mark>, isPro
 export function repeats(
   past: Past,
   at: Position,
-  marks: Iterable<Mark>,
+  steps: Iterable<StepFacts>,
   isPrompt: boolean,
   lastStored: number,
 ): boolean {
   if (at.isOnNewWork) return false;
-  if (!isPrompt && past.busyMs) return hasPassed(past, at, marks, isPrompt);
+  if (!isPrompt && past.busyMs) return hasPassed(past, at, steps, isPrompt);
   return lastStored > at.place || wasSuspendedLater(past, at, isPrompt);
 }
 
@@ -99,29 +99,30 @@ function wasSuspendedLater({ seenEntries = 0, busyMs = 0 }: Past, { place }: Pos
 
 /**
  * A replay redoes the stored failures after which no step began, also those of children that fail after their caller.
- * `thrown` is the one of `marks` whose failure has ended the processor. If a replay must keep that one, it keeps all.
+ * `thrown` is the one of `steps` whose failure has ended the processor. If a replay must keep that one, it keeps all.
  */
-export function toRedo(marks: readonly Mark[], thrown: Mark | undefined): Redo {
+export function toRedo(steps: readonly StepFacts[], thrown: StepFacts | undefined): Redo {
   // A request alone undoes nothing. A queue makes its next one as soon as a step has failed.
-  const begun = marks.filter(({ firstId, hasFailed, asksBefore }) => firstId > 0 || hasFailed || asksBefore > 0);
+  const begun = steps.filter(({ firstId, hasFailed, asksBefore }) => firstId > 0 || hasFailed || asksBefore > 0);
   const asks = begun.reduce((most, { askNumber }) => Math.max(most, askNumber), 0);
-  const isHandled = ({ asksBefore }: Mark): boolean => asksBefore > 0 && asksBefore < asks;
-  const mayRedo = (mark: Mark): boolean =>
-    mark.hasFailed && !mark.isCancelled && !mark.isUnstored && !mark.isChildCancelled && !isHandled(mark);
+  const isHandled = ({ asksBefore }: StepFacts): boolean => asksBefore > 0 && asksBefore < asks;
+  const mayRedo = (step: StepFacts): boolean =>
+    step.hasFailed && !step.isCancelled && !step.isUnstored && !step.isChildCancelled && !isHandled(step);
   if (thrown !== undefined && !mayRedo(thrown)) return { redoSteps: [], redoIfFailed: [] };
   // Keep the failures that were begun before the processor handled another one, because that may have undone their
   // part too. Also keep those before a stored step that this execution has not reached.
   let keptAsks = 0;
   let keptId = 0;
-  for (const mark of marks) {
-    if (mark.isPatch) continue;
-    if (mark.askNumber === 0) keptId = Math.max(keptId, mark.firstId);
-    else if (mark.hasFailed && isHandled(mark)) keptAsks = Math.max(keptAsks, mark.asksBefore);
+  for (const step of steps) {
+    if (step.isPatch) continue;
+    if (step.askNumber === 0) keptId = Math.max(keptId, step.firstId);
+    else if (step.hasFailed && isHandled(step)) keptAsks = Math.max(keptAsks, step.asksBefore);
   }
-  const isLater = ({ askNumber, firstId }: Mark): boolean => askNumber > keptAsks && firstId > keptId;
-  const idsOf = (isChosen: (mark: Mark) => boolean): number[] => marks.filter(isChosen).map(({ firstId }) => firstId);
+  const isLater = ({ askNumber, firstId }: StepFacts): boolean => askNumber > keptAsks && firstId > keptId;
+  const idsOf = (isChosen: (step: StepFacts) => boolean): number[] =>
+    steps.filter(isChosen).map(({ firstId }) => firstId);
   return {
-    redoSteps: idsOf((mark) => mark === thrown || (mayRedo(mark) && isLater(mark))),
-    redoIfFailed: idsOf((mark) => mark.isOpenCall && isLater(mark)),
+    redoSteps: idsOf((step) => step === thrown || (mayRedo(step) && isLater(step))),
+    redoIfFailed: idsOf((step) => step.isOpenCall && isLater(step)),
   };
 }

@@ -4,7 +4,7 @@
  * A *trail* lists names of steps in the order of events. A name appears once when the code asks for that step, and again
  * when the code gets its outcome. For a worker that sends none, the trail is inferred from the journal.
  */
-import { advanced, firstLine, type Mark, type Past, type Position, placeOf } from '../../model/flow-rules.js';
+import { advanced, firstLine, type Past, type Position, placeOf, type StepFacts } from '../../model/flow-rules.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Step } from '../../worker/steps/journal-link.js';
@@ -25,13 +25,13 @@ export interface JournalStep {
   readonly outcome: Step | undefined;
 }
 
-type Draft = { -readonly [K in keyof Mark]: Mark[K] };
+type Draft = { -readonly [K in keyof StepFacts]: StepFacts[K] };
 
 export function followed(
   past: Past,
   steps: readonly JournalStep[],
   trail: readonly string[],
-): { marks: Map<string, Mark>; position: Position } {
+): { marks: Map<string, StepFacts>; position: Position } {
   const stored = new Map(
     steps.filter(({ name }) => name !== cancelName || trail.includes(name)).map((each) => [each.name, each]),
   );
