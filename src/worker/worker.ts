@@ -74,6 +74,7 @@ export type {
   StepValue,
   TaskCall,
   TaskCallOptions,
+  UndoOptions,
   WaitOptions,
 } from './steps/step-context.js';
 export { StepFailed } from './steps/step-errors.js';

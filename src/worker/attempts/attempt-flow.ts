@@ -8,6 +8,7 @@ import type { ExecutingAttempt, RequestKind } from '../steps/ask.js';
 import { Execution, tooLate } from '../steps/execution.js';
 import type { JournalLink, JournalStart, RemoteSteps, SignalsRead } from '../steps/journal-link.js';
 import { StepPromise } from '../steps/step-promise.js';
+import { Undone } from '../steps/undoing.js';
 import type { LogLine } from './attempt-log.js';
 import type { Deferred } from './deferred.js';
 import type { DispatchedLease } from './dispatched-lease.js';
@@ -50,6 +51,9 @@ export class AttemptFlow {
   readonly #attempt: AttemptOfFlow;
   #link: JournalLink | undefined;
   #isCancelFinal = false;
+  /** See `endWith`. */
+  #ending: Error | undefined;
+  #endCall: ((error: Error) => void) | undefined;
   #warned: Set<string> | undefined;
 
   constructor(attempt: AttemptOfFlow, head?: taskd.JournalHead.$Properties) {
@@ -103,6 +107,37 @@ export class AttemptFlow {
     if (this.#attempt.batch !== undefined) return stepsInBatch;
     if (!this.#attempt.isHosted) return '';
     return `middleware can't use ${kind} around a thread or process: use it in the processor`;
+  }
+
+  /**
+   * Calls the processor of a cancelled run, and lets the execution wind up before it passes the outcome on. Use it around
+   * the middleware, and also inside it, so that the middleware ends after the undos.
+   */
+  callCancelled(processor: () => unknown): Promise<unknown> {
+    const call = async (): Promise<unknown> => {
+      let value: unknown;
+      try {
+        value = await processor();
+      } catch (error) {
+        // Before its first step, the processor may have failed for a passing reason, so the undoing is tried again.
+        if (this.#ending === undefined) await this.execution?.windUp(true);
+        throw this.#ending ?? error;
+      }
+      if (this.#ending === undefined) await this.execution?.windUp(false);
+      if (this.start.isUndoing && (this.execution ?? this.remote) === undefined) this.endWith(new Undone(this.start));
+      if (this.#ending !== undefined) throw this.#ending;
+      return value;
+    };
+    return new Promise((resolve, reject) => {
+      this.#endCall = reject;
+      call().then(resolve, reject);
+    });
+  }
+
+  /** Ends an execution that undoes steps with this error, whatever its processor and its middleware return or throw. */
+  endWith(error: Error): void {
+    this.#ending ??= error;
+    this.#endCall?.(this.#ending);
   }
 
   /** See `FlowContext.restart`. Resolves with a `Restart`. */
@@ -198,7 +233,7 @@ export class AttemptFlow {
 
   /** The processor has asked for something cancellable after it has got the cancel. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
-    if (!this.defaults.strictCancel || (kind !== 'step' && kind !== 'call')) return;
+    if (!this.defaults.strictCancel || this.start.isUndoing || (kind !== 'step' && kind !== 'call')) return;
     const text = `${kind} "${name}" has not begun, because the run is cancelled and has strictCancel: if it undoes work, give it cancellable: false`;
     this.warnOnce('strictCancel', isRepeated ? undefined : text);
   }

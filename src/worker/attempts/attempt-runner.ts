@@ -293,7 +293,8 @@ export class AttemptRunner {
     const report = failureReport(thrown, attempt.stopCause);
     if (!this.#finishFailed(attempt, report, thrown)) return;
     const throttle = throttleOf(report);
-    const isCompensated = attempt.report!.outcome === taskd.Outcome.OUTCOME_CANCELLED;
+    const { outcome } = attempt.report!;
+    const isCompensated = outcome === taskd.Outcome.OUTCOME_CANCELLED || outcome === taskd.Outcome.OUTCOME_UNDONE;
     const { stopCause = isCompensated ? 'cancelled' : 'timed-out' } = attempt;
     if (throttle !== undefined) this.#events.suspended(attempt, throttle);
     else if (stopCause === 'timed-out') this.#events.failed(attempt, originalOf(thrown));

@@ -17,6 +17,7 @@ import { parseJsonArguments } from '../processors/json-arguments.js';
 import type { FlowContext, Processor, ProcessorContext, RunContext, TaskContext } from '../processors/processor.js';
 import type { StepHost } from '../steps/journal-link.js';
 import type { StepTry } from '../steps/output-origin.js';
+import { stableId } from '../steps/step-keys.js';
 import { AttemptFlow } from './attempt-flow.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred } from './deferred.js';
@@ -106,6 +107,11 @@ export class Attempt extends DispatchedLease {
       if (this.stopped !== undefined) this.#controller.abort(this.stopped);
     }
     return this.#controller.signal;
+  }
+
+  /** True if the processor has accessed its signal, and that is aborted. */
+  get isInterrupted(): boolean {
+    return this.#controller !== undefined && this.stopped !== undefined;
   }
 
   get flow(): AttemptFlow {
@@ -320,6 +326,11 @@ export class Attempt extends DispatchedLease {
   }
 
   #call(logger: Logger | undefined): unknown {
+    if (this.#flow?.start.isCancelled) return this.#flow.callCancelled(() => this.#callProcessor(logger));
+    return this.#callProcessor(logger);
+  }
+
+  #callProcessor(logger: Logger | undefined): unknown {
     const processor = this.processor;
     const context = copyable(new AttemptContext(this), contextTraps);
     if (typeof processor === 'function') {
@@ -337,12 +348,13 @@ export class Attempt extends DispatchedLease {
 const noLabels: Labels = Object.freeze({});
 
 /**
- * The context passed to a processor. It can be copied and destructured. The functions for steps are getters, so that a
+ * The context passed to a processor. It can be copied and destructured. `stableId` and the functions for steps are getters, so that a
  * run without steps doesn't create them.
  */
 export class AttemptContext extends SignalContext implements FlowContext {
   // Without `declare`, each field would first be set to undefined, for every run.
   declare readonly runId: string;
+  declare stableId: string;
   declare readonly job: string;
   declare readonly attempt: number;
   declare readonly attemptsMax: number;
@@ -422,7 +434,8 @@ export class AttemptContext extends SignalContext implements FlowContext {
   };
 }
 
-const functionNames = [
+const lazyNames = [
+  'stableId',
   'step',
   'sleep',
   'waitFor',
@@ -434,11 +447,12 @@ const functionNames = [
   'setStatus',
   'restart',
 ] as const;
-for (const kind of functionNames) {
+for (const kind of lazyNames) {
   Object.defineProperty(AttemptContext.prototype, kind, {
     configurable: true,
     get(this: AttemptContext) {
       const attempt = this.taskdAttempt;
+      if (kind === 'stableId') return stableId(attempt.flow.start);
       if (kind === 'defer' || kind === 'emit' || kind === 'used') return (given: unknown) => attempt[kind](given);
       if (kind === 'restart') return (args: unknown) => attempt.flow.restart(args);
       if (kind === 'setStatus') return (status: unknown) => attempt.flow.ask(kind, 'taskd.status', status);
@@ -452,7 +466,7 @@ for (const kind of functionNames) {
   });
 }
 
-const contextTraps = copyTraps(AttemptContext.prototype, functionNames);
+const contextTraps = copyTraps(AttemptContext.prototype, lazyNames);
 
 /** Converts a logged value to text. Processors may log any value, such as an error. */
 function textOf(value: unknown): string {

@@ -18,7 +18,8 @@ import { functionProblem, type Processor, type RunContext } from './processor.js
  * `next` calls the next middleware, or the processor. It resolves with the result, or rejects with the error, which is a
  * copy if it comes from another thread or process. It rejects with `Suspended` if a run with steps leaves the worker to
  * wait or to restart; what the middleware then returns or throws is ignored, and it is called again when the run resumes.
- * A second call of `next` rejects with INVALID.
+ * A second call of `next` rejects with INVALID. In an execution that undoes steps, `next` rejects with `AttemptStopped` after
+ * the last undo, and the middleware's outcome is ignored too.
  *
  * What the middleware returns or throws is the attempt's outcome. If it returns undefined, the outcome of `next` stands,
  * also an error that it has caught. To skip the processor, return another value without calling `next`; undefined then
@@ -102,7 +103,8 @@ function callChain(
     // A slow middleware may have used up the attempt's time, or outlived its lease.
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     try {
-      const value = await processor();
+      const { flow } = attempt;
+      const value = await (flow.start.isCancelled ? flow.callCancelled(processor) : processor());
       if (suspended !== undefined) attempt.flow.execution?.suspension.wentOn();
       else if (value instanceof Restart) [restart, suspended] = [value, new Suspended()];
       return value;

@@ -26,6 +26,7 @@ import type { AttemptStopped, StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
 import { Slots } from '../slots.js';
 import type { JournalStart, PayingStep } from '../steps/journal-link.js';
+import { Undone } from '../steps/undoing.js';
 import { HostSteps, type JournalCall, type StepsMessage } from './host-journal.js';
 import { OutputLines } from './host-log.js';
 import { type OutputCall, type OutputFlushed, performOutput } from './host-output.js';
@@ -271,6 +272,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         source.flow.link.suspend(report.knownEntries!, report.isReady === true, awaited);
         return new Promise(() => {});
       }
+      if (report.outcome === taskd.Outcome.OUTCOME_UNDONE) source.flow.endWith(new Undone(source.flow.start));
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);
       source.flow.signalsRead = report.signalsRead ?? undefined;
       return report.outcome === taskd.Outcome.OUTCOME_RESTARTED ? new Restart(report.result) : report.result;

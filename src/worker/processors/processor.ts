@@ -29,6 +29,11 @@ export interface RunContext extends RunLinks {
   /** The run's id, in the form `shard:offset`. It is the same in each attempt. */
   readonly runId: string;
   /**
+   * A UUID for the run's work, to use as an idempotency key. Unlike `runId`, it is the same in a replay of the dead letter,
+   * unless the run's steps were undone. It changes with `restart`. A worker always sets it.
+   */
+  readonly stableId?: string;
+  /**
    * When this attempt was due, in milliseconds on the wall clock. See `fireMs` for the time in the job's schedule.
    */
   readonly dueMs: number;
@@ -111,7 +116,7 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends P
   readonly step: <R>(
     name: string,
     fn: (info: PayingStepInfo) => R,
-    options?: StepOptions,
+    options?: StepOptions<StepValue<Awaited<R>, T>>,
   ) => Promise<StepValue<Awaited<R>, T>>;
   /**
    * Sets the totals that this attempt has really used of the rates in the run's `uses`, such as `{ tokens: 400 }`. They
@@ -132,14 +137,18 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends P
 // biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
 export interface FlowContext<A = any, S = AnySignals, T extends TaskMap<T> = AnyTasks, V = any>
   extends Omit<TaskContext<T, V>, 'waitFor'>,
-    Mailbox<A, S> {}
+    Mailbox<A, S> {
+  /** See `RunContext`. */
+  readonly stableId: string;
+}
 
 /**
  * What the compiler infers for a processor that is no task. It fits a `FlowContext`, but `waitFor` with a single name keeps
  * the type that it has in `Steps`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
-export type NamedContext<A = any, T extends TaskMap<T> = AnyTasks, V = any> = TaskContext<T, V> & Mailbox<A>;
+export type NamedContext<A = any, T extends TaskMap<T> = AnyTasks, V = any> = TaskContext<T, V> &
+  Mailbox<A> & { readonly stableId: string };
 
 /** Settings that workers and all processors that are objects can have. */
 export interface StepDefaults {

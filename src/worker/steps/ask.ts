@@ -9,6 +9,7 @@ import type { JournalLink, JournalStart, SignalsRead, Step, StepHost, Uses } fro
 import type { StepTry } from './output-origin.js';
 import type { Steps } from './step-context.js';
 import { StepPromise } from './step-promise.js';
+import type { Undo } from './step-requests.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
 
 /** A *note* is a status or a reply: a step whose value is known at once. */
@@ -43,6 +44,10 @@ export class Ask {
   /** Only for a `waitFor`: its name or its list. */
   declare signals?: string | readonly string[];
   declare isNote?: true;
+  /** Only for a step or a call that declares an undo. */
+  declare undo?: Undo;
+  /** Only for an undo: the id of its mark. */
+  declare undoes?: number;
 
   constructor(kind: SlotKind, name: string, handsBefore: number, onAwaited: (isAwaited: boolean) => void) {
     this.kind = kind;
@@ -60,6 +65,7 @@ export interface ExecutingAttempt extends TracedRun {
   readonly span?: Span;
   readonly task?: DeclaredTask;
   readonly deadline: number | undefined;
+  readonly isInterrupted: boolean;
   readonly scope: HandlerScope;
   readonly stepHost: StepHost<ExecutingAttempt> | undefined;
   readonly output: Emitter | undefined;
@@ -74,10 +80,12 @@ export interface ExecutingAttempt extends TracedRun {
     beginThrottle(thrown: unknown): EarlyThrottle | undefined;
     warnOnce(subject: string, text: string): void;
     noteRefusal(kind: string, name: string, isRepeated?: boolean): void;
+    endWith(error: Error): void;
   };
   emit(value: unknown, from: StepTry): Promise<void>;
   used(costs: unknown, from: StepTry): Promise<void>;
   warn(text: string): void;
+  defer(fn: () => void): void;
   cleanUp(): Promise<void> | undefined;
   wentOn(busyMs: number, warning?: string): void;
 }

@@ -15,17 +15,20 @@ import type { Hand, Slot, SlotKind } from './execution-core.js';
 import type { SignalWaitOptions } from './flow-context.js';
 import type { Step } from './journal-link.js';
 import { messageOf } from './messages.js';
-import type { ChildRun, StepOptions, TaskCallOptions } from './step-context.js';
+import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions } from './step-context.js';
 import { StepFailed, storedError } from './step-errors.js';
-import { patchName, replyName, statusName } from './step-keys.js';
+import { patchName, replyName, statusName, undoName } from './step-keys.js';
 import {
   callStep,
   checkedSignalNames,
   checkStepName,
   replyStep,
+  type StepWork,
   sleepStep,
   statusStep,
   stepWork,
+  undoNames,
+  undoOf,
   waitStep,
 } from './step-requests.js';
 import { resultsOf, type StepTries } from './step-tries.js';
@@ -33,10 +36,12 @@ import { Verdict } from './verdict.js';
 
 const { StepKind } = taskd;
 
-const taskCallNames = { ...submitNames, cancellable: true } as const;
+const taskCallNames = { ...submitNames, cancellable: true, ...undoNames } as const;
 
 export class Asks {
   readonly verdict: Verdict<Ask>;
+  /** Gets each request once it has its slot. It is called in the async context of the request. */
+  onEntered: ((ask: Ask) => void) | undefined;
   readonly #shared: Shared;
   readonly #tries: StepTries;
   readonly #onAwaited: (ask: Ask) => void;
@@ -99,6 +104,16 @@ export class Asks {
     return ask.promise;
   }
 
+  /** Asks for the undo of the step or call `name`, whose mark has the id `mark`. */
+  addUndo(name: string, mark: number, work: StepWork): Ask {
+    const ask: Ask = new Ask('step', undoName(name), this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
+    ask.undoes = mark;
+    ask.isCancellable = false;
+    this.#tries.prepare(ask, work);
+    this.#accept(ask);
+    return ask;
+  }
+
   /** The entries of the notes that are not on disk, in the order of their calls. */
   get unstoredNotes(): Step[] {
     const isUnstored = ({ isNote, slot }: Ask): boolean => !!isNote && (slot?.state !== 'done' || slot.isUnstored);
@@ -116,7 +131,8 @@ export class Asks {
   #accept(ask: Ask): void {
     this.#names.add(ask.name);
     this.#shared.unsettled.add(ask);
-    this.#whenLoaded(() => this.#enter(ask));
+    const enter = (): void => this.#enter(ask);
+    this.#whenLoaded(this.onEntered === undefined ? enter : inPresentContext(enter));
   }
 
   /** Rejects the request, and writes a warning unless an earlier execution has done so. */
@@ -152,7 +168,9 @@ export class Asks {
     if (outcome.kind === StepKind.STEP_KIND_SIGNAL) return this.#handSignal(ask, outcome);
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
-        ask.resolve(ask.isNote ? undefined : valueOfOutcome(slot, outcome, this.#shared.codec));
+        ask.resolve(
+          ask.isNote || ask.undoes !== undefined ? undefined : valueOfOutcome(slot, outcome, this.#shared.codec),
+        );
       } else {
         // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
         const isStop = slot.isUnstored && this.#shared.core.isStopped;
@@ -201,6 +219,7 @@ export class Asks {
         ask.uses = work.uses;
         ask.outer = this.#tries.origin.current();
       }
+      this.#declareUndo(ask, options, work);
       this.#tries.prepare(ask, work);
     } else if (kind === 'call' && isTask(given)) {
       this.#prepareTaskCall(ask, given, ...(options as [unknown, TaskCallOptions?]));
@@ -208,14 +227,22 @@ export class Asks {
       const step = callStep(name, given as ChildRun, options, clock, codec);
       const [parent, { traceparent }] = [spans?.active, given as ChildRun];
       ask.isCancellable = !step.isSpared;
-      ask.begin = () => this.#traced(step, parent, traceparent);
+      // Like `cancellable`, the undo also counts where a step has it.
+      this.#declareUndo(ask, { ...options, ...(given as ChildRun) });
+      ask.begin = () => this.#opening(ask, step, parent, traceparent);
     } else {
       const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as SignalWaitOptions);
       ask.begin = () => step;
     }
   }
 
-  #traced(call: Step, parent: Span | undefined, traceparent: string | undefined): Step {
+  #declareUndo(ask: Ask, options: UndoOptions | undefined, work?: StepWork): void {
+    const undo = undoOf(ask, options, this.#shared.attempt.flow.defaults.stepRetry, work);
+    if (undo !== undefined) ask.undo = undo;
+  }
+
+  #opening(ask: Ask, call: Step, parent: Span | undefined, traceparent: string | undefined): Step {
+    if (ask.undo !== undefined) call.hasUndo = true;
     const own = parent && this.#shared.spans!.beginCall(call, parent);
     if (own !== undefined) call.child!.traceparent = traceparent ?? own;
     return call;
@@ -225,12 +252,13 @@ export class Asks {
   #prepareTaskCall(ask: Ask, task: DeclaredTask, args: unknown, options?: TaskCallOptions): void {
     const { attempt, clock, codec, core, plan, spans } = this.#shared;
     checkSubmitOptions(options, `call "${ask.name}"`, taskCallNames);
+    this.#declareUndo(ask, options);
     const given = { ...options, ...(task.app !== attempt.app && { app: task.app }) };
     const bytes = encodePayload(args, 'the arguments', codec, task.name);
     const parent = spans?.active;
     const open = (child: ChildRun): void => {
       const step = callStep(ask.name, child, undefined, clock, codec);
-      core.store(ask.slot!, this.#traced(step, parent, given.traceparent));
+      core.store(ask.slot!, this.#opening(ask, step, parent, given.traceparent));
       plan();
     };
     const fail = (error: unknown): void => this.#tries.failUnstored(ask.slot!, error);
@@ -288,7 +316,7 @@ export class Asks {
     const { attempt, core, unsettled } = this.#shared;
     const { kind, name, isCancellable } = ask;
     const mayBeNested = this.#tries.origin.current() !== undefined;
-    const slot = core.ask(name, kind, ask, isCancellable, mayBeNested, ask.uses !== undefined);
+    const slot = core.ask(name, kind, ask, mayBeNested);
     if (slot.kind !== kind) {
       const problem = `this run has stored "${name}" as a ${slot.kind}, but the code uses the name for a ${kind}`;
       unsettled.delete(ask);
@@ -297,7 +325,8 @@ export class Asks {
     }
     ask.slot = slot;
     if (ask.isAwaited) core.awaited(slot);
-    if (core.isCancelHanded && isCancellable && (slot.firstId === 0 || slot.isCancelled)) {
+    this.onEntered?.(ask);
+    if (core.isCancelHanded && isCancellable && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
       attempt.flow.noteRefusal(kind, name, slot.isCancelled);
     }
   }
@@ -318,7 +347,7 @@ export function stopFor(error: Error): AttemptStopped {
   return neverUnhandled(Object.assign(new AttemptStopped('lease-lost', error.message), { cause: error }));
 }
 
-function valueOfOutcome({ kind, name }: Slot<Ask>, outcome: Step, codec: PayloadCodec | undefined): unknown {
+export function valueOfOutcome({ kind, name }: Slot<Ask>, outcome: Step, codec: PayloadCodec | undefined): unknown {
   if (outcome.kind === StepKind.STEP_KIND_DUE) return undefined;
   const bytes = outcome.value ?? new Uint8Array(0);
   if (kind === 'call') return resultValue(bytes, codec);

@@ -15,6 +15,8 @@
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - A step with `uses` stays NEW while it pays. Once it is paid, all rules for beginning apply to it again.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
+ * - A step with an undo stores a mark before each try, after it has paid. If the try then may not begin, or has had no
+ *   effect, the mark is taken back before the processor gets an outcome. No such step begins in a cancelled run.
  */
 import { advanced, firstLine, hasPassed, placeOf, type Redo, repeats, toRedo } from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
@@ -40,6 +42,22 @@ const openingKinds: Readonly<Record<SlotKind, taskd.StepKind>> = {
   call: StepKind.STEP_KIND_CALL,
 };
 
+/**
+ * What the execution of a cancelled run does with the requests that are cancellable. See `Execution.windUp`.
+ * - `cancelling`: they get the cancel, as soon as no step that is not cancellable is left.
+ * - `seeking`: they wait, and the run is not suspended, because the code has yet to reach a step that must be undone.
+ * - `ignoring`: they wait for ever.
+ * - `closing`: the processor has ended. They get the cancel if the processor has got it, and no failure is stored.
+ */
+export type CancelMode = 'cancelling' | 'seeking' | 'ignoring' | 'closing';
+
+/** How the processor has asked for a step, a wait or a call. */
+export interface Manner {
+  readonly isCancellable: boolean;
+  readonly uses?: unknown;
+  readonly undo?: unknown;
+}
+
 /** All that is known about one name. `A` is the driver's record of the processor's request. Only the core writes it. */
 export class Slot<A> implements Due {
   readonly name: string;
@@ -49,6 +67,9 @@ export class Slot<A> implements Due {
   pays = false;
   /** For the next try. 'withdrawn': it has waited, and the run will be suspended for it. */
   payment: 'asked' | 'waiting' | 'paid' | 'withdrawn' | undefined;
+  hasUndo = false;
+  /** The mark of a step's next try. 'removing': its UNMARK is being stored. */
+  mark: 'storing' | 'stored' | 'removing' | undefined;
   /** Undefined until the processor asks for this name. */
   ask: A | undefined;
   /** True once the processor has awaited it. Its outcome is then handed out, even if it has lost a race. */
@@ -103,8 +124,8 @@ export interface Hand<A> {
 
 /**
  * - `hand`: settle the slot's promise.
- * - `begin`: call the function of each step, and `store` the entry that opens each wait. If a slot has a `payment`,
- *   only pay for it.
+ * - `begin`: call the function of each step, and `store` the entry that opens each wait. If a slot's `mark` is
+ *   'storing', only `store` that. Otherwise, if it has a `payment`, only pay for it.
  * - `idle`: the processor only waits. Linger, then suspend.
  * - `suspend`: end the attempt now.
  */
@@ -120,7 +141,14 @@ function canBegin({ state, payment }: Slot<unknown>): boolean {
   return state === 'new' && (payment === undefined || payment === 'paid');
 }
 
-export class ExecutionCore<A> {
+const cancelFailure = {
+  kind: StepKind.STEP_KIND_FAILURE,
+  error: 'the run was cancelled',
+  errorName: 'AttemptStopped',
+  isCancel: true,
+} as const;
+
+export class ExecutionCore<A extends Manner> {
   /** Number of entries that were applied. */
   known = 0;
   /** Number of entries that workers have stored. */
@@ -137,6 +165,7 @@ export class ExecutionCore<A> {
   isStrict = false;
   /** True once the cancel was thrown into the processor. */
   isCancelHanded = false;
+  cancelMode: CancelMode = 'cancelling';
   /** The steps whose function is running. */
   readonly executing: Set<Slot<A>> = new Set();
   /** What these functions are known to await. The driver finds that out. */
@@ -163,6 +192,8 @@ export class ExecutionCore<A> {
   readonly #spared = new Set<Slot<A>>();
   /** The slots that have a `payment`, oldest first. Undefined until a step pays. */
   #paying: Set<Slot<A>> | undefined;
+  /** The slots whose `mark` is 'stored'. Undefined until a mark is stored. */
+  #marked: Set<Slot<A>> | undefined;
   readonly #outcomes = new DueHeap<Slot<A>>();
   #toBegin: Slot<A>[] = [];
   /** The unstored failures and answers of `patched` that were handed out. */
@@ -200,7 +231,14 @@ export class ExecutionCore<A> {
 
   /** True if a step executes or is being stored. */
   get isBusy(): boolean {
-    return this.executing.size + this.#outbox.length + this.#earlyOwn > 0;
+    return this.executing.size + this.#outbox.length + this.#earlyOwn + (this.#marked?.size ?? 0) > 0;
+  }
+
+  /** True if the processor has reacted to all its outcomes, and no step that is not cancellable is left. */
+  get isAtRest(): boolean {
+    if (!this.isLoaded || this.#hasJustHanded || this.#outcomes.size > 0 || this.#spared.size > 0) return false;
+    if (this.isBehind || this.#outbox.length + this.#earlyOwn > 0) return false;
+    return this.cancelMode !== 'cancelling' || this.#awaited.size === 0;
   }
 
   /** The step that has waited longest for its payment. */
@@ -211,7 +249,8 @@ export class ExecutionCore<A> {
 
   /** True if the processor awaits something, and only a wait or a budget can let it go on. */
   get #isQuiet(): boolean {
-    if (this.isBusy || this.isBehind || this.#awaited.size === 0) return false;
+    const holdsEnd = this.#spared.size > 0 && (this.cancelMode === 'closing' || this.#start.isUndoing);
+    if (this.isBusy || this.isBehind || (this.#awaited.size === 0 && !holdsEnd)) return false;
     return this.#paying === undefined || ![...this.#paying].some(({ payment }) => payment === 'asked');
   }
 
@@ -251,17 +290,20 @@ export class ExecutionCore<A> {
   }
 
   /** Returns the name's slot. If its `kind` differs, the journal has the name for another kind, and nothing is asked. */
-  ask(name: string, kind: SlotKind, ask: A, isCancellable: boolean, mayBeNested: boolean, pays = false): Slot<A> {
+  ask(name: string, kind: SlotKind, ask: A, mayBeNested: boolean): Slot<A> {
     const slot = this.#slotOf(name, kind);
     if (slot.kind !== kind) return slot;
     slot.ask = ask;
     slot.mayBeNested = mayBeNested;
-    slot.pays = pays;
-    slot.askNumber = ++this.#asks;
+    slot.pays = ask.uses !== undefined;
+    slot.hasUndo = ask.undo !== undefined;
+    // A request after the processor's end is no reaction to its error, so a replay may still redo the step that has failed.
+    slot.askNumber = this.cancelMode === 'closing' ? this.#asks : ++this.#asks;
     if (slot.state === 'done') return slot;
     this.#pending.add(slot);
+    const isSpared = !ask.isCancellable && !(slot.hasUndo && this.#start.isCancelled);
     // The scheduler goes by the entry of a call, which older code may have stored.
-    if (kind === 'call' && slot.wait ? slot.wait.step.isSpared : !isCancellable) this.#spared.add(slot);
+    if (kind === 'call' && slot.wait ? slot.wait.step.isSpared : isSpared) this.#spared.add(slot);
     this.#toBegin.push(slot);
     return slot;
   }
@@ -301,6 +343,28 @@ export class ExecutionCore<A> {
     this.isDraining = this.isHeld = true;
   }
 
+  /** The slot's try has had no effect, and no other entry says so. */
+  unmark(slot: Slot<A>): void {
+    slot.mark = 'removing';
+    this.#outbox.push({ kind: StepKind.STEP_KIND_UNMARK, name: slot.name });
+  }
+
+  /** Takes back the marks of the tries that may not begin. `isOver`: none may. */
+  unmarkUnwanted(isOver: boolean): void {
+    if (!this.#marked?.size) return;
+    for (const slot of this.#marked) {
+      if (this.#isWanted(slot, isOver)) continue;
+      this.#marked.delete(slot);
+      slot.state = 'storing';
+      this.unmark(slot);
+    }
+    this.#toBegin = this.#toBegin.filter(({ mark }) => mark !== 'removing');
+  }
+
+  #isWanted(slot: Slot<A>, isOver: boolean): boolean {
+    return !isOver && !this.isStopped && (!this.isDraining || this.#isNested(slot));
+  }
+
   /** The budgets have no room for the slot now. From here on, it counts as a wait. */
   waitsToPay(slot: Slot<A>): void {
     slot.payment = 'waiting';
@@ -316,12 +380,12 @@ export class ExecutionCore<A> {
     const unwanted: Slot<A>[] = [];
     for (const slot of this.#paying ?? []) {
       const isWithdrawn = slot.payment === 'withdrawn';
-      const mayBegin = !isOver && !this.isStopped && (!this.isDraining || this.#isNested(slot));
+      const mayBegin = this.#isWanted(slot, isOver);
       if (!mayBegin && !isWithdrawn) unwanted.push(slot);
       if (!mayBegin && slot.payment === 'waiting') slot.payment = 'withdrawn';
       else if (mayBegin === isWithdrawn) {
         this.#dropPayment(slot);
-        if (!this.#toBegin.includes(slot)) this.#toBegin.push(slot);
+        if (slot.mark === undefined && !this.#toBegin.includes(slot)) this.#toBegin.push(slot);
       }
     }
     return unwanted;
@@ -355,11 +419,12 @@ export class ExecutionCore<A> {
 
   /**
    * Removes the first step of the outbox, which was refused. Returns its slot, which needs a failure. Returns undefined
-   * if the step was a caught failure or the cancel: the execution then can't go on.
+   * if the step was a caught failure, an UNMARK or the cancel: the execution then can't go on.
    */
   refused(): Slot<A> | undefined {
     const step = this.#outbox.shift()!;
-    return step.isCancel || this.#committing.delete(step.name!) ? undefined : this.#slots.get(step.name!);
+    if (step.isCancel || step.kind === StepKind.STEP_KIND_UNMARK) return undefined;
+    return this.#committing.delete(step.name!) ? undefined : this.#slots.get(step.name!);
   }
 
   read(from: number, entries: readonly JournalEntry[], length: number): void {
@@ -374,9 +439,12 @@ export class ExecutionCore<A> {
     this.#hasJustHanded = hand !== undefined;
     if (hand !== undefined) return hand;
     if (this.isStopped) return this.isBusy || this.#awaited.size === 0 ? undefined : suspendReady;
-    if (this.#committing.size > 0) return undefined;
-    if (this.#start.isCancelled && this.#cancelId === 0) return this.#nextBeforeCancel();
-    if (this.#start.isCancelled) this.#cancelWaits();
+    if (this.#committing.size > 0 || this.#outcomes.size > 0) return undefined;
+    if (this.#start.isCancelled) {
+      if (this.cancelMode === 'closing' && this.#refuseCancellable()) return this.next();
+      if (this.#cancelId === 0 || this.cancelMode !== 'cancelling') return this.#nextSpared();
+      this.#cancelWaits();
+    }
     this.#toBegin = this.#toBegin.filter(canBegin);
     const isQuiet = this.#isQuiet;
     if (this.#toBegin.length === 0 && !isQuiet) return undefined;
@@ -392,29 +460,51 @@ export class ExecutionCore<A> {
     return this.awaitedInSteps.has(slot) || (slot.mayBeNested && !this.isHeld);
   }
 
-  /** The run was cancelled, and the processor doesn't know yet. Only the steps that are not cancellable go on. */
-  #nextBeforeCancel(): Action<A> | undefined {
+  /** Only the steps that are not cancellable go on. Then the others get the cancel, if the mode allows that. */
+  #nextSpared(): Action<A> | undefined {
     const slots = this.isDraining ? [] : [...this.#spared].filter(canBegin);
     const isQuiet = this.#isQuiet;
     if ((slots.length === 0 && !isQuiet) || this.#commit()) return undefined;
     if (slots.length > 0) return this.#begin(slots);
-    if (this.#spared.size > 0) return { kind: 'suspend', isReady: this.isDraining };
-    for (const each of this.#pending) this.#cancel(each);
+    if (this.cancelMode === 'seeking') return undefined;
+    if (this.#spared.size > 0) {
+      const isOnlyWaiting = this.#cancelId > 0 && ![...this.#spared].some(canBegin);
+      return isOnlyWaiting ? { kind: 'idle' } : { kind: 'suspend', isReady: this.isDraining };
+    }
+    if (this.cancelMode === 'cancelling') for (const each of this.#pending) this.#cancel(each);
     return undefined;
+  }
+
+  /** The cancel is not stored, because another attempt may begin these steps. Returns false if there are none. */
+  #refuseCancellable(): boolean {
+    if (!this.isCancelHanded) return false;
+    const isRefused = (slot: Slot<A>): boolean => !this.#spared.has(slot) && ['new', 'open'].includes(slot.state);
+    const slots = [...this.#pending].filter(isRefused);
+    for (const slot of slots) this.failUnstored(slot, { ...cancelFailure, name: slot.name });
+    return slots.length > 0;
   }
 
   #begin(slots: readonly Slot<A>[]): Action<A> | undefined {
     if (!this.#mayBegin()) return undefined;
+    let isMarking = false;
     for (const each of slots) {
       if (each.pays && each.payment === undefined) {
         each.payment = 'asked';
         (this.#paying ??= new Set()).add(each);
         continue;
       }
+      if (each.hasUndo && each.kind === 'step' && !this.#marked?.delete(each)) {
+        each.mark = each.state = 'storing';
+        isMarking = true;
+        continue;
+      }
       if (each.pays) this.#dropPayment(each);
+      each.mark = undefined;
       each.state = 'executing';
       this.executing.add(each);
     }
+    // The slots return to this list when their marks are stored, which may be before the next turn.
+    if (isMarking) this.#toBegin = this.#toBegin.filter(canBegin);
     return { kind: 'begin', slots };
   }
 
@@ -432,7 +522,7 @@ export class ExecutionCore<A> {
     if (!this.#hasAwaitedSinceHand || this.#paying?.size) return limitMs;
     for (const { kind, wait } of this.#awaited) {
       if (kind === 'call' || kind === 'waitFor') return limitMs;
-      if ((wait!.step.delayMs ?? wait!.step.untilMs! - wallMs) < limitMs) return limitMs;
+      if (wait !== undefined && (wait.step.delayMs ?? wait.step.untilMs! - wallMs) < limitMs) return limitMs;
     }
     return 0;
   }
@@ -454,7 +544,8 @@ export class ExecutionCore<A> {
 
   /** The part of `next` that only hands out outcomes. */
   nextOutcome(): Hand<A> | undefined {
-    if (this.isCancelling && this.isBusy && this.#outcomes.peek()?.hasFailed) return undefined;
+    const first = this.#outcomes.peek();
+    if (first?.mark === 'removing' || (this.isCancelling && this.isBusy && first?.hasFailed)) return undefined;
     const slot = this.#outcomes.pop();
     if (slot === undefined) return undefined;
     const outcome = slot.outcome!;
@@ -470,8 +561,12 @@ export class ExecutionCore<A> {
   /** Queues `#caught`. Returns false if it is empty. */
   #commit(): boolean {
     for (const failure of this.#caught.splice(0)) {
-      this.#committing.add(failure.name!);
-      this.#outbox.push(failure);
+      // This failure may have ended the processor, and then the next attempt must try its step again.
+      if (this.cancelMode === 'closing' && failure.kind === StepKind.STEP_KIND_FAILURE) this.#caught.push(failure);
+      else {
+        this.#committing.add(failure.name!);
+        this.#outbox.push(failure);
+      }
     }
     return this.#committing.size > 0;
   }
@@ -480,19 +575,18 @@ export class ExecutionCore<A> {
   #cancelWaits(): void {
     for (const slot of this.#toBegin) {
       const isWait = slot.kind === 'sleep' || slot.kind === 'waitFor';
-      const isRefused = !this.#spared.has(slot) && (slot.firstId === 0 ? this.isStrict : slot.firstId < this.#cancelId);
+      const isBarred = slot.firstId === 0 ? this.isStrict : slot.firstId < this.#cancelId;
+      const isRefused = !this.#spared.has(slot) && (slot.hasUndo || isBarred);
       if ((isWait || isRefused) && (slot.state === 'new' || slot.state === 'open')) this.#cancel(slot);
     }
   }
 
   #cancel(slot: Slot<A>): void {
     this.store(slot, {
-      kind: StepKind.STEP_KIND_FAILURE,
+      ...cancelFailure,
       name: slot.name,
-      error: slot.lateFailure?.error ?? 'the run was cancelled',
+      error: slot.lateFailure?.error ?? cancelFailure.error,
       errorCopy: slot.lateFailure?.errorCopy ?? null,
-      errorName: 'AttemptStopped',
-      isCancel: true,
       closes: slot.wait?.id ?? null,
       insteadOf: openingKinds[slot.kind],
     });
@@ -534,7 +628,8 @@ export class ExecutionCore<A> {
     slot.firstIndex = Math.min(slot.firstIndex, this.known);
     slot.key ||= step.idempotencyKey ?? '';
     slot.childRun = entry.childRun || slot.childRun;
-    if (slot.state === 'done') {
+    if (step.kind === StepKind.STEP_KIND_MARK || step.kind === StepKind.STEP_KIND_UNMARK) this.#markChanged(slot);
+    else if (slot.state === 'done') {
       if (this.#committing.delete(slot.name)) slot.isUnstored = false;
     } else if (step.kind === StepKind.STEP_KIND_RETRY || step.kind! in waitKinds) {
       if (step.kind === StepKind.STEP_KIND_RETRY) slot.failedTries++;
@@ -554,6 +649,16 @@ export class ExecutionCore<A> {
       if (step.kind === StepKind.STEP_KIND_SIGNAL) this.#signalled?.push(slot);
       this.#finish(slot, step, this.known);
     }
+  }
+
+  #markChanged(slot: Slot<A>): void {
+    // The marks of earlier executions belong to tries that are over.
+    if (slot.mark === undefined) return;
+    slot.mark = slot.mark === 'storing' ? 'stored' : undefined;
+    if (slot.mark === 'stored') (this.#marked ??= new Set()).add(slot);
+    if (slot.state !== 'storing') return;
+    slot.state = 'new';
+    this.#toBegin.push(slot);
   }
 
   #finish(slot: Slot<A>, outcome: Step, index: number): void {

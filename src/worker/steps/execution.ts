@@ -4,13 +4,15 @@
  * the next. A turn performs one action, then stores the outbox, then reads the journal.
  *
  * States: `RUNNING ── returns ──► ENDED`, `RUNNING ── throws ──► FAILING ── steps are stored ──► ENDED`, and
- * `RUNNING ──► SUSPENDED`. In the end the remaining promises never settle.
+ * `RUNNING ──► SUSPENDED`. In the end the remaining promises never settle. The execution of a cancelled run stays RUNNING
+ * for a while after the processor's end: see `windUp`.
  */
 
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { completeUpgrade } from '../../model/releases.js';
-import { stepsMax } from '../../model/steps.js';
+import { stepsMax, undoingStepsMax } from '../../model/steps.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
@@ -25,6 +27,7 @@ import { StepPromise } from './step-promise.js';
 import { StepSpans } from './step-spans.js';
 import { StepTries } from './step-tries.js';
 import { Suspension } from './suspension.js';
+import { Undoing, Undone } from './undoing.js';
 import { cancelled } from './verdict.js';
 
 /** Maximum number of steps in one `store`. */
@@ -50,6 +53,10 @@ export class Execution {
   readonly #core: ExecutionCore<Ask>;
   /** Undefined until a step pays. */
   #payments: StepPayments | undefined;
+  /** Only if the execution must undo the run's steps. */
+  readonly #undoing: Undoing | undefined;
+  /** Set while a cancelled run without marks waits for its other branches. */
+  #closing: { readonly hasThrown: boolean; readonly end: () => void } | undefined;
   #state: 'running' | 'failing' | 'ended' | 'suspended' = 'running';
   /** False after the journal has refused a call. */
   #isLinked = true;
@@ -76,9 +83,21 @@ export class Execution {
     this.suspension = new Suspension(this.#shared);
     this.#awaits = new StepAwaits(this.#shared, this.tries, (error) => this.#break(error));
     this.#asks = new Asks(this.#shared, this.tries, (ask) => {
-      if (this.#state === 'suspended') this.suspension.wentOn();
+      if (this.#state === 'suspended') this.#wentOn();
       else if (ask.kind !== 'step' && this.tries.origin.current() && isAwaitedByStep()) this.#awaits.found(ask);
     });
+    if (!start.isUndoing) return;
+    const undoing = (this.#undoing = new Undoing(this.#shared, this.#asks));
+    core.observer = {
+      applied(entry, index) {
+        spans?.applied(entry, index);
+        undoing.applied(entry);
+      },
+    };
+  }
+
+  #wentOn(): void {
+    if (!this.#undoing?.hasBegun) this.suspension.wentOn();
   }
 
   get isSuspended(): boolean {
@@ -107,7 +126,7 @@ export class Execution {
       return kind === 'patched' ? this.#asks.patched(name) : this.#asks.add(kind, name, second, third);
     }
     if (this.#state === 'suspended') {
-      this.suspension.wentOn();
+      this.#wentOn();
       return new Promise(() => {});
     }
     // Such a request comes from a branch that is still reacting to the stop.
@@ -136,6 +155,44 @@ export class Execution {
   hold(): void {
     this.#core.isDraining = this.#core.isHeld = true;
     this.#plan();
+  }
+
+  /**
+   * Call this when the processor of a cancelled run has ended, before `returned` or `threw`. Resolves when no other branch
+   * executes, or goes straight on to, a step that is not cancellable. Never settles if the run is suspended meanwhile, or
+   * if it undoes its steps, which ends in `AttemptFlow.endWith`.
+   */
+  windUp(hasThrown: boolean): Promise<void> | undefined {
+    const core = this.#core;
+    const undoing = this.#undoing;
+    if (this.#state !== 'running') return undoing?.hasBegun ? new Promise(() => {}) : undefined;
+    // Without the cancel, a processor that has returned makes its run succeed.
+    if (undoing === undefined && !hasThrown && !core.isCancelHanded) return undefined;
+    this.#plan();
+    return new Promise((end) => {
+      if (undoing !== undefined) undoing.hasProcessorEnded = true;
+      else {
+        core.cancelMode = 'closing';
+        this.#closing = { hasThrown, end };
+      }
+    });
+  }
+
+  #reviewWindUp(): void {
+    const core = this.#core;
+    const stop = this.#shared.broken ?? (core.isStopped ? this.tries.abortReason : undefined);
+    if (this.#undoing !== undefined) {
+      if (stop !== undefined) this.#shared.attempt.flow.endWith(stop);
+      else if (!this.#isHanding) this.#undoing.review();
+    } else if (this.#closing !== undefined) {
+      // As in any run, a processor that returns leaves its cancellable steps behind.
+      const isOver = core.isAtRest && !this.#isHanding && !(this.#closing.hasThrown && core.isBusy);
+      if (stop === undefined && !isOver) return;
+      this.#closing.end();
+      // Middleware may go on to use steps.
+      this.#closing = undefined;
+      core.cancelMode = 'cancelling';
+    }
   }
 
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
@@ -190,6 +247,7 @@ export class Execution {
       this.#plan();
     });
     timer.cancel();
+    if (thrown instanceof Undone) return { error: thrown };
     if (!this.#core.isStopped && this.#shared.broken === undefined) this.#asks.warnOfLostNotes();
     const throttle = this.#shared.broken === undefined ? this.tries.longestThrottle() : undefined;
     return { error: throttle ?? this.#asks.verdict.judged(this.#shared.broken ?? thrown) };
@@ -206,9 +264,11 @@ export class Execution {
     const core = this.#core;
     const mayAct = this.#state === 'running' && this.#shared.broken === undefined;
     this.#payments?.review(!mayAct);
+    core.unmarkUnwanted(!mayAct);
     if (mayAct && !this.#isHanding) this.#act();
     // A step that executes may be awaiting the outcome of another.
     else if (this.#state === 'failing' && core.executing.size > 0) this.#hand(core.nextOutcome());
+    if (this.#state === 'running') this.#reviewWindUp();
     if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
       this.#state = 'ended';
       this.#onQuiet!();
@@ -272,10 +332,18 @@ export class Execution {
 
   #begin(slot: Slot<Ask>): void {
     // Refuse the step here, so that its function doesn't do work that can't be stored.
-    if (this.#core.storedCount >= stepsMax) {
-      const message = `this run has stored ${stepsMax} steps, which is the limit: go on with restart, or submit a new run for the rest of the work`;
+    const limit = this.#undoing === undefined ? stepsMax : undoingStepsMax;
+    const isMarking = slot.mark === 'storing';
+    // A marked try needs two entries, and is checked before the first.
+    const isMarked = slot.hasUndo && slot.kind === 'step' && slot.state === 'executing';
+    if (!isMarked && this.#core.storedCount + (isMarking ? 2 : 1) > limit) {
+      const message = `this run has stored ${limit} steps, which is the limit: go on with restart, or submit a new run for the rest of the work`;
       if (slot.pays) this.#shared.link.payments().withdraw(slot.name);
       this.tries.failUnstored(slot, this.#errorOf({ code: ErrorCode.QUOTA, message }));
+      return;
+    }
+    if (isMarking) {
+      this.#core.store(slot, this.tries.markOf(slot));
       return;
     }
     if (slot.payment !== undefined) {
@@ -302,9 +370,12 @@ export class Execution {
     this.#plan();
     if (refusal === undefined) return;
     const error = this.#errorOf(refusal);
+    const { kind, isUnknown } = this.#core.outbox[0]!;
     const slot = this.#core.refused();
+    const hasWorked = slot?.hasUndo && (isUnknown || kind === taskd.StepKind.STEP_KIND_RESULT);
     if (slot !== undefined) this.#shared.spans?.refused(slot.name, error);
-    if (slot !== undefined && stepCodes.includes(refusal.code)) this.tries.failUnstored(slot, error);
+    if (slot !== undefined && stepCodes.includes(refusal.code))
+      this.tries.failUnstored(slot, error, hasWorked ? { isUnknown: true } : {});
     else this.#unlink(error);
   }
 

@@ -15,6 +15,8 @@ export interface StepTry extends PartScope {
   paid?: PaidCall;
   /** Set once the step's function has read it. */
   signal?: AbortSignal;
+  /** Set once the step's `timeoutMs` is over. */
+  timeout?: Error;
 }
 
 interface EmittingAttempt {

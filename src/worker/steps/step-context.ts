@@ -12,7 +12,7 @@ export interface StepInfo {
    * to the system that the step changes, because a step is repeated if its worker dies before the result is stored.
    */
   readonly idempotencyKey: string;
-  /** Aborted when the attempt should stop, or when the processor has returned without waiting for this step. */
+  /** Aborted when the attempt should stop, after the step's `timeoutMs`, or when the processor has returned without waiting for this step. */
   readonly signal: AbortSignal;
   /**
    * Adds a value to the output of this try of the step. Use it instead of the context's `emit` in the callbacks of a
@@ -30,8 +30,28 @@ export interface PayingStepInfo extends StepInfo {
   readonly used: (costs: Costs) => Promise<void>;
 }
 
-/** The third argument of `context.step`. */
-export interface StepOptions {
+/** How a step or a call is undone. `V` is the type of its result. */
+// biome-ignore lint/suspicious/noExplicitAny: options without `V` must fit each step
+export interface UndoOptions<V = any> {
+  /**
+   * Undoes the work, if it has succeeded and the run is then cancelled, replaced, past its `finishWithinMs`, or fails for
+   * good. It gets the stored result. The undos of a run are called one at a time, the latest result first, after the
+   * processor has ended and before its `defer` functions. A success and `restart` keep the work.
+   *
+   * An undo is itself a stored step, with its own idempotency key and signal, so it can't use steps. If it fails for
+   * good, the others still run, and the run becomes a dead letter whose replay tries it again.
+   *
+   * Work without a result, as after a timeout or the loss of a worker, is not undone. The run then has
+   * `isUndoIncomplete`, and its `error` names the step.
+   */
+  readonly undo?: ((result: V, info: StepInfo) => unknown) | undefined;
+  /** The retries of `undo`. Default: the step's `retry`, or else `stepRetry`, or else those that a run has by default. */
+  readonly undoRetry?: Retry | undefined;
+}
+
+/** The third argument of `context.step`. `V` is the type of the step's result. */
+// biome-ignore lint/suspicious/noExplicitAny: as in `UndoOptions`
+export interface StepOptions<V = any> extends UndoOptions<V> {
   /**
    * Retries of this step alone, with the same defaults as a run's. They use none of the run's attempts, and the run
    * holds no slot between them. The step's function can throw `NonRetryable`, `RetryAfter` and `Throttled`. After the
@@ -46,11 +66,18 @@ export interface StepOptions {
    */
   readonly retry?: Retry;
   /**
-   * Set this to false for a step that undoes work, such as a refund. Default: true.
+   * Limits each try of the step, and of its undo; at most 7 days. The try's signal is then aborted, and it fails with an
+   * error named `TimeoutError`, without waiting for the function. The usual retries follow. What the function returns
+   * later is ignored, so its work may exist without a result. Default: no limit.
+   */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Set this to false for a step that undoes work in a `catch`, such as a refund. Default: true.
    *
    * A first cancel then doesn't interrupt this step: its signal isn't aborted, and its retries go on. Your code gets
    * the cancel after all such steps have ended, in the other steps and waits that are open then, or else in the next
-   * one. So the step's function must not await another step or wait. A second cancel ends the run all the same.
+   * one. So the step's function must not await another step or wait. A second cancel ends the run all the same. A step
+   * with `undo` never begins a try after a cancel.
    */
   readonly cancellable?: boolean;
   /**
@@ -71,7 +98,9 @@ export interface WaitOptions {
 }
 
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
-export interface ChildRun extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs' | 'debounce' | 'overlap'> {
+export interface ChildRun
+  extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs' | 'debounce' | 'overlap'>,
+    UndoOptions {
   /** As in `runs.submit`. A call needs a child of its own, so it can't be skipped. */
   readonly overlap?: 'cancel-previous';
   /** The child's app. The worker's token needs the right to submit to it. Default: the parent's app. */
@@ -88,7 +117,10 @@ export type StepValue<R, T = AnyTasks> = R extends Uint8Array
 /** The type of `call`. The task map `T` describes the worker's own app, so children in other apps are not checked. */
 export interface Call<T extends TaskMap<T> = AnyTasks> {
   (name: string, run: ChildRun & { readonly app: string }): Promise<unknown>;
-  <P extends ProcessorName<T>>(name: string, run: WorkFor<ChildRun, T, P>): Promise<ValueOf<T, P>>;
+  <P extends ProcessorName<T>>(
+    name: string,
+    run: WorkFor<Omit<ChildRun, 'undo'>, T, P> & UndoOptions<ValueOf<T, P>>,
+  ): Promise<ValueOf<T, P>>;
 }
 
 /** The options of a `call` of a task. They replace the task's own settings, as in `client.submit`. */
@@ -102,7 +134,7 @@ export type TaskCallOptions = Omit<ChildRun, 'app' | 'processor' | 'arguments' |
 export type TaskCall<T = AnyTasks> = <A, R>(
   name: string,
   task: DeclaredTask<A, R>,
-  ...rest: TaskArguments<A, TaskCallOptions>
+  ...rest: TaskArguments<A, Omit<TaskCallOptions, 'undo'> & UndoOptions<TaskValue<R, T>>>
 ) => Promise<TaskValue<R, T>>;
 
 /**
@@ -119,7 +151,7 @@ export interface Steps<T extends TaskMap<T> = AnyTasks> {
   readonly step: <R>(
     name: string,
     fn: (info: StepInfo) => R,
-    options?: StepOptions,
+    options?: StepOptions<StepValue<Awaited<R>, T>>,
   ) => Promise<StepValue<Awaited<R>, T>>;
   /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
   readonly sleep: (name: string, duration: number | DateLike) => Promise<void>;

@@ -1,6 +1,6 @@
 /** Checks the arguments of `step`, `sleep`, `waitFor`, `call`, `setStatus` and `reply`. Each function throws INVALID or TOO_LARGE. */
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import { checkBoolean, instantMs } from '../../base/option-values.js';
+import { checkBoolean, checkFunction, checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
 import { checkedUses } from '../../model/budgets.js';
 import {
@@ -13,12 +13,13 @@ import {
 } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js';
+import { catalogue } from '../../model/setting-catalogue.js';
 import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { SignalWaitOptions } from './flow-context.js';
 import type { Step, Uses } from './journal-link.js';
-import type { ChildRun, PayingStepInfo, StepOptions } from './step-context.js';
+import type { ChildRun, PayingStepInfo, StepInfo, StepOptions, UndoOptions } from './step-context.js';
 import { listWaitName, waitName } from './step-keys.js';
 
 const { StepKind } = taskd;
@@ -30,14 +31,31 @@ export interface StepWork {
   readonly isCancellable: boolean;
   /** Undefined if the step pays nothing. */
   readonly uses: Uses | undefined;
+  /** 0: a try has no limit. */
+  readonly timeoutMs: number;
 }
 
-const stepOptions: OptionNames<StepOptions> = { retry: true, cancellable: true, uses: true };
+/** How a step or a call is undone. */
+export interface Undo extends Pick<StepWork, 'retry' | 'timeoutMs'> {
+  readonly fn: (result: unknown, info: StepInfo) => unknown;
+}
+
+/** The same as for an attempt. */
+const timeoutMsMax = catalogue.timeoutMs.max!;
+export const undoNames: OptionNames<UndoOptions> = { undo: true, undoRetry: true };
+
+const stepOptions: OptionNames<StepOptions> = {
+  retry: true,
+  cancellable: true,
+  uses: true,
+  timeoutMs: true,
+  ...undoNames,
+};
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
 const waitOptions: OptionNames<SignalWaitOptions> = { timeoutMs: true, until: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
-const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true };
+const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true, ...undoNames };
 const once = 'leave it out, because a call submits its child only once';
 const ownChild = 'each call has a child of its own, so use runs.submit in a step';
 const childRemedies = { idempotencyKey: once, idempotencyMs: once, debounce: ownChild };
@@ -65,12 +83,41 @@ export function stepWork(
   }
   if (options !== undefined) checkOptions(options, `step "${name}"`, stepOptions, stepRemedies);
   checkBoolean(options?.cancellable, `cancellable of step "${name}"`);
-  const given = checkRetry(options?.retry === undefined ? stepRetry : options.retry);
-  const delaysMs = given?.delaysMs?.length ? given.delaysMs : ladderDefaultMs;
-  const retry = given === null ? undefined : { attemptsMax: given.attemptsMax || attemptsDefault, delaysMs };
+  const timeoutMs = options?.timeoutMs;
+  if (timeoutMs !== undefined) checkInteger(timeoutMs, `timeoutMs of step "${name}"`, 0, timeoutMsMax);
+  const retry = triesOf(options?.retry === undefined ? stepRetry : options.retry);
   const uses = options?.uses === undefined ? undefined : checkedUses(options.uses);
   const isCancellable = options?.cancellable !== false;
-  return { fn: fn as StepWork['fn'], retry, isCancellable, uses: uses?.length ? uses : undefined };
+  return {
+    fn: fn as StepWork['fn'],
+    retry,
+    isCancellable,
+    uses: uses?.length ? uses : undefined,
+    timeoutMs: timeoutMs ?? 0,
+  };
+}
+
+function triesOf(retry: Retry | undefined, what?: string): StepWork['retry'] {
+  const given = checkRetry(retry, what);
+  if (given === null) return undefined;
+  const delaysMs = given.delaysMs?.length ? given.delaysMs : ladderDefaultMs;
+  return { attemptsMax: given.attemptsMax || attemptsDefault, delaysMs };
+}
+
+/** `work` is absent for a call. Returns undefined if the options have no undo. */
+export function undoOf(
+  { kind, name }: { readonly kind: string; readonly name: string },
+  options: UndoOptions | undefined,
+  stepRetry: Retry | undefined,
+  work?: StepWork,
+): Undo | undefined {
+  const fn = options?.undo;
+  if (fn === undefined && options?.undoRetry === undefined) return undefined;
+  const what = `${kind} "${name}"`;
+  if (fn === undefined) throw invalid(`${what} has undoRetry, but no undo: add undo, or leave undoRetry out`);
+  checkFunction(fn, `undo of ${what}`);
+  const retry = triesOf(options!.undoRetry, `undoRetry of ${what}`) ?? work?.retry ?? triesOf(stepRetry ?? {});
+  return { fn, retry, timeoutMs: work?.timeoutMs ?? 0 };
 }
 
 /** A negative duration means 0, because it usually comes from subtracting the current time. */
@@ -159,7 +206,7 @@ export function callStep(
   codec: PayloadCodec | undefined,
 ): Step {
   checkOptions(run, `the run of call "${name}"`, childOptions, childRemedies);
-  const { app, cancellable = options?.cancellable, ...submission } = run;
+  const { app, cancellable = options?.cancellable, undo: _undo, undoRetry: _undoRetry, ...submission } = run;
   checkBoolean(cancellable, `cancellable of call "${name}"`);
   if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
   if (app !== undefined) checkName(app, `the app of call "${name}"`);

@@ -1,7 +1,7 @@
 /** Calls the functions of an execution's steps, and turns what they return or throw into entries of the journal. */
 
 import { isBytes } from '../../base/options.js';
-import { retryErrorKey } from '../../base/thrown.js';
+import { isRetryError, retryErrorKey } from '../../base/thrown.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -9,7 +9,7 @@ import { inScope } from '../../runtime/node/scope.js';
 import { callAsStep, callHandler } from '../../runtime/node/who-awaits.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
-import { NonRetryable } from '../attempts/run-error.js';
+import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
 import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
@@ -18,6 +18,7 @@ import type { PayingStepInfo } from './step-context.js';
 import { failureStep } from './step-errors.js';
 import { stepKey } from './step-keys.js';
 import type { StepWork } from './step-requests.js';
+import { StepTimeouts } from './step-timeouts.js';
 
 const { StepKind } = taskd;
 
@@ -35,6 +36,8 @@ export class StepTries {
   /** The number of executing tries that have paid, and what to call when none is left. */
   #paidTries = 0;
   #onPaidEnded: (() => void) | undefined;
+  /** Undefined until a try has a time limit. */
+  #timeouts: StepTimeouts | undefined;
 
   constructor(shared: Shared) {
     this.#shared = shared;
@@ -65,6 +68,11 @@ export class StepTries {
     void new Promise<void>((resolve) => (ask.begin = () => void resolve())).then(() => this.#try(ask, work));
   }
 
+  /** The entry that must be on disk before a try of a step with an undo. */
+  markOf(slot: Slot<Ask>): Step {
+    return { kind: StepKind.STEP_KIND_MARK, name: slot.name, idempotencyKey: this.#keyOf(slot) };
+  }
+
   #try(ask: Ask, work: StepWork): void {
     const { attempt, clock, link, spans, plan } = this.#shared;
     const begun = this.origin.began(ask.name);
@@ -73,10 +81,14 @@ export class StepTries {
       link.payments().begin(ask.name);
       this.#paidTries++;
     }
-    const call = (): Promise<unknown> => inScope(begun, () => callAsStep(work.fn, this.#infoOf(ask, begun)));
+    let call = (): Promise<unknown> => inScope(begun, () => callAsStep(work.fn, this.#infoOf(ask, begun)));
+    if (work.timeoutMs > 0)
+      call = (this.#timeouts ??= new StepTimeouts(this.#shared)).limited(ask, begun, work.timeoutMs, call);
     const beganMs = clock.monotonicMs();
     const ended = (value: unknown, failure?: { readonly error: unknown }): void => {
       const ranMs = Math.round(clock.monotonicMs() - beganMs);
+      this.#timeouts?.ended(begun);
+      const isUnknown = ask.undo !== undefined && this.#mayHaveWorked(begun, value, failure);
       if (work.uses !== undefined) {
         link.payments().end(ask.name);
         if (--this.#paidTries === 0) this.#onPaidEnded?.();
@@ -85,9 +97,13 @@ export class StepTries {
       failure ??= this.#shared.broken ? { error: this.#shared.broken } : attempt.output?.takeUnseen();
       try {
         if (failure !== undefined) throw failure.error;
-        this.#core.store(ask.slot!, this.#resultStep(ask.name, value, ranMs));
+        this.#core.store(ask.slot!, this.#resultStep(ask, value, ranMs));
       } catch (thrown) {
-        this.#tryFailed(ask, work, thrown, ranMs);
+        this.#tryFailed(ask, work, thrown, {
+          ranMs,
+          ...(isUnknown && { isUnknown }),
+          ...(ask.undoes && { undoes: ask.undoes }),
+        });
         this.prepare(ask, work);
       }
       this.origin.ended(begun);
@@ -102,6 +118,14 @@ export class StepTries {
     });
   }
 
+  /** False if the function has failed by itself, which means that it has had no effect. */
+  #mayHaveWorked(begun: StepTry, value: unknown, failure: { readonly error: unknown } | undefined): boolean {
+    if (failure === undefined) return !meansThrow(value);
+    if (isRetryError(failure.error, 'NonRetryable')) return false;
+    const isInterrupted = begun.signal?.aborted || this.#shared.attempt.isInterrupted;
+    return isInterrupted || begun.timeout !== undefined || failure.error instanceof AttemptStopped;
+  }
+
   #keyOf({ key, name }: Slot<Ask>): string {
     return key || stepKey(this.#shared.attempt.flow.start, name);
   }
@@ -109,6 +133,8 @@ export class StepTries {
   #infoOf(ask: Ask, begun: StepTry): PayingStepInfo {
     const key = (): string => this.#keyOf(ask.slot!);
     const signal = (): AbortSignal => {
+      // The controller may belong to the next try by now.
+      if (begun.timeout !== undefined) return (begun.signal ??= AbortSignal.abort(begun.timeout));
       ask.controller ??= new AbortController();
       if (this.abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.abortReason);
       return (begun.signal = ask.controller.signal);
@@ -122,9 +148,9 @@ export class StepTries {
     );
   }
 
-  #resultStep(name: string, given: unknown, ranMs: number): Step {
-    // `return new NonRetryable(…)` means `throw`, as in a processor.
-    if (typeof given === 'object' && given !== null && retryErrorKey in given) throw given;
+  #resultStep({ name, undoes }: Ask, given: unknown, ranMs: number): Step {
+    if (meansThrow(given)) throw given;
+    if (undoes !== undefined) return { kind: StepKind.STEP_KIND_RESULT, name, undoes, ranMs };
     try {
       const value = encodePayload(given, resultsOf(name), this.#shared.codec);
       return { kind: StepKind.STEP_KIND_RESULT, name, value, isBytes: isBytes(given), ranMs };
@@ -133,19 +159,25 @@ export class StepTries {
     }
   }
 
-  #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, ranMs: number): void {
+  /** `fields` are added to the try's entry. */
+  #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, fields: Step): void {
     const slot = ask.slot!;
-    const failure = { ...failureStep(slot.name, thrown), ranMs };
+    const failure = { ...failureStep(slot.name, thrown), ...fields };
+    const unmark = (): void => {
+      if (slot.hasUndo && !fields.isUnknown) this.#core.unmark(slot);
+    };
     const retryEntry = ({ delayMs }: { delayMs: number }): Step => {
       return { ...failure, kind: StepKind.STEP_KIND_RETRY, delayMs, idempotencyKey: this.#keyOf(slot) };
     };
     const isAborted = this.#core.isStopped && /^(AttemptStopped|AbortError|CanceledError)$/.test(failure.errorName!);
     if (isAborted) {
-      this.failUnstored(slot, thrown, ranMs);
+      unmark();
+      this.failUnstored(slot, thrown, fields);
       return;
     }
     if (this.throttled(thrown)) {
       this.#hasThrottledStep = true;
+      unmark();
       this.#core.throttled(slot);
       return;
     }
@@ -156,7 +188,8 @@ export class StepTries {
       return;
     }
     if (retry === undefined || isStopped || this.#shared.broken !== undefined) {
-      this.failUnstored(slot, thrown, ranMs);
+      unmark();
+      this.failUnstored(slot, thrown, fields);
       return;
     }
     const { nonRetryable, retryAfterMs } = failureReport(thrown);
@@ -179,9 +212,9 @@ export class StepTries {
     return true;
   }
 
-  failUnstored(slot: Slot<Ask>, thrown: unknown, ranMs = 0): void {
+  failUnstored(slot: Slot<Ask>, thrown: unknown, fields?: Step): void {
     slot.ask!.thrown = thrown;
-    this.#core.failUnstored(slot, { ...failureStep(slot.name, thrown), ranMs });
+    this.#core.failUnstored(slot, { ...failureStep(slot.name, thrown), ranMs: 0, ...fields });
     this.#shared.plan();
   }
 
@@ -194,6 +227,11 @@ export class StepTries {
   #isSpared(ask: Ask): boolean {
     return this.#core.isCancelling && !ask.isCancellable;
   }
+}
+
+/** `return new NonRetryable(…)` means `throw`, as in a processor. */
+function meansThrow(returned: unknown): boolean {
+  return typeof returned === 'object' && returned !== null && retryErrorKey in returned;
 }
 
 export function resultsOf(name: string): string {

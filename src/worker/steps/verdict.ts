@@ -3,12 +3,12 @@ import { withoutStack } from '../../base/error-text.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
-import type { ExecutionCore, Slot } from './execution-core.js';
+import type { ExecutionCore, Manner, Slot } from './execution-core.js';
 import { StepFailed } from './step-errors.js';
 
 const partsMax = 100;
 
-export class Verdict<A> {
+export class Verdict<A extends Manner> {
   /** The errors that say that the run has reached a limit. Another attempt would reach it too. */
   readonly limitErrors: Set<unknown> = new Set();
   readonly #core: ExecutionCore<A>;
@@ -23,7 +23,7 @@ export class Verdict<A> {
 
   /** The processor gets `error` for the slot. `original` counts only if the failure is not stored. */
   handed(error: unknown, slot: Slot<A>, original: unknown): void {
-    if (slot.isUnstored) this.#originals.set(error, original);
+    if (slot.isUnstored && !slot.isCancelled) this.#originals.set(error, original);
     this.#handed.set(error, slot);
   }
 
@@ -43,7 +43,7 @@ export class Verdict<A> {
     const { redoSteps, redoIfFailed } = this.#core.toRedo(slot);
     const isRepeated = slot !== undefined && !slot.isCancelled;
     // The next attempt would try a step with an unstored failure again, and may then end differently.
-    const hasTriesLeft = [...this.#handed.values()].some(({ isUnstored }) => isUnstored);
+    const hasTriesLeft = [...this.#handed.values()].some(({ isUnstored, isCancelled }) => isUnstored && !isCancelled);
     const isFinal = isRepeated ? !hasTriesLeft : this.limitErrors.has(original);
     let advice = parts.length === 0 ? this.#hint() : '';
     if (isRepeated && isFinal) advice = adviceFor(slot, failure instanceof StepFailed, redoSteps.length === 0);
@@ -54,7 +54,9 @@ export class Verdict<A> {
   }
 
   #isStored(error: unknown): boolean {
-    return !this.#handed.get(error)!.isUnstored;
+    const { isUnstored, isCancelled } = this.#handed.get(error)!;
+    // Each execution gets the cancel, also where it is not stored.
+    return !isUnstored || isCancelled;
   }
 
   /** For an error that may follow from a stored failure, such as "2 of 5 have failed". */

@@ -4,7 +4,9 @@
  */
 import { ErrorCode } from '../../base/errors.js';
 import type { OrderedWait } from '../../model/event-order.js';
-import { stepsMax } from '../../model/steps.js';
+import { Marks } from '../../model/marks.js';
+import { beginsWait } from '../../model/step-kinds.js';
+import { stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { JournalEntry, JournalLink, JournalPage, SignalsRead, Step, StoreAnswer } from '../steps/journal-link.js';
@@ -27,8 +29,14 @@ export interface ChildEnd {
   readonly endedMs: number;
 }
 
-/** Resolves with a text that says what the child waits for, if it can never end. */
-export type RunChild = (call: Step, runId: string, nowMs: number) => Promise<ChildEnd | string>;
+/** A child that never closes its call. */
+export interface StuckChild {
+  readonly waitsFor: string;
+  /** As in `Step`. */
+  readonly isUnknown: boolean;
+}
+
+export type RunChild = (call: Step, runId: string, nowMs: number) => Promise<ChildEnd | StuckChild>;
 
 /** What a run shares with its children. */
 export interface Family {
@@ -54,6 +62,10 @@ export class MemoryJournal {
   readonly mailbox: MemoryMailbox = new MemoryMailbox();
   /** The virtual time. */
   nowMs: number;
+  /** The virtual clock doesn't pass this time. */
+  untilMs: number = Number.MAX_VALUE;
+  marks: Marks = new Marks();
+  #stepsMax = stepsMax;
   readonly #family: Family;
   readonly #runChild: RunChild;
   /** The open waits by their id, oldest first. */
@@ -86,8 +98,18 @@ export class MemoryJournal {
   restart(read: SignalsRead | null | undefined): void {
     this.mailbox.restart(read);
     this.entries.length = this.#stored = 0;
+    this.marks = new Marks();
     this.#waits.clear();
     this.#events = this.#events.filter(({ signal }) => signal !== undefined);
+  }
+
+  /** Prepares the undoing. A child has executed in one go, so its result counts even if its time has not come. */
+  async stopForUndoing(): Promise<void> {
+    await this.childrenEnded();
+    this.#stepsMax = undoingStepsMax;
+    for (const { step } of this.#events.toSorted((a, b) => a.atMs - b.atMs)) {
+      if (step.kind === StepKind.STEP_KIND_RESULT && this.#waits.has(step.closes!)) this.#close(step);
+    }
   }
 
   /** The number of signals that have been sent by now, and that the code has not read. */
@@ -121,10 +143,11 @@ export class MemoryJournal {
   detach(): void {
     this.#read = undefined;
     this.#timer?.cancel();
+    this.marks.leaseEnded();
   }
 
   /** Lets time pass until the journal has more than `known` entries. Resolves with false if `untilMs` comes first. */
-  async advance(known: number, untilMs: number = Number.MAX_VALUE): Promise<boolean> {
+  async advance(known: number, untilMs: number = this.untilMs): Promise<boolean> {
     await this.childrenEnded();
     while (this.entries.length <= known && this.#nextMs <= untilMs) this.#deliverNext();
     this.#changed();
@@ -155,8 +178,8 @@ export class MemoryJournal {
   #store(steps: readonly Step[], stored: (step: Step) => void): StoreAnswer {
     const [indexes, ids]: [number[], number[]] = [[], []];
     for (const step of steps) {
-      if (this.#stored >= stepsMax) {
-        const message = `a run may have at most ${stepsMax} steps: go on with restart, or submit a new run for the rest of the work`;
+      if (this.#stored >= this.#stepsMax) {
+        const message = `a run may have at most ${this.#stepsMax} steps: go on with restart, or submit a new run for the rest of the work`;
         return { indexes, ids, length: this.entries.length, refusal: { code: ErrorCode.QUOTA, message } };
       }
       indexes.push(this.entries.length);
@@ -166,7 +189,8 @@ export class MemoryJournal {
       stored(step);
       this.mailbox.stored(step);
       this.#add(entry);
-      if (step.kind !== StepKind.STEP_KIND_RESULT && step.kind !== StepKind.STEP_KIND_FAILURE) this.#open(entry);
+      this.marks.stored(step, entry.id);
+      if (step.kind === StepKind.STEP_KIND_RETRY || beginsWait(step)) this.#open(entry);
     }
     if (steps.some(({ kind }) => kind === StepKind.STEP_KIND_WAIT)) this.#match();
     this.#changed();
@@ -188,7 +212,9 @@ export class MemoryJournal {
     if (step.kind === StepKind.STEP_KIND_CALL) {
       const running = this.#runChild(step, entry.childRun!, this.nowMs).then((end) => {
         this.#children.delete(running);
-        if (typeof end === 'string') this.#stuck.set(id, end);
+        const { isUnknown } = 'step' in end ? end.step : end;
+        this.marks.childEnded(id, isUnknown ? 'unknown' : 'failed');
+        if ('waitsFor' in end) this.#stuck.set(id, end.waitsFor);
         else this.#events.push({ atMs: end.endedMs, step: { ...end.step, closes: id } });
         this.#changed();
       });
@@ -221,6 +247,7 @@ export class MemoryJournal {
   }
 
   #close(step: Step): void {
+    if (step.kind === StepKind.STEP_KIND_RESULT) this.marks.childEnded(step.closes!, 'succeeded');
     this.#add({ ...this.#waits.get(step.closes!)!.entry, id: 0, step });
   }
 
@@ -232,7 +259,7 @@ export class MemoryJournal {
     if (read.from < this.entries.length) {
       this.#read = undefined;
       read.resolve({ entries: this.entries.slice(read.from), length: this.entries.length });
-    } else if (this.#events.length > 0) {
+    } else if (this.#nextMs <= this.untilMs) {
       this.#timer = this.#family.clock.timer(Math.max(realWaitMsMin, this.#nextMs - this.nowMs), () => {
         this.#deliverNext();
         this.#changed();

@@ -65,6 +65,11 @@ export interface MailboxOutcome {
 export type AttemptOutcome<R> = MailboxOutcome & {
   readonly steps?: readonly RunStep[];
   readonly payments?: readonly TestPayment[];
+  /**
+   * Set if a run with an `undo` has ended for good without success, or if the `catch` of a cancelled run has failed for
+   * good. If an undo has failed, or work without a result is left, `error` names the steps, and its `cause` is the run's own.
+   */
+  readonly isUndoIncomplete?: boolean;
 } & (
     | { readonly outcome: 'succeeded'; readonly value: R }
     | {
@@ -95,6 +100,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   processor: true,
   app: true,
   timeoutMs: true,
+  finishWithinMs: true,
   cancel: true,
   codec: true,
   middleware: true,
@@ -131,12 +137,15 @@ type AnyProcessor<A, R, O> =
  * wait (the first 100 times), and after a cancel if it has stored steps. Rejects with INVALID if a wait can never end,
  * or if `children` lacks a processor that is called. The run goes on through up to 10,000 restarts.
  *
+ * Steps and calls with `undo` are undone after a cancel, after `finishWithinMs`, and after a failure for good: one that is
+ * not retryable, or that of the last attempt. So pass `attemptsMax: 1` to see what any error undoes.
+ *
  * Steps and batches with `uses` never wait: each budget exists and has room.
  *
  * For a `BatchProcessor` or a task with `batch`, pass the items of one batch as a list. You get a list with the
  * outcome of each. Their runs have consecutive ids, and share the other options.
  *
- * A task gives the options its app, name, key, labels, attempts and timeout. It runs in this thread, whatever its `runIn`.
+ * A task gives the options its app, name, key, labels, attempts and time limits. It runs in this thread, whatever its `runIn`.
  */
 export function runProcessor<A, R, O>(
   task: BatchTask<A, R, O>,
@@ -172,6 +181,7 @@ export async function runProcessor(
   checkCodecOption(options.codec);
   checkMiddleware(options.middleware);
   checkStepOptions(options);
+  checkInteger(options.finishWithinMs, 'finishWithinMs', 1, Number.MAX_SAFE_INTEGER);
   checkedLabels(options.labels ?? {});
   if (isTask(processor)) return runTask(processor, args, options);
   if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
@@ -207,8 +217,17 @@ async function runTask(
   for (const item of isBatch(processor) ? itemsOf(args, processor.batch) : [args]) {
     const work = await submissionOf(task, item, { labels: given.labels }, given.codec ?? testJson);
     runSubmit(0, work, undefined, given.codec);
-    const { key, labels, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
-    const options = { app: task.app, processor: task.name, key, timeoutMs, attemptsMax, ...given, labels };
+    const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
+    const options = {
+      app: task.app,
+      processor: task.name,
+      key,
+      timeoutMs,
+      finishWithinMs,
+      attemptsMax,
+      ...given,
+      labels,
+    };
     runs.push({ args: work.arguments, options });
   }
   const { start, close } = partsOf(task).processor as TaskRunOptions;
@@ -276,6 +295,7 @@ async function runAttempt(
   return {
     ...outcomeOf(ending, codec),
     ...(steps.length === 0 ? {} : { steps }),
+    ...(ending.isUndoIncomplete !== undefined && { isUndoIncomplete: ending.isUndoIncomplete }),
     ...paymentsOf(run),
     ...mailboxOf(run, ending.report, codec),
   };

@@ -11,7 +11,7 @@ import type { Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { Attempt } from '../attempts/attempt.js';
 import { failureReport, type Report, ReportedFailure } from '../attempts/report.js';
-import { AttemptStopped } from '../attempts/run-error.js';
+import { AttemptStopped, type StopCause } from '../attempts/run-error.js';
 import { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import { batchOf } from '../processors/batch-processor.js';
@@ -28,8 +28,9 @@ import {
 } from '../processors/processor.js';
 import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
 import { inlineFormOf } from '../task.js';
-import { type ChildEnd, type Family, MemoryJournal } from './memory-journal.js';
+import { type ChildEnd, type Family, MemoryJournal, type StuckChild } from './memory-journal.js';
 import { MemoryOutput } from './memory-output.js';
+import { undoneEnding } from './undone-ending.js';
 
 const { Outcome, StepKind } = taskd;
 
@@ -42,7 +43,7 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly runId?: string;
   /** The number that the processor sees as `context.attempt`. Default: 1. */
   readonly attempt?: number;
-  /** The number that it sees as `context.attemptsMax`. Default: that of the task, or 14. */
+  /** The number that it sees as `context.attemptsMax`. A failure of the last attempt undoes the steps. Default: that of the task, or 14. */
   readonly attemptsMax?: number;
   /** The name that the processor sees as `context.job`. Default: the run belongs to no job. */
   readonly job?: string;
@@ -56,6 +57,8 @@ export interface AttemptOptions extends Related, StepDefaults {
   readonly app?: string;
   /** The attempt's signal is aborted after this time. Default: no limit. */
   readonly timeoutMs?: number;
+  /** The run is stopped as by a cancel after this much virtual time, and ends as 'timed-out'. Default: that of the task, or no limit. */
+  readonly finishWithinMs?: number | undefined;
   /** Abort this signal to cancel the run, and the children that are executing. */
   readonly cancel?: AbortSignal;
   /** Encodes the arguments and the result. Default: JSON. */
@@ -99,6 +102,11 @@ export interface TestSignal {
  */
 const stopGraceMs = 1_000;
 
+/** How long a step may go on after the run's `finishWithinMs`, before it is aborted even if it is not cancellable. */
+const overdueGraceMs = 9_000;
+
+type Phase = 'working' | 'compensating' | 'undoing';
+
 /** A run that restarts for ever must not hang its test. */
 const restartsMax = 10_000;
 
@@ -106,6 +114,7 @@ const restartsMax = 10_000;
 export interface Ending {
   readonly report: Report;
   readonly error?: unknown;
+  readonly isUndoIncomplete?: boolean;
 }
 
 /** @internal */
@@ -122,6 +131,9 @@ export class TestRun {
   readonly #output: MemoryOutput;
   #token = 1;
   #seenEntries = 0;
+  #isOverdue = false;
+  /** Only for a child: the virtual time at which its caller's deadline stops it. */
+  #callerUntilMs: number | undefined;
 
   static create(processor: Processor, args: Uint8Array, options: AttemptOptions): TestRun {
     const clock = new NodeClock();
@@ -145,25 +157,86 @@ export class TestRun {
   /** Resolves with undefined if the run waits for something that never happens. */
   async finish(): Promise<Ending | undefined> {
     const { journal } = this;
-    for (let isCancelled = false; ; ) {
-      this.#output.leased();
-      const ending = await this.#execute(isCancelled);
-      const { outcome, knownEntries } = ending.report;
-      if (outcome === Outcome.OUTCOME_SUCCEEDED) this.#output.succeeded(this.#token);
-      const isCancelDue = (): boolean => !isCancelled && this.#options.cancel?.aborted === true;
-      if (outcome === Outcome.OUTCOME_RESTARTED) {
-        if (this.#options.cancel?.aborted) {
-          return { report: { outcome: Outcome.OUTCOME_CANCELLED }, error: new AttemptStopped('cancelled') };
-        }
-        await this.#restart(ending.report);
-      } else if (outcome === Outcome.OUTCOME_SUSPENDED) {
-        this.#seenEntries = knownEntries!;
-        this.#output.suspended();
+    this.#setDeadline();
+    for (;;) {
+      const ending = await this.#execute('working');
+      const { outcome } = ending.report;
+      const isMarked = journal.marks.size > 0;
+      if (outcome === Outcome.OUTCOME_SUSPENDED) {
         await journal.childrenEnded();
-        if (!isCancelDue() && !(await journal.advance(knownEntries!))) return undefined;
-      } else if (outcome === Outcome.OUTCOME_SUCCEEDED || !isCancelDue() || journal.entries.length === 0) return ending;
-      if (isCancelDue()) await journal.advance(Number.POSITIVE_INFINITY, journal.nowMs);
-      isCancelled ||= isCancelDue();
+        if (!this.#isStopped && !(await journal.advance(this.#seenEntries))) {
+          if (journal.untilMs === Number.MAX_VALUE) return undefined;
+          journal.nowMs = Math.max(journal.nowMs, journal.untilMs);
+          this.#isOverdue = true;
+        }
+        if (!this.#isStopped) continue;
+      } else if (outcome === Outcome.OUTCOME_RESTARTED && !this.#isStopped) {
+        await this.#restart(ending.report);
+        continue;
+      } else if (!this.#isStopped)
+        return isMarked && this.#isFinal(ending.report) ? this.#undo(ending) : this.#passed(ending);
+      if (isMarked) return this.#undo(this.#stoppedEnding());
+      if (outcome === Outcome.OUTCOME_SUCCEEDED) return this.#passed(ending);
+      if (outcome === Outcome.OUTCOME_RESTARTED) return this.#stoppedEnding();
+      const isCompensating = outcome === Outcome.OUTCOME_SUSPENDED || journal.entries.length > 0;
+      const last = isCompensating ? await this.#windDown('compensating') : ending;
+      if (last === undefined) return undefined;
+      if (this.#isOverdue && last.report.outcome === Outcome.OUTCOME_CANCELLED) return this.#stoppedEnding();
+      return isCompensating && this.#isFinal(last.report) ? { ...last, isUndoIncomplete: true } : this.#passed(last);
+    }
+  }
+
+  get #isStopped(): boolean {
+    return this.#isOverdue || this.#options.cancel?.aborted === true;
+  }
+
+  /** True if the report makes a real run a dead letter. */
+  #isFinal({ outcome, nonRetryable, throttle }: Report): boolean {
+    if ((outcome !== Outcome.OUTCOME_FAILED && outcome !== Outcome.OUTCOME_TIMED_OUT) || throttle != null) return false;
+    const isLast = this.#attemptNumber >= (this.#options.attemptsMax ?? attemptsDefault);
+    return nonRetryable === true || isLast || this.#callerUntilMs !== undefined;
+  }
+
+  get #attemptNumber(): number {
+    return this.restarts > 0 ? 1 : (this.#options.attempt ?? 1);
+  }
+
+  #passed(ending: Ending): Ending {
+    if (ending.report.outcome === Outcome.OUTCOME_SUCCEEDED) this.#output.succeeded(this.#token);
+    return ending;
+  }
+
+  #stoppedEnding(): Ending {
+    if (!this.#isOverdue)
+      return { report: { outcome: Outcome.OUTCOME_CANCELLED }, error: new AttemptStopped('cancelled') };
+    const error = new AttemptStopped('timed-out', 'the run has not ended within its finishWithinMs');
+    return { report: { outcome: Outcome.OUTCOME_TIMED_OUT, error: error.message }, error };
+  }
+
+  #setDeadline(): void {
+    const { finishWithinMs = Number.MAX_VALUE } = this.#options;
+    this.journal.untilMs = Math.min(this.journal.nowMs + finishWithinMs, this.#callerUntilMs ?? Number.MAX_VALUE);
+  }
+
+  async #undo(cause: Ending): Promise<Ending | undefined> {
+    const { journal } = this;
+    await journal.stopForUndoing();
+    if (!this.#isStopped && !journal.marks.hasWork) return undoneEnding(cause, journal.marks, false);
+    const last = await this.#windDown('undoing');
+    if (last === undefined) return undefined;
+    const isDone = last.report.outcome === Outcome.OUTCOME_UNDONE;
+    return undoneEnding(isDone ? cause : last, journal.marks, isDone);
+  }
+
+  /** Executes a run that was stopped, until it is no longer suspended. */
+  async #windDown(phase: Phase): Promise<Ending | undefined> {
+    const { journal } = this;
+    await journal.advance(Number.POSITIVE_INFINITY, journal.nowMs);
+    journal.untilMs = Number.MAX_VALUE;
+    for (;;) {
+      const ending = await this.#execute(phase);
+      if (ending.report.outcome !== Outcome.OUTCOME_SUSPENDED) return ending;
+      if (!(await journal.advance(this.#seenEntries))) return undefined;
     }
   }
 
@@ -178,33 +251,51 @@ export class TestRun {
     this.#output.restarted();
     await this.journal.childrenEnded();
     this.journal.restart(signalsRead);
+    this.#setDeadline();
   }
 
-  async #execute(isCancelled: boolean): Promise<Ending> {
+  async #execute(phase: Phase): Promise<Ending> {
     const { clock } = this.#family;
     const { timeoutMs = 0, codec = testJson } = this.#options;
-    const cancel = isCancelled ? undefined : this.#options.cancel;
-    const attempt = this.#newAttempt(isCancelled);
+    const cancel = phase === 'working' ? this.#options.cancel : undefined;
+    this.#output.leased();
+    const attempt = this.#newAttempt(phase);
     const timers: Timer[] = [];
-    const onCancel = (): void => attempt.stop('cancelled');
+    // Reading the attempt's signal here would count as the processor's use of it.
+    let onStopped: (() => void) | undefined;
+    const stop = (cause: StopCause): void => {
+      if (attempt.stopped === undefined) onStopped?.();
+      attempt.stop(cause);
+    };
+    const onCancel = (): void => stop('cancelled');
+    const onOverdue = (): void => {
+      this.#isOverdue ||= !this.#isStopped;
+      onCancel();
+      timers.push(clock.timer(overdueGraceMs, () => attempt.flow.cancelFinally()));
+    };
+    const { untilMs, nowMs } = this.journal;
+    if (untilMs < Number.MAX_VALUE) timers.push(clock.timer(untilMs - nowMs, onOverdue));
     if (cancel?.aborted) onCancel();
     cancel?.addEventListener('abort', onCancel, { once: true });
     if (timeoutMs > 0) {
       attempt.deadline = clock.wallMs() + timeoutMs;
-      timers.push(clock.timer(timeoutMs, () => attempt.stop('timed-out')));
+      timers.push(clock.timer(timeoutMs, () => stop('timed-out')));
     }
+    let isSuspended = false;
     try {
-      return await new Promise<Ending>((resolve, reject) => {
-        const { signal } = attempt;
-        const giveUp = (): void => (attempt.flow.delaysUndoing ? wait() : reject(signal.reason));
+      const ending = await new Promise<Ending>((resolve, reject) => {
+        const giveUp = (): void => (attempt.flow.delaysUndoing ? wait() : reject(attempt.stopped));
         const wait = (): void => void timers.push(clock.timer(stopGraceMs, giveUp));
-        if (signal.aborted) wait();
-        else signal.addEventListener('abort', wait, { once: true });
+        if (attempt.stopped !== undefined) wait();
+        else onStopped = wait;
         const suspended = (knownEntries: number): void => {
           attempt.suspended();
-          if (signal.aborted) reject(signal.reason);
+          if (attempt.stopped !== undefined) reject(attempt.stopped);
           else if (attempt.flow.throttle !== undefined) reject(new ReportedFailure(attempt.flow.throttle));
-          else resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
+          else {
+            this.#seenEntries = knownEntries;
+            resolve({ report: { outcome: Outcome.OUTCOME_SUSPENDED, knownEntries } });
+          }
         };
         attempt.stepHost = {
           clock,
@@ -216,6 +307,8 @@ export class TestRun {
           .then((value) => ({ report: attempt.reportOf(value, codec) }))
           .then(resolve, reject);
       });
+      isSuspended = ending.report.outcome === Outcome.OUTCOME_SUSPENDED;
+      return ending;
     } catch (error) {
       const report = failureReport(error, attempt.stopCause);
       return { report, error: error instanceof ReportedFailure ? error.original : error };
@@ -223,19 +316,20 @@ export class TestRun {
       attempt.batch?.leave(attempt);
       await attempt.cleanUp();
       this.journal.detach();
+      if (isSuspended) this.#output.suspended();
       for (const timer of timers) timer.cancel();
       cancel?.removeEventListener('abort', onCancel);
     }
   }
 
-  #newAttempt(isCancelled: boolean): Attempt {
+  #newAttempt(phase: Phase): Attempt {
     const options = this.#options;
     const { timeoutMs = 0, createdMs = 0, processor = 'runProcessor', onLog, onProgress } = options;
     const { shard, run } = parseRunId(options.runId ?? '0:1');
     const dispatch = taskd.Dispatch.create({
       ...{ run, token: ++this.#token, processor, createdMs, arguments: this.#arguments, timeoutMs },
       ...{
-        attempt: this.restarts > 0 ? 1 : (options.attempt ?? 1),
+        attempt: this.#attemptNumber,
         job: options.job ?? '',
         dueMs: options.dueMs ?? this.#createdMs,
       },
@@ -255,13 +349,14 @@ export class TestRun {
       shard,
       originRun: run,
       originMs: 1 + this.restarts,
-      isCancelled,
+      isCancelled: phase !== 'working',
+      isUndoing: phase === 'undoing',
       seenEntries: this.#seenEntries,
     };
     return attempt;
   }
 
-  async #runChild(call: taskd.Step.$Properties, runId: string, nowMs: number): Promise<ChildEnd | string> {
+  async #runChild(call: taskd.Step.$Properties, runId: string, nowMs: number): Promise<ChildEnd | StuckChild> {
     const { children = {}, codec, middleware = [] } = this.#options;
     const child = call.child!;
     const cancel = call.isSpared || this.#options.cancel?.aborted ? undefined : this.#options.cancel;
@@ -285,6 +380,7 @@ export class TestRun {
       middleware,
       timeoutMs: child.timeoutMs ?? 0,
       attemptsMax: child.retry?.attemptsMax || attemptsDefault,
+      finishWithinMs: child.policy?.finishWithinMs || undefined,
       key: child.policy?.key || undefined,
       labels: labelsIn(childLabels(checkedLabels(this.#options.labels ?? {}), child.policy?.labels ?? [])),
       ...(codec && { codec }),
@@ -294,14 +390,18 @@ export class TestRun {
     const startMs = Math.max(nowMs + (child.delayMs ?? 0), child.runAtMs ?? 0);
     const run = new TestRun(processor, child.arguments!, options, this.#family, startMs);
     if (isBatched) run.batch = new LeaseBatch();
+    const untilMs = (run.#callerUntilMs = call.isSpared ? Number.MAX_VALUE : this.journal.untilMs);
     const ending = await run.finish();
-    if (ending === undefined) return run.journal.endlessWaits;
-    const { result, error = '', errorCopy = '' } = ending.report;
+    if (ending === undefined)
+      return { waitsFor: run.journal.endlessWaits, isUnknown: run.journal.marks.left(false) !== '' };
+    const { outcome, result, error = '', errorCopy = '' } = ending.report;
+    const isUnknown = ending.isUndoIncomplete ?? (outcome === Outcome.OUTCOME_TIMED_OUT && !run.#isOverdue);
+    const isStopped = cancel?.aborted || (run.#isOverdue && (this.#isOverdue || run.journal.nowMs >= untilMs));
     // The caller gets its own cancel, unless the child has succeeded all the same.
-    if (cancel?.aborted && result == null) return 'its cancel';
+    if (isStopped && result == null) return { waitsFor: 'its cancel', isUnknown };
     const step =
       result == null
-        ? { kind: StepKind.STEP_KIND_FAILURE, error, errorCopy }
+        ? { kind: StepKind.STEP_KIND_FAILURE, error, errorCopy, isUnknown }
         : { kind: StepKind.STEP_KIND_RESULT, value: result };
     return { step, endedMs: cancel?.aborted ? nowMs : run.journal.nowMs };
   }

@@ -47,6 +47,7 @@ export class FakeJournal {
   seenEntries = 0;
   busyMs = 0;
   isCancelled = false;
+  isUndoing = false;
   isDraining = false;
   /** If false, lingering ends at once. */
   lingers = false;
@@ -79,12 +80,13 @@ export class FakeJournal {
   }
 
   start(flow: Flow): Executed {
-    const { entries, originMs, isCancelled, seenEntries, busyMs } = this;
+    const { entries, originMs, isCancelled, isUndoing, seenEntries, busyMs } = this;
     const journal = {
       length: entries.length,
       originRun: 5,
       originMs,
-      isCancelled,
+      isCancelled: isCancelled || isUndoing,
+      isUndoing,
       busyMs,
       ...(entries.length > 0 && { seenEntries }),
     };

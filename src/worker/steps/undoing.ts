@@ -1,0 +1,155 @@
+/**
+ * Drives the execution that undoes a run's steps. See `JournalHead.is_undoing`.
+ *
+ * 1. The code gets its stored outcomes, until it has asked for each step and call that must be undone.
+ * 2. It gets the cancel in what is open, and its steps that are not cancellable run.
+ * 3. Once the processor has ended, the undos run as stored steps, one at a time, the latest result first.
+ *
+ * The code may have changed, or may hang. So 1 and 2 each end after `patienceMs` without progress.
+ */
+import { thrownMessage } from '../../base/thrown.js';
+import { MarkState, Marks } from '../../model/marks.js';
+import { undoingStepsMax } from '../../model/steps.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import type { Timer } from '../../runtime/clock.js';
+import { inPresentContext } from '../../runtime/node/scope.js';
+import { JudgedFailure } from '../attempts/report.js';
+import { AttemptStopped } from '../attempts/run-error.js';
+import type { Ask, Shared } from './ask.js';
+import { type Asks, valueOfOutcome } from './asks.js';
+import type { JournalEntry, JournalStart, Step } from './journal-link.js';
+import type { StepInfo } from './step-context.js';
+import type { StepFailed } from './step-errors.js';
+
+const patienceMs = 10_000;
+/** Each of the two waits takes at most this part of the time that the attempt has left, so that the undos have the rest. */
+const patienceShare = 0.25;
+/** Code that catches the cancel in a loop stores an entry in each round. It must leave room for those of the undos. */
+const cancelsUntil = undoingStepsMax / 2;
+
+/** Ends an execution that has stored an outcome for each undo that it could reach. */
+export class Undone extends JudgedFailure {
+  constructor({ error = '', errorCopy = '' }: JournalStart) {
+    const cancel = new AttemptStopped('cancelled', "the run's steps were undone");
+    super({ outcome: taskd.Outcome.OUTCOME_UNDONE, error, errorCopy }, cancel);
+  }
+}
+
+export class Undoing {
+  /** Set this when the processor has returned or thrown. */
+  hasProcessorEnded = false;
+  /** True from the first undo on. What the processor does later is no reason to wake the run. */
+  hasBegun = false;
+  readonly #shared: Shared;
+  readonly #asks: Asks;
+  readonly #marks = new Marks();
+  /** The results of steps by their names, and of children by the ids of their calls. */
+  readonly #results = new Map<string | number, Step>();
+  /** The marks of the steps to undo that the code has not asked for, by name. Undefined until the journal was read. */
+  #unreached: Set<string> | undefined;
+  /** For each step and call with an undo that the code has asked for: begins that undo. */
+  readonly #undos = new Map<string, (mark: number) => Ask>();
+  /** The ids of the marks whose undo has no outcome, the latest result last. Undefined until the first undo is due. */
+  #left: { readonly id: number; readonly name: string }[] | undefined;
+  #isInUndo = false;
+  #timer: Timer | undefined;
+
+  constructor(shared: Shared, asks: Asks) {
+    this.#shared = shared;
+    this.#asks = asks;
+    shared.core.isStrict = true;
+    shared.core.cancelMode = 'seeking';
+    asks.onEntered = (ask) => this.#entered(ask);
+    shared.attempt.defer(() => this.#timer?.cancel());
+  }
+
+  /** Call this for each entry of the journal, in order. */
+  applied({ id, step }: JournalEntry): void {
+    const isResult = step.kind === taskd.StepKind.STEP_KIND_RESULT;
+    if (id !== 0) this.#marks.stored(step, id);
+    else if (isResult) this.#marks.childEnded(step.closes!, 'succeeded');
+    if (isResult) this.#results.set(id === 0 ? step.closes! : step.name!, step);
+    if (!step.isCancel) this.#progressed();
+  }
+
+  /** Call this at the end of each turn. */
+  review(): void {
+    const { core } = this.#shared;
+    if (!core.isLoaded) return;
+    if (core.cancelMode === 'seeking' && this.#unreachedNames.size === 0) this.#stopSeeking();
+    if (core.storedCount >= cancelsUntil) core.cancelMode = 'ignoring';
+    if (this.#isInUndo) return;
+    const isCodeOver = core.cancelMode === 'ignoring' || (core.cancelMode === 'cancelling' && this.hasProcessorEnded);
+    if (isCodeOver && core.isAtRest) this.#undoNext();
+    else this.#timer ??= this.#shared.clock.timer(this.#patienceMs, () => this.#losePatience());
+  }
+
+  get #unreachedNames(): Set<string> {
+    return (this.#unreached ??= new Set(this.#marks.withState(MarkState.DONE).map(({ name }) => name)));
+  }
+
+  get #patienceMs(): number {
+    const { attempt, clock } = this.#shared;
+    const leftMs = (attempt.deadline ?? Number.POSITIVE_INFINITY) - clock.wallMs();
+    return Math.min(patienceMs, leftMs * patienceShare) + (attempt.flow.start.busyMs ?? 0);
+  }
+
+  #entered(ask: Ask): void {
+    const { name, undo, slot } = ask;
+    this.#unreachedNames.delete(name);
+    if (slot!.firstId !== 0) this.#progressed();
+    if (undo === undefined) return;
+    const begin = (mark: number): Ask => {
+      const result = this.#results.get(ask.kind === 'call' ? mark : name)!;
+      const fn = (info: StepInfo): unknown => undo.fn(valueOfOutcome(slot!, result, this.#shared.codec), info);
+      return this.#asks.addUndo(name, mark, { ...undo, fn, isCancellable: false, uses: undefined });
+    };
+    // The undo sees what middleware and tracing have given the code around its step.
+    this.#undos.set(name, inPresentContext(begin));
+  }
+
+  #progressed(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #stopSeeking(): void {
+    this.#shared.core.cancelMode = 'cancelling';
+    this.#progressed();
+    this.#shared.plan();
+  }
+
+  #losePatience(): void {
+    const { core, plan } = this.#shared;
+    this.#timer = undefined;
+    plan();
+    if (core.executing.size > 0) return;
+    if (core.cancelMode === 'seeking') this.#stopSeeking();
+    else core.cancelMode = 'ignoring';
+  }
+
+  #undoNext(): void {
+    const { attempt, plan } = this.#shared;
+    this.hasBegun = true;
+    this.#progressed();
+    const left = (this.#left ??= this.#marks.withState(MarkState.DONE));
+    const index = left.findLastIndex(({ name }) => this.#undos.has(name));
+    if (index === -1) {
+      attempt.flow.endWith(new Undone(attempt.flow.start));
+      return;
+    }
+    const { id, name } = left.splice(index, 1)[0]!;
+    const { promise, slot } = this.#undos.get(name)!(id);
+    const ended = (): void => {
+      this.#isInUndo = false;
+      plan();
+    };
+    this.#isInUndo = true;
+    promise.then(ended, (error: unknown) => {
+      // The attempt was stopped, or the journal has refused an entry. The next execution tries this undo again.
+      if (slot?.state !== 'done' || slot.isUnstored) return attempt.flow.endWith(error as Error);
+      attempt.warn(`the undo of "${name}" has failed: ${thrownMessage((error as StepFailed).cause)}`);
+      return ended();
+    });
+  }
+}
