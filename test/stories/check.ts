@@ -20,10 +20,17 @@ export interface Play {
 export interface Ending
   extends Pick<
     Effects,
-    'result' | 'attempt' | 'children' | 'refused' | 'status' | 'unreadSignals' | 'restarts' | 'replies'
+    | 'result'
+    | 'attempt'
+    | 'children'
+    | 'refused'
+    | 'status'
+    | 'unreadSignals'
+    | 'restarts'
+    | 'replies'
+    | 'isUndoIncomplete'
   > {
   readonly state: string;
-  /** Only explains a failed test. */
   readonly error?: unknown;
   readonly output: readonly unknown[];
   readonly log: readonly string[];
@@ -64,6 +71,7 @@ function effectsOf({ story, script }: Play, ending: Ending): Record<string, unkn
   const ownLines = fieldsIn([script.code, script.events], 'log');
   const warnings = ending.log.filter((line) => !ownLines.includes(line));
   const names = new Set(notes.all('reached').map(({ name }) => name));
+  const [, left = ''] = /the undoing is incomplete: (.*?)(\. The run's own error|$)/s.exec(String(ending.error)) ?? [];
   return {
     refused: [],
     ...ending,
@@ -73,6 +81,7 @@ function effectsOf({ story, script }: Play, ending: Ending): Record<string, unkn
     ),
     got: mapKeys(got, (name) => changesIn(notes.values('got', name))),
     keys: mapKeys(keys, (name) => new Set(notes.values('did', name)).size),
+    left: [...left.matchAll(/"(.+?)"/g)].map(([, name]) => name),
     output: ending.output.join(' '),
     log: ending.log.filter((line) => ownLines.includes(line)),
     warnings: warnings.length,

@@ -39,9 +39,13 @@ export const needs: Readonly<Record<string, Need>> = {
     lackedBy: kits,
     isIn: ({ events }) => uses(events, 'replay'),
   },
-  'a second cancel': {
+  'a second cancel, or one with force': {
     lackedBy: kits,
-    isIn: ({ events }) => fieldsIn(events, 'cancel').length > 1,
+    isIn: ({ events }) => fieldsIn(events, 'cancel').length > 1 || uses(events, 'force'),
+  },
+  'code that no longer reaches an undo': {
+    lackedBy: kits,
+    isIn: ({ events, expect }) => uses(events, 'deploy') && uses(expect, 'left'),
   },
   'a signal that is repeated or refused': {
     lackedBy: kits,

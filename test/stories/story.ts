@@ -16,8 +16,17 @@ export interface Failing {
   readonly error?: 'NonRetryable' | 'RetryAfter' | 'Throttled' | 'TimeoutError' | 'AbortError';
 }
 
+/** Its function notes `undo NAME`, with its own idempotency key, and the result that it got under the same name. */
+export interface Undo extends Failing {
+  /** Its `undoRetry`, with 20 minutes between the tries. */
+  readonly tries?: number;
+}
+
 export interface Step extends Failing {
   readonly step: string;
+  readonly undo?: Undo;
+  /** The step has a time limit of 1 s. So many of the first calls take 2 s, ignore their signal, and then succeed. */
+  readonly timesOut?: number;
   /** What its function does before it returns or throws. */
   readonly does?: Code;
   /** Default: its name. */
@@ -43,7 +52,14 @@ export type Operation =
   | { readonly status: string; readonly bytes?: number }
   /** Must be the last operation. The new arguments have this code. */
   | { readonly restart: Code }
-  | { readonly call: string; readonly child: Code; readonly attempts?: number; readonly cancellable?: false }
+  | {
+      readonly call: string;
+      readonly child: Code;
+      readonly attempts?: number;
+      readonly cancellable?: false;
+      readonly undo?: Undo /** Default: the caller's app, `stories`. */;
+      readonly app?: 'other';
+    }
   | { readonly patched: string; readonly new?: Code; readonly old?: Code }
   /** Emits each word. With `later`, it emits those words instead from the second time on. */
   | { readonly emit: string; readonly later?: string }
@@ -51,6 +67,8 @@ export type Operation =
   | { readonly log: string }
   /** A side effect outside steps. */
   | { readonly effect: string }
+  /** A step that notes its name, with the context's stable id in the place of its idempotency key. */
+  | { readonly stable: string }
   /** Slow I/O outside steps. The story's clock stands still until the run has ended. */
   | ({ readonly work: string } & Failing)
   | ({ readonly throw: string } & Failing)
@@ -67,9 +85,9 @@ export type Operation =
 type Moment =
   /** Whole hours after the submission. */
   | { readonly hour: number }
-  /** The function of this step is executing for the first time. */
+  /** The function of this step, or with `undo NAME` of its undo, is executing for the first time. */
   | { readonly during: string }
-  /** The code has reached this operation, and the run has left its worker. */
+  /** The code has reached this operation, or with `undo NAME` that undo, and the run has left its worker. */
   | { readonly waitingAt: string };
 
 export interface Signal {
@@ -84,7 +102,7 @@ export interface Signal {
 
 type Action =
   | Signal
-  | { readonly cancel: true }
+  | { readonly cancel: true; readonly force?: boolean }
   | { readonly deploy: Code }
   /** With `code`, the replay gets new arguments, which have this code. */
   | { readonly replay: true; readonly fromStep?: string; readonly code?: Code }
@@ -97,7 +115,10 @@ export type Event = (Moment & Action) | { readonly loseAnswer: string };
 
 /** Only the fields that a story gives are compared. After a replay, those about the run describe the new run. */
 export interface Effects {
-  readonly state: 'SUCCEEDED' | 'DEAD' | 'CANCELLED';
+  readonly state: 'SUCCEEDED' | 'DEAD' | 'CANCELLED' | 'TIMED_OUT';
+  readonly isUndoIncomplete?: boolean;
+  /** The operations that the run's error names as not undone. */
+  readonly left?: readonly string[];
   /** Each call of a step's function and each `effect`, also in children. An inner list may happen in any order. */
   readonly did?: readonly (string | readonly string[])[];
   /**
@@ -134,6 +155,8 @@ export interface Story {
   readonly option?: 'strictCancel' | 'stepRetry';
   /** The run's `attemptsMax`. Default: 1. */
   readonly attempts?: number;
+  /** The run's `finishWithinMs`. */
+  readonly finishHours?: number;
   /** Each takes a cost of 1 in so many hours. Stories share their app, so use names that no other has. */
   readonly budgets?: Readonly<Record<string, { readonly hours: number }>>;
   readonly code: Code;

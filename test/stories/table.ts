@@ -9,6 +9,7 @@ import { payments } from './table/payments.js';
 import { replays } from './table/replays.js';
 import { signals } from './table/signals.js';
 import { steps } from './table/steps.js';
+import { undo } from './table/undo.js';
 
 export const stories: readonly Story[] = [
   steps,
@@ -18,6 +19,7 @@ export const stories: readonly Story[] = [
   branches,
   deploys,
   cancels,
+  undo,
   replays,
   output,
   payments,

@@ -8,11 +8,22 @@ import {
   type SignalMessage,
   type SignalWaitOptions,
   StepFailed,
+  type StepInfo,
   Throttled,
+  type UndoOptions,
 } from '../../../src/worker/worker.js';
 import { poll } from '../../support/poll.js';
 import { Notes } from '../notes.js';
-import { type Branch, type Code, type Failing, hourMs, type Operation, type Script, type Step } from '../story.js';
+import {
+  type Branch,
+  type Code,
+  type Failing,
+  hourMs,
+  type Operation,
+  type Script,
+  type Step,
+  type Undo,
+} from '../story.js';
 
 /** The processors besides `flow`, and their options. */
 export const processorOptions = {
@@ -89,9 +100,12 @@ class Flow {
       return context.step(op.step, ({ idempotencyKey }) => this.#inStep(op, idempotencyKey), {
         ...retry,
         ...spared,
+        ...this.#undoOf(op.step, op.undo),
         uses: op.uses,
+        timeoutMs: op.timesOut === undefined ? undefined : 1_000,
       });
     }
+    if ('stable' in op) return context.step(op.stable, () => this.#notes.add('did', op.stable, context.stableId));
     if ('sleep' in op) {
       const { sleep: name, hours } = op;
       return context.sleep(name, hours * hourMs);
@@ -107,7 +121,8 @@ class Flow {
     if ('call' in op) {
       const script = { ...this.#script, code: op.child, isChild: true, isSpared: op.cancellable === false };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
-      return context.call(op.call, { processor: 'flow', arguments: script, retry, ...spared });
+      const options = { retry, ...spared, ...this.#undoOf(op.call, op.undo), ...(op.app && { app: op.app }) };
+      return context.call(op.call, { processor: 'flow', arguments: script, ...options });
     }
     if ('patched' in op) return context.patched(op.patched);
     if ('emit' in op) return this.#emit(this.#notes.count('reached', op.emit) > 1 ? (op.later ?? op.emit) : op.emit);
@@ -129,15 +144,29 @@ class Flow {
     return hours === undefined ? {} : { timeoutMs: hours * hourMs };
   }
 
+  #undoOf(name: string, op: Undo | undefined): UndoOptions {
+    if (op === undefined) return {};
+    const step = `undo ${name}`;
+    const undo = (result: unknown, { idempotencyKey }: StepInfo): Promise<unknown> => {
+      this.#notes.add('reached', step);
+      this.#notes.add('got', step, result);
+      return this.#inStep({ ...op, step }, idempotencyKey);
+    };
+    return { undo, undoRetry: op.tries === undefined ? undefined : { attemptsMax: op.tries, delaysMs: [hourMs / 3] } };
+  }
+
   async #inStep(op: Step, key: string): Promise<unknown> {
     this.#notes.add('did', op.step, key);
     const calls = this.#notes.count('did', op.step);
+    if (calls <= (op.timesOut ?? 0)) await delay(2_000, undefined, { ref: false });
     await this.#run(op.does);
     if (op.used !== undefined) await this.#context.used(op.used);
     for (const [index, event] of this.#script.events.entries()) {
       if (calls > 1 || !('during' in event) || event.during !== op.step) continue;
       await poll(() => this.#notes.count('happened', index) > 0);
-      if ('cancel' in event && !this.#script.isSpared) await poll(() => this.#context.signal.aborted);
+      // Only a cancel with force reaches an undo.
+      const isReached = 'cancel' in event && (event.force === true || !op.step.startsWith('undo '));
+      if (isReached && !this.#script.isSpared) await poll(() => this.#context.signal.aborted);
     }
     failIfDue(op, calls);
     return 'returns' in op ? op.returns : op.step;

@@ -38,6 +38,8 @@ async function play({ story, script }: Play): Promise<Ending> {
   const processor = story.option === undefined ? run : { run, ...processorOptions[story.option] };
   const ended = await runProcessor(processor, script, {
     signals,
+    attemptsMax: 1,
+    finishWithinMs: story.finishHours && story.finishHours * hourMs,
     children: { flow },
     cancel: cancel.signal,
     onLog: (text) => log.push(text),
@@ -46,11 +48,23 @@ async function play({ story, script }: Play): Promise<Ending> {
   }).catch((error: unknown) => ({ outcome: 'rejected' as const, error }));
   hasEnded = true;
   await watching;
-  const state = ended.outcome === 'failed' ? 'DEAD' : ended.outcome.toUpperCase();
+  const state = ended.outcome === 'failed' ? 'DEAD' : ended.outcome.toUpperCase().replace('-', '_');
   const outcome = ended.outcome === 'succeeded' ? { result: ended.value } : { error: String(ended.error) };
   const { status, unreadSignals = 0, restarts = 0, replies: given = [] } = ended as MailboxOutcome;
   const replies = script.events
     .filter((event) => 'signal' in event && 'hour' in event)
     .flatMap((event, index) => ('asks' in event ? [given.find(({ signal }) => signal === index)?.value ?? null] : []));
-  return { state, ...outcome, status, unreadSignals, restarts, replies, output: shown.map(({ value }) => value), log };
+  const isUndoIncomplete = 'isUndoIncomplete' in ended && ended.isUndoIncomplete;
+  return {
+    state,
+    isUndoIncomplete,
+    attempt: 1,
+    ...outcome,
+    status,
+    unreadSignals,
+    restarts,
+    replies,
+    output: shown.map(({ value }) => value),
+    log,
+  };
 }

@@ -1,4 +1,4 @@
-/** The program of a Node.js worker. Arguments: `runIn`, the server's port, the proxy's port, and the processors. */
+/** The Node.js workers of both apps. Arguments: `runIn`, the server's port, the proxy's port, and the processors. */
 import { Socket } from 'node:net';
 import { Worker } from '../../../src/worker/worker.js';
 import flow, { processorOptions } from './flow.js';
@@ -19,10 +19,12 @@ const code =
 const processors = Object.entries(processorOptions)
   .filter(([name]) => names.includes(name))
   .map(([name, options]) => [name, { ...code, ...options }]);
-await new Worker({
-  servers: [`127.0.0.1:${port}`],
-  app: 'stories',
-  slots: 20,
-  processors: { flow: 'file' in code ? code : flow, ...Object.fromEntries(processors) },
-}).start();
+for (const app of ['stories', 'other']) {
+  await new Worker({
+    servers: [`127.0.0.1:${port}`],
+    app,
+    slots: 20,
+    processors: { flow: 'file' in code ? code : flow, ...Object.fromEntries(processors) },
+  }).start();
+}
 console.log('ready');

@@ -2,7 +2,7 @@
 import { type TaskdClient, TaskdError } from '../../../src/client/client.js';
 import type { Ending, Play } from '../check.js';
 import { Notes } from '../notes.js';
-import { type Code, type Event, type Signal, uses } from '../story.js';
+import { type Code, type Event, hourMs, type Signal, uses } from '../story.js';
 
 export class ServedRun {
   readonly play: Play;
@@ -32,7 +32,13 @@ export class ServedRun {
 
   #work(code: Code) {
     const { story, processor, script } = this.play;
-    return { processor, arguments: { ...script, code }, retry: { attemptsMax: story.attempts ?? 1, delaysMs: [1] } };
+    const limit = story.finishHours === undefined ? {} : { finishWithinMs: story.finishHours * hourMs };
+    return {
+      processor,
+      arguments: { ...script, code },
+      ...limit,
+      retry: { attemptsMax: story.attempts ?? 1, delaysMs: [1] },
+    };
   }
 
   /** Performs the events for which a step is waiting. */
@@ -55,7 +61,7 @@ export class ServedRun {
   }
 
   async hasEnded(): Promise<boolean> {
-    return ['SUCCEEDED', 'DEAD', 'CANCELLED'].includes((await this.#client.runs.get(this.#id)).state);
+    return ['SUCCEEDED', 'DEAD', 'CANCELLED', 'TIMED_OUT'].includes((await this.#client.runs.get(this.#id)).state);
   }
 
   async ending(): Promise<Ending> {
@@ -72,9 +78,19 @@ export class ServedRun {
     const children: Record<string, string> = {};
     for (const name of Object.keys(expect.children ?? {}))
       children[name] = (await runs.get(await this.#childOf(name))).state;
-    const { state, value: result, error, attempt, status, unreadSignals = 0, restarts = 0 } = await runs.get(this.#id);
+    const {
+      state,
+      value: result,
+      error,
+      attempt,
+      status,
+      unreadSignals = 0,
+      restarts = 0,
+      isUndoIncomplete = false,
+    } = await runs.get(this.#id);
     return {
       state,
+      isUndoIncomplete,
       result,
       error,
       attempt,
@@ -114,7 +130,7 @@ export class ServedRun {
       if (event.is === 'replayed') await dead.replay(id);
       else if (event.is === 'purged') await dead.purge(id);
       else await runs.cancel(id);
-    } else if ('cancel' in event) await runs.cancel(this.#id);
+    } else if ('cancel' in event) await runs.cancel(this.#id, event.force === undefined ? {} : { force: event.force });
     else if ('killWorker' in event) await this.#killWorker();
   }
 

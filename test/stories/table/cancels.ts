@@ -96,6 +96,24 @@ export const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: [['release', 'refund']] },
   },
   {
+    name: 'a cancelled run ends only when each branch has gone through its steps that are not cancellable',
+    code: [
+      {
+        all: [
+          { waitFor: 'paid' },
+          [
+            {
+              try: [{ sleep: 'pause', hours: 2 }],
+              catch: [release, { step: 'refund', cancellable: false, tries: 2, fails: 1 }, { step: 'mail' }],
+            },
+          ],
+        ],
+      },
+    ],
+    events: [{ waitingAt: 'pause', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['release', 'refund', 'refund'], isUndoIncomplete: false },
+  },
+  {
     name: 'undoing that fails is retried',
     attempts: 3,
     code: booking([{ waitFor: 'paid' }], [{ ...release, fails: 1 }]),
