@@ -74,7 +74,7 @@ export interface Run extends RunLinks {
   readonly workerId: string;
   /** From 0 to 9. Runs with a higher priority start first. */
   readonly priority: number;
-  /** Error of the last failed attempt, or why the run was refused. */
+  /** Error of the last failed attempt, or of a branch that keeps failing while the run waits, or why the run was refused. */
   readonly error: string;
   /** Id of the dead run that this run replays. */
   readonly replayOf?: string;

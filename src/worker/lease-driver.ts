@@ -174,6 +174,7 @@ export class LeaseDriver {
       suspended: (attempt, known, isReady, awaited) => this.#runner.suspend(attempt, known, isReady, awaited),
       payments,
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
+      wakesEnded: checkWaits,
     });
     this.#batching = options.batches?.size
       ? new Batching(runtime, options.batches, payments, () => this.wake())
@@ -259,6 +260,7 @@ export class LeaseDriver {
     for (const waiting of this.core.drain()) this.#returnLease(waiting);
     this.session.drain();
     this.#steps.holdUnpaid();
+    this.#steps.wakeUnfinished();
     this.wake();
   }
 
@@ -275,6 +277,14 @@ export class LeaseDriver {
     } while (isComputing() && !this.#isStopped);
     await this.waits.until(() => this.isIdle, serverGraceMs);
     this.warnOfUnreported();
+    // Again, for the runs that the drain has suspended.
+    this.#steps.wakeUnfinished();
+    if (this.mayLoseBranches) await this.waits.until(() => !this.mayLoseBranches, serverGraceMs);
+  }
+
+  /** See `SessionSteps.mayLoseBranches`. */
+  get mayLoseBranches(): boolean {
+    return this.#steps.mayLoseBranches;
   }
 
   /** True if the driver has no lease and no unsent log line. */

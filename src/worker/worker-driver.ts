@@ -7,10 +7,10 @@
 
 import { invalid } from '../base/errors.js';
 import { outsideScope } from '../runtime/node/scope.js';
-import { ShutdownPromise } from '../runtime/node/who-awaits.js';
+import { responsibleHandler, ShutdownPromise } from '../runtime/node/who-awaits.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Attempt } from './attempts/attempt.js';
-import { isRunning } from './lease-core.js';
+import { type HeldLease, isRunning } from './lease-core.js';
 import {
   type HomeEvents,
   LeaseDriver,
@@ -157,9 +157,10 @@ export class WorkerDriver {
   /**
    * Accepts no more runs, and waits until all running attempts have ended and their reports are on disk. Then stops the
    * worker. Waits only a few seconds for the last reports. A processor that awaits the result waits only for the other
-   * processors, and the worker stops after it has ended. After `timeoutMs`, calls `handBack`.
+   * processors, and the worker stops after it has ended. After `timeoutMs`, calls `handBack`. For `waitForCaller`, see
+   * `DrainOptions`.
    */
-  drain(timeoutMs?: number): Promise<void> {
+  drain(timeoutMs?: number, waitForCaller?: boolean): Promise<void> {
     const { runtime } = this.#parts;
     const nowMs = runtime.clock.monotonicMs();
     this.#drained ??= outsideScope(() => this.#drainAll());
@@ -168,6 +169,9 @@ export class WorkerDriver {
       // The drain rejects too if the stop fails.
       void this.#waits.untilStopped(timeoutMs).then(() => this.handBack().catch(() => {}));
     }
+    if (waitForCaller === true) return this.#drained;
+    if (waitForCaller === false)
+      return Promise.race([this.#drained, this.#waitForOthers(responsibleHandler()) ?? this.#drained]);
     return new ShutdownPromise(runtime, {
       ended: this.#drained,
       hasLimit: Number.isFinite(this.#drainEndMs),
@@ -175,14 +179,19 @@ export class WorkerDriver {
         handler instanceof Attempt && handler.timeoutMs > 0
           ? Math.min(this.#drainEndMs, handler.startedMs + handler.timeoutMs)
           : this.#drainEndMs,
-      waitForOthers: (handler) => {
-        const own = handler instanceof Attempt ? [...(handler.batch?.leases ?? [handler])] : [];
-        return own.some(isRunning) ? this.#waitForOthers(own) : undefined;
-      },
+      // A guarded run has only one attempt, or a deadline for its next one.
+      isRepeatable: (handler) => !leasesOf(handler).some(({ isGuarded }) => isGuarded),
+      waitForOthers: (handler) => this.#waitForOthers(handler),
     });
   }
 
-  async #waitForOthers(own: readonly object[]): Promise<void> {
+  /** See `Shutdown.waitForOthers`. */
+  #waitForOthers(handler: object | undefined): Promise<void> | undefined {
+    const own = leasesOf(handler);
+    return own.some(isRunning) ? this.#untilOthersEnd(own) : undefined;
+  }
+
+  async #untilOthersEnd(own: readonly object[]): Promise<void> {
     for (const attempt of own) awaitingDrain.add(attempt);
     this.#waits.check();
     await this.#waits.until(() => this.#running().every((attempt) => awaitingDrain.has(attempt)));
@@ -217,7 +226,7 @@ export class WorkerDriver {
     const runs = running.slice(0, loggedRunsMax).map(({ runId }) => runId);
     const problem = `the worker has been draining for ${slowDrainMs / 1_000} s, and still waits for these runs`;
     const remedy =
-      'to hand them back after a time, give drain() a timeoutMs. If their processor awaits drain() through a callback, await it directly';
+      'to hand them back after a time, give drain() a timeoutMs. If their processor awaits drain() through a callback, give it waitForCaller: false';
     this.#parts.runtime.logger.warn({ count: running.length, runs }, `${problem}: ${remedy}`);
   }
 
@@ -227,7 +236,8 @@ export class WorkerDriver {
    */
   async handBack(): Promise<void> {
     const drivers = this.shards.all;
-    if (this.state === 'stopped' || drivers.every((driver) => driver.core.isIdle)) return this.stop();
+    if (this.state === 'stopped' || drivers.every((driver) => driver.core.isIdle && !driver.mayLoseBranches))
+      return this.stop();
     // Drain first, so that the owner doesn't send the same runs here again.
     this.#drained ??= outsideScope(() => this.#drainAll());
     for (const driver of drivers) outsideScope(() => driver.abandon());
@@ -252,4 +262,9 @@ export class WorkerDriver {
     await this.#waits.untilStopped();
     await this.#closed;
   }
+}
+
+/** The leases for which a processor was called. Empty if `handler` is no attempt. */
+function leasesOf(handler: object | undefined): HeldLease[] {
+  return handler instanceof Attempt ? [...(handler.batch?.leases ?? [handler])] : [];
 }

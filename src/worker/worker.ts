@@ -1,6 +1,6 @@
 import { invalid } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import { checkInteger } from '../base/option-values.js';
+import { checkBoolean, checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
@@ -157,16 +157,23 @@ export interface TaskWorkerOptions<T extends TaskMap<T> = AnyTasks, O = never>
   readonly tasks: readonly DeclaredTask[];
 }
 
-/** Limits how long `worker.drain` waits. */
+/** Says how long `worker.drain` waits, and for which runs. */
 export interface DrainOptions {
   /**
    * After this long, the attempts that still run are aborted and handed back, as by `stop`. Choose at least 3 s less than
    * the time after which the process is killed. Default: no limit.
    */
   readonly timeoutMs?: number;
+  /**
+   * For a call from a processor, or from one of its timers or listeners: whether the promise waits for that processor's
+   * run too. Use true if the process exits next. Use false if the processor waits for the promise, or neither would end.
+   * Default: false if the processor awaits the promise directly. Otherwise it waits, but for a run that can be repeated only
+   * until shortly before `timeoutMs`, or for 25 s without one.
+   */
+  readonly waitForCaller?: boolean | undefined;
 }
 
-const drainOptions: OptionNames<DrainOptions> = { timeoutMs: true };
+const drainOptions: OptionNames<DrainOptions> = { timeoutMs: true, waitForCaller: true };
 
 const workerOptions: OptionNames<TaskWorkerOptions> = {
   servers: true,
@@ -307,11 +314,12 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
       // As a listener of a signal, this method gets the signal's name.
       if (!(typeof options === 'string' && /^SIG/.test(options))) checkOptions(options, 'worker.drain', drainOptions);
       checkInteger(options.timeoutMs, 'timeoutMs', 0, Number.MAX_SAFE_INTEGER);
+      checkBoolean(options.waitForCaller, 'waitForCaller');
     } catch (error) {
       return Promise.reject(error);
     }
     // Not awaited, because the driver's promise must see who awaits it.
-    return this.#driver.drain(options.timeoutMs);
+    return this.#driver.drain(options.timeoutMs, options.waitForCaller);
   }
 
   /**

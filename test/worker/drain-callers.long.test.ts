@@ -84,6 +84,43 @@ for (const [where, runMs, options] of [
   );
 }
 
+for (const [settings, runMs, options] of [
+  [{ retry: { attemptsMax: 1 } }, 100_000, {}],
+  [{ retry: { attemptsMax: 1 } }, 29_000, { timeoutMs: 30_000 }],
+  [{ startWithinMs: 5_000 }, 100_000, {}],
+  [{}, 100_000, { waitForCaller: true }],
+  [{}, 29_000, { timeoutMs: 30_000, waitForCaller: true }],
+] as const) {
+  t.test(`a callback on a drain with ${JSON.stringify(options)} outlasts a run with ${JSON.stringify(settings)}`, (t) =>
+    onStage(async (stage) => {
+      const bus = new EventEmitter();
+      const work = (): Promise<void> => {
+        later(stage, () => worker.drain(options).then(() => bus.emit('exit')));
+        return stage.elapse(runMs);
+      };
+      const worker: Worker = await stage.worker({ work });
+      const { id } = await stage.client.runs.submit('a', { processor: 'work', ...settings });
+      await once(bus, 'exit');
+      t.match(await stage.client.runs.get(id), { state: 'SUCCEEDED', attempt: 1 });
+    }),
+  );
+}
+
+t.test('a drain that does not wait for its caller waits only for the other runs', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const quit = () =>
+      new Promise<void>((done) => later(stage, () => worker.drain({ waitForCaller: false }).then(() => done())));
+    const worker: Worker = await stage.worker({ quit, slow: () => elapse(5_000) });
+    await t.rejects(worker.drain({ waitForCaller: 'no' as never }), /waitForCaller is "no": give true or false/);
+    await client.runs.submit('a', { processor: 'slow' });
+    const { id } = await client.runs.submit('a', { processor: 'quit', retry: { attemptsMax: 1 } });
+    await elapse(4_000);
+    t.equal(worker.running, 2);
+    t.match(await client.runs.result(id, 3_000), { state: 'SUCCEEDED' });
+  }),
+);
+
 t.test('a processor that waits through a callback ends before a short limit', (t) =>
   onStage(async (stage) => {
     const quit = () => new Promise<void>((done) => worker.drain({ timeoutMs: 3_000 }).then(() => done()));

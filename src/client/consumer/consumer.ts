@@ -278,6 +278,8 @@ export class Consumer {
     return new ShutdownPromise(consumers[0]!.#network.runtime, {
       ended,
       hasLimit: true,
+      // A record is committed only after its handler has returned.
+      isRepeatable: () => true,
       abortMs: (handler) => Math.min(...consumers.map((each) => each.#abortMs(handler))),
       waitForOthers: (handler) => consumers.flatMap((each) => each.#waitForOthers(handler) ?? [])[0],
     });

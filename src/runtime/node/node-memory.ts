@@ -1,15 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
 import type { MemoryLimits, MemoryUse } from '../../base/memory-budget.js';
 import { cgroupMemoryLimit } from '../cgroups.js';
 import type { MemoryGauge } from '../memory.js';
+import { type Collector, collector } from './collector.js';
 
 const MIB = 1024 * 1024;
-
-type Collector = (options?: { type: 'minor' }) => void;
 
 /** Uses V8's figures. The resident size would include an application's memory, and freed memory that malloc keeps. */
 export class NodeMemory implements MemoryGauge {
@@ -50,13 +48,6 @@ export class NodeMemory implements MemoryGauge {
     const kib = /^RssAnon:\s*(\d+)/m.exec(textOf('/proc/self/status') ?? '')?.[1];
     return isMainThread && Number(kib) * 1024 > 0.92 * this.#cgroupBytes;
   }
-}
-
-function collector(): Collector {
-  if (globalThis.gc !== undefined) return globalThis.gc as Collector;
-  // The flag stays set, because another thread may be between these two lines.
-  setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as Collector;
 }
 
 /** V8 reports only the sum of both generations. The young one has at most 192 MiB by default. */

@@ -1,5 +1,6 @@
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../runtime.js';
+import { collectGarbage } from './collector.js';
 import { NodeClock } from './node-clock.js';
 import { NodeFiles } from './node-files.js';
 import { NodeNet } from './node-net.js';
@@ -24,5 +25,6 @@ export function nodeRuntime(logger: Logger, memoryLimitBytes?: number): NodeRunt
     process: thisProcess,
     logger,
     memoryLimitBytes,
+    collectGarbage,
   };
 }

@@ -45,6 +45,8 @@ export class SideScript {
    */
   #waiting: unknown[] | undefined;
   #hasEnded = false;
+  /** True if `kill` has ended the script. */
+  wasKilled = false;
 
   constructor({ runIn, script, arguments: args = [], onOutput, onMessage, onEnd }: SideScriptOptions) {
     this.#target = outsideScope(() =>
@@ -113,6 +115,7 @@ export class SideScript {
   }
 
   kill(): void {
+    this.wasKilled ||= !this.#hasEnded;
     if (this.#target instanceof Thread) void this.#target.terminate();
     else if (!this.#hasEnded && !killGroup(this.#target.pid)) this.#target.kill('SIGKILL');
   }

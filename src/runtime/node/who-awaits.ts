@@ -170,13 +170,15 @@ export interface Shutdown {
   readonly hasLimit: boolean;
   /** The monotonic time at which `handler` is aborted, by that limit or by its own timeout. May be Infinity. */
   abortMs(handler: object | undefined): number;
+  /** False if the work of `handler` is lost for good when the process exits. It is then never released by the clock. */
+  isRepeatable(handler: object | undefined): boolean;
   /** Resolves when only handlers that await the shutdown are left. Undefined if it doesn't wait for `handler`. */
   waitForOthers(handler: object | undefined): Promise<void> | undefined;
 }
 
 const lookMs = 250;
 const assumedWarning =
-  'the promise of drain() or close() resolves while a processor or handler still runs, because that may be waiting for it through a callback: if so, await it directly; if not, call it outside the processor or handler';
+  'the promise of drain() or close() resolves while a processor or handler still runs, because that may be waiting for it through a callback: give drain() the option waitForCaller; await close() directly, or call it outside the handler';
 
 /** A handler that may be waiting through a callback is released this long before it would be aborted. */
 const beforeAbortMs = 2_000;
@@ -214,6 +216,7 @@ export class ShutdownPromise extends Promise<void> {
 
   /** When a callback begins to count as a wait of the calling handler. That is late, because it may end the process. */
   #releaseMs(): number {
+    if (!this.#shutdown.isRepeatable(callingHandler())) return Number.POSITIVE_INFINITY;
     const limitMs = this.#shutdown.abortMs(callingHandler()) - this.#beganMs;
     const waitMs = Math.max(limitMs - beforeAbortMs, this.#isDirect ? limitMs / 2 : indirectMsMin);
     return this.#beganMs + (this.#shutdown.hasLimit ? waitMs : Math.min(waitMs, unlimitedMs));

@@ -345,7 +345,9 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         );
         // Any branch that was still at work here has failed, and can't say so.
         afterReport(() => {
-          for (const attempt of host.suspended.values()) attempt.wentOn(0);
+          const lost = `the ${this.#runIn} in which the run was suspended ${how}, so any work outside steps was lost`;
+          for (const attempt of host.suspended.values())
+            attempt.stepHost!.wentOn?.(attempt, 0, script.wasKilled ? '' : lost);
           host.suspended.clear();
         });
       },

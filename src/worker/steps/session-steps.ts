@@ -42,6 +42,8 @@ import type {
   StepHost,
   StoreAnswer,
 } from './journal-link.js';
+import { SuspendedRuns } from './suspended-runs.js';
+import { type Suspended, suspendedOf, Wakes } from './wakes.js';
 
 /** Size at which a request is full. Its message may have 1 MiB, and the last lease may double this size. */
 const requestBytesMax = 384 * 1_024;
@@ -78,6 +80,8 @@ export interface StepEvents {
   throttle(attempt: Attempt, budget: string, delayMs: number): Promise<Refusal | undefined>;
   leaseLost(attempt: Attempt): void;
   awaitsInStep(attempt: Attempt, calls: readonly number[]): Promise<void>;
+  /** `mayLoseBranches` may have become false. */
+  wakesEnded(): void;
 }
 
 /** What is kept for the journal of one attempt. */
@@ -94,10 +98,15 @@ interface Lease {
   isLeaving: boolean;
   /** True once other runs wait for this run's place in the app's concurrency limit. */
   isPlaceNeeded: boolean;
+  /** The latest read. */
+  read: Read | undefined;
   payments?: AttemptPayments;
 }
 
-type Suspended = Pick<Attempt, 'shard' | 'run' | 'token' | 'stopCause' | 'folder' | 'runId' | 'processorName'>;
+/** A read can't be withdrawn. Without `settle`, it at least doesn't keep its execution in memory. */
+interface Read {
+  settle: ((answer: Promise<never>) => void) | undefined;
+}
 
 interface Sending {
   readonly lease: Lease;
@@ -114,6 +123,9 @@ export class SessionSteps implements StepHost<Attempt> {
   readonly #session: () => OwnerSession;
   readonly #payloads: PayloadStore;
   readonly #events: StepEvents;
+  readonly #wakes: Wakes;
+  /** Undefined in a simulation. */
+  readonly #suspended: SuspendedRuns | undefined;
   #queue: Sending[] = [];
   #isPlanned = false;
   #unansweredBytes = 0;
@@ -138,6 +150,14 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#session = session;
     this.#payloads = payloads;
     this.#events = events;
+    this.#suspended = runtime.collectGarbage && new SuspendedRuns(runtime.clock, runtime.collectGarbage);
+    this.#wakes = new Wakes(runtime.clock, {
+      mayWake: ({ folder }) => folder === core.folder && !session().hasClosed(),
+      connectionFor: (attempt) => this.#connectionFor({ attempt }),
+      isPassing: (error) => this.#isPassing(error),
+      notWoken: (lease) => this.#notWoken(lease),
+      idle: () => events.wakesEnded(),
+    });
   }
 
   get lacksMailbox(): boolean {
@@ -153,8 +173,10 @@ export class SessionSteps implements StepHost<Attempt> {
       stalledMs: undefined,
       isLeaving: false,
       isPlaceNeeded: false,
+      read: undefined,
     };
     let wasAtWork = false;
+    this.#suspended?.remove(attempt);
     return {
       permit: () => (this.#isInformed(lease) ? undefined : this.#untilInformed(lease)),
       store: (steps) => this.#store(lease, steps),
@@ -167,7 +189,7 @@ export class SessionSteps implements StepHost<Attempt> {
       },
       // A worker that has stopped can't wake the run.
       suspend: (known, isReady = false, awaited = undefined) =>
-        this.#suspend(attempt, { known, isReady: isReady || (wasAtWork && this.#core.isDraining) }, awaited),
+        this.#suspend(lease, { known, isReady: isReady || (wasAtWork && this.#core.isDraining) }, awaited),
       payments: () => (lease.payments ??= this.#paymentsOf(attempt)),
     };
   }
@@ -188,35 +210,29 @@ export class SessionSteps implements StepHost<Attempt> {
     for (const [attempt, { isWaiting }] of this.#payments) if (isWaiting) void attempt.flow.hold();
   }
 
-  wakerOf({
-    shard,
-    run,
-    token,
-    stopCause,
-    folder,
-    runId,
-    processorName,
-  }: Attempt): (busyMs: number, warning?: string) => void {
-    return (busyMs, warning) =>
-      this.wentOn({ shard, run, token, stopCause, folder, runId, processorName }, busyMs, warning);
+  wakerOf(attempt: Attempt): (busyMs: number, warning?: string) => void {
+    const lease = suspendedOf(attempt);
+    return (busyMs, warning) => this.wentOn(lease, busyMs, warning);
   }
 
-  /** Wakes the attempt's run. Tries until an owner has answered, or the worker has stopped. */
-  wentOn(attempt: Suspended, busyMs: number, warning = ''): void {
-    const { shard, run, token, stopCause, folder } = attempt;
-    if (stopCause !== undefined || folder !== this.#core.folder || this.#session().hasClosed()) return;
-    const again = (): void => void this.clock.timer(againMs, () => this.wentOn(attempt, busyMs, warning));
-    const connection = this.#connectionFor({ attempt });
-    if (connection === undefined) {
-      again();
-      return;
-    }
-    connection
-      .call(storeSteps, { shard, leases: [{ run, token, busyMs, error: busyMs === 0 ? warning : '', steps: [] }] })
-      .then(
-        ({ message }) => message.leases[0]?.isWoken || this.#notWoken(attempt),
-        (error: unknown) => (this.#isPassing(error) ? again() : this.#notWoken(attempt)),
-      );
+  wentOn(lease: Suspended, busyMs: number, warning?: string): void {
+    this.#suspended?.remove(lease);
+    this.#wakes.send([lease], busyMs, busyMs === 0 ? warning : '');
+  }
+
+  /** True if the code of a suspended run may still be at work here, or a wake is unanswered. */
+  get mayLoseBranches(): boolean {
+    return this.#suspended?.isEmpty === false || !this.#wakes.isIdle;
+  }
+
+  /** Wakes the runs whose code may still be at work here, because the worker stops. */
+  wakeUnfinished(): void {
+    if (this.#suspended?.isEmpty !== false) return;
+    // In a turn of its own, because an object is kept until the end of a turn that has read a weak reference to it.
+    this.clock.defer(() => {
+      this.#wakes.send(this.#suspended!.takeUnfinished(), 0);
+      this.#events.wakesEnded();
+    });
   }
 
   #notWoken({ runId: run, processorName: processor }: Suspended): void {
@@ -248,17 +264,26 @@ export class SessionSteps implements StepHost<Attempt> {
     for (const [attempt, { end }] of this.#lingering) if (this.#events.needsSlot(attempt)) end();
   }
 
-  #suspend(attempt: Attempt, { known, isReady }: { known: number; isReady: boolean }, awaited?: PayingStep): void {
+  #suspend(
+    { attempt, read }: Lease,
+    { known, isReady }: { known: number; isReady: boolean },
+    awaited?: PayingStep,
+  ): void {
     // Under older rules, a run is ready at once only if its report knows fewer entries than there are.
     const isOlder = (this.#session().location?.rules ?? 0) < replayRulesResumptions;
     this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady, awaited);
+    // A worker outside this process wakes its runs itself.
+    const hasCodeHere = attempt.flow.execution !== undefined || attempt.isHosted;
+    if (!hasCodeHere || isReady || attempt.report?.outcome !== taskd.Outcome.OUTCOME_SUSPENDED) return;
+    if (read !== undefined) read.settle = undefined;
+    this.#suspended?.add(attempt);
   }
 
   /** Suspends the lingering attempts without asking their executions, because the worker stops. */
   suspendLingering(): void {
     // An execution may have gone on since it began to linger, so its run must be ready at once.
     for (const [attempt, { lease }] of this.#lingering) {
-      this.#suspend(attempt, { known: lease.known, isReady: true });
+      this.#suspend(lease, { known: lease.known, isReady: true });
       attempt.stop('worker-stops');
     }
   }
@@ -468,9 +493,9 @@ export class SessionSteps implements StepHost<Attempt> {
     const { shard, run } = lease.attempt;
     const { jobsTopicId } = this.#session().location!;
     const request = { shard, run, from, wait: true, holdsPlace: !lease.isPlaceNeeded, jobsTopicId };
-    this.#reads++;
     try {
-      const { message } = await connection.call(readSteps, request, { deadlineMs: pollMs });
+      const call = connection.call(readSteps, request, { deadlineMs: pollMs });
+      const { message } = await this.#follow(call, (lease.read = { settle: undefined }));
       const entries = (message.entries as taskd.StepEntry[]).map(plainEntry);
       if (message.isPlaceNeeded) {
         lease.isPlaceNeeded = true;
@@ -482,9 +507,18 @@ export class SessionSteps implements StepHost<Attempt> {
     } catch (error) {
       if (isTaskdError(error, ErrorCode.DEADLINE) && isRunning(lease.attempt)) return { entries: [], length: 0 };
       throw error;
-    } finally {
-      this.#reads--;
     }
+  }
+
+  /** Counts the read `call`, and passes its outcome on through `read`. */
+  #follow<T>(call: Promise<T>, read: Read): Promise<T> {
+    this.#reads++;
+    const settled = (): void => {
+      this.#reads--;
+      read.settle?.(call as Promise<never>);
+    };
+    call.then(settled, settled);
+    return new Promise((resolve) => (read.settle = resolve));
   }
 
   // ---- failures

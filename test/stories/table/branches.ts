@@ -155,6 +155,13 @@ export const branches: readonly Story[] = [
     }),
   ),
   {
+    name: 'a branch that works beside a wait runs again after each of two failures',
+    attempts: 3,
+    code: [{ all: [{ waitFor: 'approved' }, [{ work: 'look up', fails: 2 }, { step: 'ask' }]] }],
+    events: [{ during: 'ask', signal: 'approved' }],
+    expect: { state: 'SUCCEEDED', did: ['ask'] },
+  },
+  {
     name: 'a leftover timer does not fail a flow that only sleeps',
     code: [{ timeLimit: [{ sleep: 'first', hours: 1 }, { step: 'mail' }, { sleep: 'second', hours: 1 }] }],
     expect: { state: 'SUCCEEDED', did: ['mail'] },

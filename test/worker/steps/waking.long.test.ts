@@ -95,7 +95,7 @@ t.test('each attempt has its own log lines, once', (t) =>
   }),
 );
 
-t.test('a late failure wakes the run once for each place, whatever its name, and the log has it', (t) =>
+t.test('a late failure wakes the run after growing delays, whatever its name, and the log has it', (t) =>
   onStage(async ({ client, worker, elapse, outage }) => {
     const executions = new Map<string, number>();
     await worker({
@@ -109,8 +109,10 @@ t.test('a late failure wakes the run once for each place, whatever its name, and
       const { id } = await client.runs.submit('a', { processor: 'p', arguments: name });
       await elapse(12_000);
       await outage(100);
-      t.match(await client.runs.result(id, 300_000), { state: 'SUCCEEDED', attempt: 1 });
-      t.equal(executions.get(name), 5);
+      await elapse(10_000);
+      t.match(await client.runs.get(id), { error: /failed after its run was suspended .*too long/ });
+      t.match(await client.runs.result(id, 300_000), { state: 'SUCCEEDED', attempt: 1, error: /^$/ });
+      t.equal(executions.get(name), 15);
       const lines: string[] = [];
       for await (const { text } of client.runs.logs(id)) lines.push(text);
       t.match(lines[0], /failed after its run was suspended .*too long.*put slow work into a step/);
