@@ -4,7 +4,7 @@ import t from '../../support/tap.js';
 const server = await openHttpServer(t);
 const post = async (path: string, body: object = {}) => (await server.ask('POST', path, { body })).body;
 
-t.test("an HTTP worker's branch that keeps failing is counted, shown, and erased with its run", async (t) => {
+t.test("an HTTP worker's branch that keeps failing is counted, and its run shows the warning", async (t) => {
   const { id } = await post('/apps/shop/runs', { processor: 'p' });
   const worker = `/workers/${(await post('/apps/shop/workers', { processors: ['p'], steps: true })).id}`;
   const error = async (): Promise<string | null> => (await server.ask('GET', `/runs/${id}`)).body.error;
@@ -22,6 +22,4 @@ t.test("an HTTP worker's branch that keeps failing is counted, shown, and erased
     [2, 'second'],
   ]);
   await server.ask('DELETE', worker);
-  await post(`/runs/${id}/erase`);
-  t.notMatch((await error()) ?? '', /second|third/);
 });

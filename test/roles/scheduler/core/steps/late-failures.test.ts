@@ -81,6 +81,16 @@ t.test('the error of a failed attempt replaces that of a branch', async (t) => {
   t.ok(errorAt(h, second.run) > second.errorAt);
 });
 
+t.test('an erasure ends the error and the delay', async (t) => {
+  const h = new TwinShard();
+  const { run } = failedTwice(h);
+  const value = taskd.RunErase.encode({ appId, runs: [run] }).finish();
+  const causeAt = h.client({ type: taskd.RecordType.RUN_ERASE, value });
+  h.pass(5_000, [h.session]);
+  t.match(h.core.views.run(run), { state: RunState.CANCELLED, causeAt });
+  t.notOk(h.log.some(({ records }) => records.some(({ type }) => type === taskd.RecordType.STEP_DUE)));
+});
+
 t.test('a wait that ends right after the delay replaces it', async (t) => {
   const h = new TwinShard();
   const { run } = failedTwice(h, 2_500);
