@@ -156,6 +156,14 @@ export const worker: workerA.Worker<Tasks> = new workerB.Worker<Tasks>({ app: 'a
 void runProcessor(greet, { name: 'you' });
 void runProcessor(count, undefined);
 
+const seat = workerA.task({ app: 'a', name: 'seat', run: (row: number) => ({ row }) });
+const trip = async (_args: undefined, { step, call, stableId }: workerA.FlowContext) => {
+  await step('room', () => stableId, { undo: (room) => room.length, timeoutMs: 5 });
+  await call('seat', seat, 4, { undo: ({ row }) => row.toFixed() });
+};
+export const flow = workerB.task({ app: 'a', name: 'trip', run: trip });
+export const contexts = (context: workerA.FlowContext): workerB.FlowContext => context;
+
 export async function result(): Promise<number | undefined> {
   const { id } = await client.runs.submit('a', { processor: 'count' });
   return (await new clientB.TaskdClient<Tasks>().runs.result(id)).value;

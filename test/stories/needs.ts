@@ -57,7 +57,9 @@ export const needs: Readonly<Record<string, Need>> = {
   },
   'a child that is stopped while it waits': {
     lackedBy: kits,
-    isIn: ({ expect }) => uses(expect, 'children'),
+    isIn: ({ code, events = [], expect }) =>
+      uses(expect, 'children') ||
+      (uses(fieldsIn(code, 'child'), 'undo') && events.some((event) => 'cancel' in event && 'waitingAt' in event)),
   },
   'a child that takes time': {
     lackedBy: ['Python kit'],

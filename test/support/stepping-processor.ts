@@ -18,6 +18,12 @@ export async function stepping({ way, servers }: Order, context: TaskContext): P
   if (way === 'host') return host;
   if (way === 'fail') return step('pay', () => Promise.reject(new Error('no money')), { retry: { attemptsMax: 1 } });
   if (way === 'flaky') return step('pay', () => (++tries < 3 ? Promise.reject(new Error('down')) : tries));
+  if (way === 'undo') {
+    const undo = (text: string): void => context.log(`undo ${text.length} ${context.stableId}`);
+    await step('large', () => 'x'.repeat(100_000), { undo, uses: { undone: 1 } });
+    await step('id', () => context.stableId);
+    return waitFor('never');
+  }
   if (way === 'throttled') {
     if (++asks === 1) throw new Throttled(1);
     return step('ask', () => (asks === 2 ? Promise.reject(new Throttled(1)) : asks)).catch(() => 'caught');

@@ -16,10 +16,17 @@ for (const runIn of ['thread', 'process'] as const) {
     const server = await startStandalone(runtime, { dataFolder: temporaryFolder(t), listen, shards: 1 });
     const servers = [`127.0.0.1:${server.address.port}`];
     const client = new TaskdClient({ servers, runtime });
+    const stableIds = new Map<string, string | undefined>();
     const worker = new Worker({
       servers,
       runtime,
       app: 'shop',
+      middleware: [
+        (_, { runId, stableId }, next) => {
+          stableIds.set(runId, stableId);
+          return next().catch((error: Error) => (error.message.includes('undone') ? 'ignored' : undefined));
+        },
+      ],
       stepRetry: { delaysMs: [1] },
       processors: { stepping: { file, runIn, slots: 1 } },
     });
@@ -42,6 +49,15 @@ for (const runIn of ['thread', 'process'] as const) {
     await runs.cancel(cancelled);
     t.match(await runs.result(cancelled), { state: 'CANCELLED' });
     t.match((await runs.steps(cancelled)).slice(3), [{ state: 'cancelled' }, { value: 'undone' }]);
+
+    await client.budgets.put('shop', 'undone', { concurrency: 1 });
+    const marked = await submit('undo');
+    while ((await runs.steps(marked)).length < 3);
+    await runs.cancel(marked);
+    t.match(await runs.result(marked), { state: 'CANCELLED' });
+    const lines: string[] = [];
+    for await (const { text } of runs.logs(marked)) lines.push(text);
+    t.strictSame(lines, [`undo 100000 ${stableIds.get(marked)}`], 'the undo gets a result that is an artifact');
 
     t.match(await runs.result(await submit('flaky')), { attempt: 1, value: 3 });
     const throttled = await submit('throttled');

@@ -134,10 +134,10 @@ export class Attempt extends DispatchedLease {
       if (this.stopped === undefined) this.stepHost!.warn?.(this, text);
       return tooLateToEmit(this.stopped ?? invalid(text));
     }
-    if (from !== undefined && origin!.current(from) === undefined) {
+    const caller = from ?? origin?.caller();
+    if (caller !== undefined && origin!.current(caller) === undefined) {
       return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
     }
-    const caller = from ?? origin?.caller();
     const encode = (): OutputValue => {
       const bytes = encodePayload(value, 'the emitted values', this.stepHost!.codec, this.processorName);
       return { value: bytes, ...origin?.next(caller) };
@@ -348,8 +348,8 @@ export class Attempt extends DispatchedLease {
 const noLabels: Labels = Object.freeze({});
 
 /**
- * The context passed to a processor. It can be copied and destructured. `stableId` and the functions for steps are getters, so that a
- * run without steps doesn't create them.
+ * The context passed to a processor. It can be copied and destructured. `stableId` and the functions for steps are
+ * getters, so that a run without steps doesn't create them.
  */
 export class AttemptContext extends SignalContext implements FlowContext {
   // Without `declare`, each field would first be set to undefined, for every run.

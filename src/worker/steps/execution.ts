@@ -8,6 +8,7 @@
  * for a while after the processor's end: see `windUp`.
  */
 
+import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { completeUpgrade } from '../../model/releases.js';
@@ -321,6 +322,7 @@ export class Execution {
     this.#awaits.stopLooking();
     this.#shared.attempt.flow.repeatedLines = undefined;
     this.tries.origin.handed(action.slot.dueMs);
+    if (this.#closing !== undefined || this.#undoing !== undefined) this.#warnOfFailure(action);
     const handing = this.#asks.hand(action);
     if (handing === undefined) return;
     this.#isHanding = true;
@@ -328,6 +330,17 @@ export class Execution {
       this.#isHanding = false;
       this.#plan();
     });
+  }
+
+  /** The processor's outcome will not show that a step in its `catch` has failed, so the log must. */
+  #warnOfFailure({ slot, outcome }: Hand<Ask>): void {
+    const { attempt, core } = this.#shared;
+    const isNew = slot.isUnstored || slot.dueMs >= attempt.flow.start.length;
+    if (!slot.hasFailed || slot.isCancelled || !isNew || core.isStopped || slot.ask!.undoes !== undefined) return;
+    const problem = `${slot.kind} "${slot.name}" has failed while the run was being undone, which doesn't change how the run ends`;
+    attempt.warn(
+      `${problem} (${errorLine(outcome.error ?? '')}): if it undoes work, declare that as the undo of the work's step`,
+    );
   }
 
   #begin(slot: Slot<Ask>): void {

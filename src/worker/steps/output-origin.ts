@@ -63,9 +63,12 @@ export class OutputOrigin {
     });
   }
 
-  /** The try that is calling `emit`, or undefined for code outside steps. */
+  /** The try that is calling `emit`, or undefined for code outside steps. It has ended if it has timed out. */
   caller(): StepTry | undefined {
-    if (this.#tries.size === 0 || currentScope() === this.#attempt.scope) return undefined;
+    const scope = currentScope() as StepTry | undefined;
+    if (scope?.timeout !== undefined && scope.outer === this.#attempt.scope)
+      return this.current(awaitingPart()) ?? scope;
+    if (this.#tries.size === 0 || (scope as Scope) === this.#attempt.scope) return undefined;
     const own = this.current();
     if (own !== undefined) return own;
     if (this.#tries.size === 1 && !this.#isReacting) return this.#tries.values().next().value;

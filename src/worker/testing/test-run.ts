@@ -221,11 +221,11 @@ export class TestRun {
   async #undo(cause: Ending): Promise<Ending | undefined> {
     const { journal } = this;
     await journal.stopForUndoing();
-    if (!this.#isStopped && !journal.marks.hasWork) return undoneEnding(cause, journal.marks, false);
+    if (!this.#isStopped && !journal.marks.hasWork) return undoneEnding(cause, journal, false);
     const last = await this.#windDown('undoing');
     if (last === undefined) return undefined;
     const isDone = last.report.outcome === Outcome.OUTCOME_UNDONE;
-    return undoneEnding(isDone ? cause : last, journal.marks, isDone);
+    return undoneEnding(isDone ? cause : last, journal, isDone);
   }
 
   /** Executes a run that was stopped, until it is no longer suspended. */
@@ -395,7 +395,9 @@ export class TestRun {
     if (ending === undefined)
       return { waitsFor: run.journal.endlessWaits, isUnknown: run.journal.marks.left(false) !== '' };
     const { outcome, result, error = '', errorCopy = '' } = ending.report;
-    const isUnknown = ending.isUndoIncomplete ?? (outcome === Outcome.OUTCOME_TIMED_OUT && !run.#isOverdue);
+    // Only a child with marks knows what it has left behind. Any other has had no effect if it has failed by itself.
+    const isUnknown =
+      ending.isUndoIncomplete ?? (outcome === Outcome.OUTCOME_TIMED_OUT || outcome === Outcome.OUTCOME_CANCELLED);
     const isStopped = cancel?.aborted || (run.#isOverdue && (this.#isOverdue || run.journal.nowMs >= untilMs));
     // The caller gets its own cancel, unless the child has succeeded all the same.
     if (isStopped && result == null) return { waitsFor: 'its cancel', isUnknown };

@@ -158,6 +158,7 @@ class Flow {
   async #inStep(op: Step, key: string): Promise<unknown> {
     this.#notes.add('did', op.step, key);
     const calls = this.#notes.count('did', op.step);
+    // Real time: a step's time limit is its worker's, and doesn't follow the story's clock.
     if (calls <= (op.timesOut ?? 0)) await delay(2_000, undefined, { ref: false });
     await this.#run(op.does);
     if (op.used !== undefined) await this.#context.used(op.used);

@@ -31,7 +31,6 @@ const order: readonly Story[] = [
       did: allUndone,
       got: { 'undo room': { number: 12 }, 'undo charge': 'charge' },
       isUndoIncomplete: false,
-      attempt: 1,
       warnings: 0,
     },
   },
@@ -54,6 +53,11 @@ const order: readonly Story[] = [
     name: 'undo: an error outside steps undoes them too',
     code: [room, charge, { throw: 'bug' }],
     expect: { state: 'DEAD', did: allUndone, isUndoIncomplete: false },
+  },
+  {
+    name: 'undo: the undoing and its retries use no attempt',
+    code: [slowCharge, fail],
+    expect: { state: 'DEAD', did: ['charge', 'confirm', 'undo charge', 'undo charge'], attempt: 1 },
   },
   {
     name: 'undo: nothing is undone while the run has attempts left',
@@ -179,6 +183,12 @@ const cancels: readonly Story[] = [
     },
   },
   {
+    name: 'undo: a step that fails in a catch does not stop the undos, and the log names it',
+    code: [room, { try: [paid], catch: [{ step: 'free seat', cancellable: false, fails: 'always' }] }],
+    events: [cancel],
+    expect: { state: 'CANCELLED', did: ['room', 'free seat', 'undo room'], warnsOf: ['free seat'] },
+  },
+  {
     name: 'undo: a step that throws after it was interrupted is named',
     code: [room, { ...charge, fails: 1 }],
     events: [{ during: 'charge', cancel: true }],
@@ -275,7 +285,6 @@ const failures: readonly Story[] = [
       did: ['room', 'charge', 'car', 'undo car', 'undo charge', 'undo charge', 'undo room'],
       keys: { 'undo charge': 1 },
       isUndoIncomplete: false,
-      attempt: 1,
     },
   },
   {
@@ -391,12 +400,17 @@ const children: readonly Story[] = [
         expect: {
           state: 'CANCELLED',
           did: ['room', 'charge', 'undo charge', 'undo charge', 'undo room'],
-          children: { flight: 'CANCELLED' },
           isUndoIncomplete: false,
         },
       },
     ];
   }),
+  {
+    name: 'undo: a call is named if its child declares no undo and was stopped midway',
+    code: [room, { call: 'flight', child: [{ step: 'seat' }, { step: 'ticket' }], undo: {} }],
+    events: [{ during: 'seat', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['room', 'seat', 'undo room'], isUndoIncomplete: true, left: ['flight'] },
+  },
   {
     name: "undo: the caller's time limit stops its child",
     finishHours: 1.5,
