@@ -35,7 +35,9 @@ export function httpPage(): Page {
         code(`${method} ${path}`),
         plain(summary),
         inputsOf(operation),
-        event === undefined ? (schemaName(operation.responses[status])[0] ?? 'no body') : 'server-sent events',
+        event === undefined
+          ? (schemaName(operation.responses[200] ?? operation.responses[status])[0] ?? 'no body')
+          : 'server-sent events',
       ];
     });
   return page('http.md', 'HTTP operations', 'the routes', [

@@ -16,6 +16,7 @@ import { failingPercent } from './processor-figures.js';
  * - `deadlock`: runs wait for each other.
  * - `failing`: a processor fails a large share of its attempts.
  * - `paused`: an app or a processor has been paused for long.
+ * - `undoIncomplete`: a run has ended, and some of its work may not be undone.
  */
 export const alarmKinds = [
   'dead',
@@ -29,6 +30,7 @@ export const alarmKinds = [
   'deadlock',
   'failing',
   'paused',
+  'undoIncomplete',
 ] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
 
@@ -87,7 +89,7 @@ export interface AlarmMessage {
 
 export interface AlarmChange {
   readonly alarm: taskd.Alarm;
-  /** Why a `dead` alarm ended: its run was "replayed" or "dropped". A sentence for `refused`. Otherwise empty. */
+  /** Why a `dead` alarm ended: its run was "replayed" or "dropped". A text for `refused` and `undoIncomplete`. Otherwise empty. */
   readonly reason: string;
 }
 

@@ -133,7 +133,10 @@ export interface Run extends RunLinks {
   readonly restarts?: number;
   /** Set while an unfinished run has begun a step or a call with `undo`. Only a cancel with `force` skips its undoing. */
   readonly hasUndo?: true;
-  /** Set if the run has ended without success, and some of its work may not be undone. `error` says which, unless the run is erased. */
+  /**
+   * Set if the run has ended without success, and some of its work may not be undone. `error` says which. An erasure keeps
+   * the flag without the names, and sets it at once, even if the run is still CANCELLING.
+   */
   readonly isUndoIncomplete?: true;
   /** The number of values and discards in the output, in all attempts. Absent if there are none. */
   readonly outputCount?: number;

@@ -89,6 +89,7 @@ const rule = z
     queueAge: condition(parseDuration),
     refused: truth,
     deadlock: truth,
+    undoIncomplete: truth,
     failing: condition((text) => (text === 'true' ? defaultLimits.failing : parseWholePercent(text))),
     paused: condition((text) => (text === 'true' ? defaultLimits.paused : parseDuration(text))),
     unhealthy: truth,
@@ -114,6 +115,9 @@ type Conditions = Partial<Omit<Rule, 'apps' | 'jobs' | 'to'>>;
 
 /** Default conditions, used when a rule specifies none. */
 const usual: Conditions = { dead: true, skipped: true, noWorker: minuteMs, badWorker: minuteMs };
+
+/** A file with rules gets the alarms that were added later only if it names them. */
+const withoutRules: Rule = { ...rule.parse({}), ...usual, undoIncomplete: true };
 
 function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> {
   const secretAs = <T>(parse: (text: string) => T): z.ZodType<T> => secretSetting(path, environment, parse);
@@ -148,7 +152,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
   );
   return z
     .strictObject({ receivers: z.record(z.string(), receiver), rules: z.array(rule).max(rulesMax).optional() })
-    .transform(({ receivers, rules = [rule.parse({})] }, context): AlarmFile => {
+    .transform(({ receivers, rules = [withoutRules] }, context): AlarmFile => {
       const known = Object.keys(receivers);
       if (known.length === 0 || known.length > receiversMax) {
         const message = `there must be 1 to ${receiversMax} receivers`;

@@ -16,6 +16,7 @@ function pageOf({ kind, app: name, job, shard, run }: taskd.Alarm): string {
   if (run != null) return `runs/${shard}:${run}`;
   const app = encoded(name);
   if (kind === 'dead' || kind === 'failing') return `failures?app=${app}`;
+  if (kind === 'undoIncomplete') return `apps/${app}/runs?state=ended`;
   if (kind === 'badWorker') return `apps/${app}/workers`;
   return job === '' ? `apps/${app}/runs?state=waiting` : `apps/${app}/jobs/${encoded(job)}`;
 }

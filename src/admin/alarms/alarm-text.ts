@@ -7,7 +7,7 @@ import { isoInstant } from '../../text/shown-instants.js';
 import { alarmUrl, type LinkedMessage } from './alarm-links.js';
 
 /**
- * The fields needed to describe an alarm. If `count` is above 0, the alarm is a summary: it stands for `count` dead
+ * The fields needed to describe an alarm. If `count` is above 0, the alarm is a summary: it stands for `count`
  * runs that did not each get an alarm.
  */
 export type DescribedAlarm = Omit<Alarm, 'receivers'> & { readonly count?: number };
@@ -22,6 +22,7 @@ const partLengthMax = 300;
 const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
   dead: ['dead run', 'dead runs'],
   refused: ['app with refused runs', 'apps with refused runs'],
+  undoIncomplete: ['run whose undoing is incomplete', 'runs whose undoing is incomplete'],
   deadlock: ['deadlock', 'deadlocks'],
   failing: ['failing processor', 'failing processors'],
   paused: ['long pause', 'long pauses'],
@@ -33,14 +34,15 @@ const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
   queueAge: ['queue with old runs', 'queues with old runs'],
 };
 
+const nounOf = (kind: string, count: number): string => (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
+
 /** Returns the message title, which never contains user-supplied text. */
 export function titleOf({ kind, isOver, count }: AlarmMessage): string {
   if (kind === 'test') return 'taskd: a test message';
   if (kind === 'unhealthy') return `taskd: ${isOver ? 'resolved: ' : ''}the cluster is not healthy`;
   if (kind === 'stalled') return `taskd: ${isOver ? 'resolved: ' : ''}a scheduler can't use its logs`;
   if (kind === 'unregistered') return `taskd: ${isOver ? 'resolved: ' : ''}new clients may not find the servers`;
-  const noun = (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
-  return `taskd: ${isOver ? 'resolved: ' : ''}${count} ${noun}`;
+  return `taskd: ${isOver ? 'resolved: ' : ''}${count} ${nounOf(kind, count)}`;
 }
 
 /** Returns one line for an active alarm. User-supplied text is truncated and its control characters are replaced. */
@@ -49,7 +51,7 @@ export function lineOf(alarm: DescribedAlarm): string {
   const subject = subjectOf(alarm);
   const since = isoInstant(sinceMs);
   const readyRuns = ready === 1 ? '1 run is ready' : `${ready} runs are ready`;
-  if (count > 0) return `${subject}: ${count} more dead ${count === 1 ? 'run' : 'runs'}`;
+  if (count > 0) return `${subject}: ${count} more ${nounOf(kind, count)}`;
   switch (kind) {
     case 'unhealthy':
       return error === '' ? 'the cluster is recovering' : `the cluster is not healthy: ${plain(error)}`;
@@ -60,6 +62,8 @@ export function lineOf(alarm: DescribedAlarm): string {
     case 'dead':
     case 'deadlock':
       return error === '' ? subject : `${subject}: ${plain(error)}`;
+    case 'undoIncomplete':
+      return `${subject}: ${plain(error) || 'the undoing is incomplete'}`;
     case 'refused':
       return `${subject} was refused, and will never start${error && `: ${plain(error)}`}`;
     case 'failing':

@@ -1,5 +1,5 @@
 import { pathOf, send } from './api.js';
-import type { Job, Labels, Run } from './generated/api.js';
+import type { Erased, Job, Labels, Run } from './generated/api.js';
 import { notify } from './notices.js';
 import { may } from './rights.js';
 import { canCancel, isActive, isDeadLetter } from './run-states.js';
@@ -13,6 +13,8 @@ export interface Action<T> {
   /** True if the user has the right to do this to the row. */
   isAllowed?(row: T): boolean;
   perform(row: T): Promise<unknown>;
+  /** Makes a text from the results of `perform` that the user must see, or ''. */
+  warningOf?(results: readonly unknown[]): string;
   /**
    * Confirmation prompt shown before the action. `{0}` is replaced by the row's name if the action applies to one row,
    * and by the number of rows otherwise.
@@ -25,6 +27,8 @@ export interface Action<T> {
 /** True if the action applies to the row, and the user has the right for it. */
 export const isOffered = <T>(action: Action<T>, row: T): boolean =>
   action.applies(row) && action.isAllowed?.(row) !== false;
+
+const erasedNamedMax = 20;
 
 const mayManage = ({ app }: { app: string }): boolean => may('manage', app);
 const maySubmit = ({ app }: { app: string }): boolean => may('submit', app);
@@ -118,7 +122,17 @@ export const eraseRun: Action<Run> = {
   look: 'danger',
   applies: ({ isErased }) => !isErased,
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'erase'])),
+  warningOf: (results) =>
+    undoIncompleteText(results.flatMap((each) => (each as Erased | undefined)?.undoIncomplete ?? [])),
 };
+
+/** Names the runs in the answers of an erasure. Empty if there are none. */
+export function undoIncompleteText(given: readonly string[] = []): string {
+  const ids = [...new Set(given)];
+  if (ids.length === 0) return '';
+  const more = ids.length > erasedNamedMax ? ` ${text('moreRuns', ids.length - erasedNamedMax)}` : '';
+  return text('erasedUndoRuns', ids.slice(0, erasedNamedMax).join(', ') + more);
+}
 
 /** Maximum number of concurrent requests. Stays below the browser's limit of six connections per server. */
 const parallelMax = 4;
@@ -135,12 +149,16 @@ export async function performAll<T>(
   const what = left.length === 1 ? nameOf(left[0]!) : text('manyRows', left.length);
   if (action.question !== undefined && !confirm(text(action.question, what))) return false;
   const done: string[] = [];
+  const results: unknown[] = [];
   const errors: string[] = [];
   const work = async (): Promise<void> => {
     for (let row = left.shift(); row !== undefined; row = left.shift()) {
       const name = nameOf(row);
       await action.perform(row).then(
-        () => done.push(name),
+        (result) => {
+          done.push(name);
+          results.push(result);
+        },
         (error: Error) => errors.push(`${name}: ${error.message}`),
       );
     }
@@ -148,8 +166,12 @@ export async function performAll<T>(
   await Promise.all(Array.from({ length: parallelMax }, work));
   const name = text(action.name);
   const targets = [...done.slice(0, namedMax), ...(done.length > namedMax ? ['…'] : [])].join(', ');
-  if (errors.length === 0) notify(text('doneWith', name, done.length, targets));
-  else notify(text('failed', name, done.length, errors.length, errors[0]!), true);
+  const outcome =
+    errors.length === 0
+      ? text('doneWith', name, done.length, targets)
+      : text('failed', name, done.length, errors.length, errors[0]!);
+  const warning = action.warningOf?.(results) ?? '';
+  notify(warning === '' ? outcome : `${outcome} · ${warning}`, errors.length > 0 || warning !== '');
   return true;
 }
 

@@ -16,6 +16,7 @@ const refreshMs = 5_000;
 export const alarmTitles = {
   dead: 'alarmDead',
   refused: 'alarmRefused',
+  undoIncomplete: 'undoIncomplete',
   deadlock: 'alarmDeadlock',
   failing: 'alarmFailing',
   paused: 'alarmPaused',

@@ -1,9 +1,10 @@
 /** The settings of an app that remove data: retention, wiping, and deleting the app. */
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { undoIncompleteText } from './actions.js';
 import { get, pathOf, send } from './api.js';
 import { Dialog, FormEnd } from './dialog.js';
-import type { AppRetention, BulkRunsResult, WipeRequest, WipeResult } from './generated/api.js';
+import type { AppRetention, BulkRunsResult, Erased, WipeRequest, WipeResult } from './generated/api.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { attempt, notify } from './notices.js';
@@ -142,8 +143,9 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
     event.preventDefault();
     setBusy(true);
     try {
-      await send('DELETE', pathOf(['apps', app], { erase: erases ? 'true' : '' }));
-      notify(text(erases ? 'appErased' : 'appRemoved', app));
+      const erased = await send<Erased | undefined>('DELETE', pathOf(['apps', app], { erase: erases ? 'true' : '' }));
+      const warning = undoIncompleteText(erased?.undoIncomplete);
+      notify(`${text(erases ? 'appErased' : 'appRemoved', app)} ${warning}`.trim(), warning !== '');
       go([]);
     } catch (error) {
       setProblem((error as Error).message);

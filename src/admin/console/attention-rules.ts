@@ -26,7 +26,7 @@ export interface Backlog {
 }
 
 export type Trouble = { readonly app: string; readonly backlog?: Backlog | undefined } & (
-  | { readonly kind: 'failing' | 'unserved' | 'blocked'; readonly processor: ProcessorStats }
+  | { readonly kind: 'failing' | 'undoIncomplete' | 'unserved' | 'blocked'; readonly processor: ProcessorStats }
   | { readonly kind: 'slow'; readonly processor: ProcessorStats; readonly othersMs: number | undefined }
   | { readonly kind: 'budget'; readonly budget: Budget }
   | { readonly kind: 'backlog' }
@@ -36,7 +36,7 @@ export type Trouble = { readonly app: string; readonly backlog?: Backlog | undef
   | { readonly kind: 'alarm'; readonly alarms: readonly Alarm[] }
 );
 
-const order = ['failing', 'unserved', 'blocked', 'slow', 'budget', 'backlog', 'paused'];
+const order = ['failing', 'undoIncomplete', 'unserved', 'blocked', 'slow', 'budget', 'backlog', 'paused'];
 
 /** Most urgent first. The order doesn't depend on the numbers, so rows stay in place. */
 export function troublesOf({ processors, budgets, alarms }: Facts): Trouble[] {
@@ -56,6 +56,7 @@ function troublesOfApp(all: readonly ProcessorStats[], budgets: readonly AppBudg
   for (const processor of all) {
     const { isFailing, isPaused, isUnserved, isSlower, duration } = processor;
     if (isFailing) troubles.push({ kind: 'failing', app, processor });
+    if (processor.undoIncomplete) troubles.push({ kind: 'undoIncomplete', app, processor });
     if (isPaused) continue;
     const backlog = isBehind(processor) ? backlogOf(processor) : undefined;
     const othersMs = backlog && typicalMs(all.filter((other) => other !== processor));
@@ -106,6 +107,7 @@ function covers(trouble: Trouble, { kind, app, processor }: Alarm): boolean {
   if (trouble.app !== app) return false;
   if (kind === 'queueLength' || kind === 'queueAge') return trouble.backlog !== undefined;
   if (kind === 'paused') return trouble.kind === 'paused';
+  if (kind === 'undoIncomplete') return trouble.kind === kind && trouble.processor.name === processor;
   if (kind === 'noWorker') return trouble.kind === 'unserved' && trouble.processor.name === processor;
   return (kind === 'failing' || kind === 'dead') && trouble.kind === 'failing' && trouble.processor.name === processor;
 }

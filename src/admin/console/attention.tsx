@@ -12,11 +12,13 @@ import { percent } from './percent.js';
 import { plainText, shortError } from './plain-text.js';
 import { count } from './quantities.js';
 import { linkTo } from './router.js';
+import { RunLink } from './run-link.js';
 import type { Colour } from './run-states.js';
 import { messageText, type TextKey, text } from './texts.js';
 import { shownDuration } from './times.js';
 
 const rowsMax = 8;
+const linkedRunsMax = 5;
 /** A check of the health asks every server. */
 const healthPauseMs = (tookMs: number): number => Math.max(15_000, pauseByCost(tookMs));
 
@@ -164,6 +166,12 @@ function rowOf(trouble: Trouble, causes: Causes | undefined): Row {
         share,
         error && shortError(messageText(error)),
       );
+    }
+    case 'undoIncomplete': {
+      const { name, undoIncomplete: ids = [] } = trouble.processor;
+      const links = ids.slice(0, linkedRunsMax).map((id) => <RunLink key={id} id={id} />);
+      const more = ids.length > linkedRunsMax && text('moreRuns', count(ids.length - linkedRunsMax));
+      return row('undoIncomplete', 'dead', linkTo(['runs', ids[0]!]), name, ...links, more);
     }
     case 'unserved':
       return row('alarmNoWorker', 'dead', readyLink(backlog!), trouble.processor.name);

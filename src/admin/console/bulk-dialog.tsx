@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { undoIncompleteText } from './actions.js';
 import { send } from './api.js';
 import { Dialog } from './dialog.js';
 import type { BulkRunsRequest, BulkRunsResult } from './generated/api.js';
@@ -29,7 +30,7 @@ interface BulkDialogProps {
   readonly onClose: () => void;
 }
 
-type Counts = Pick<BulkRunsResult, 'done' | 'skipped' | 'remaining'>;
+type Counts = Pick<BulkRunsResult, 'done' | 'skipped' | 'remaining' | 'undoIncomplete'>;
 
 /** What has happened to one request. */
 interface Outcome {
@@ -65,12 +66,18 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
   };
   const apply = async (first: BulkRunsResult): Promise<void> => {
     isStopped.current = false;
-    let progress = { done: 0, skipped: 0, remaining: first.remaining };
+    let progress: Counts = { done: 0, skipped: 0, remaining: first.remaining };
     try {
       for (let step = first; step.next !== null && !isStopped.current; ) {
         show({ progress, isBusy: true });
         step = await send<BulkRunsResult>('POST', request!.path, step.next).finally(onChanged);
-        progress = { ...step, done: progress.done + step.done, skipped: progress.skipped + step.skipped };
+        const undoIncomplete = [...(progress.undoIncomplete ?? []), ...(step.undoIncomplete ?? [])];
+        progress = {
+          ...step,
+          done: progress.done + step.done,
+          skipped: progress.skipped + step.skipped,
+          undoIncomplete,
+        };
       }
       show({ progress });
     } catch (error) {
@@ -99,6 +106,7 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
         {counted && <Matches of={counted} />}
         {counted && note && <p class="why">{text(note)}</p>}
         {progress && <Progress {...progress} />}
+        {progress?.undoIncomplete?.[0] && <p class="problem">{undoIncompleteText(progress.undoIncomplete)}</p>}
         {problem && <p class="problem">{problem}</p>}
         <div class="row end">
           <button type="button" onClick={isApplying ? stop : onClose}>

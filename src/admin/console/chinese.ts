@@ -619,6 +619,8 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   undoIncomplete: '撤销未完成',
   undoIncompleteNote: '此运行的部分效果可能仍然存在。时间线显示了哪些步骤已撤销。',
   erasedUndoNote: '它的撤销未完成，部分效果可能仍然存在。',
+  moreRuns: '及另外 {0} 个',
+  erasedUndoRuns: '这些已擦除的运行未完成撤销，部分效果可能仍然存在：{0}',
   undone: '已撤销',
   outcomeUnknown: '结果未知',
   hasUndo: '可撤销',

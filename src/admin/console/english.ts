@@ -627,6 +627,8 @@ export const english = {
   undoIncomplete: 'Undoing incomplete',
   undoIncompleteNote: 'Some effects of this run may remain. The timeline shows which steps were undone.',
   erasedUndoNote: 'Its undoing was incomplete, so some of its effects may remain.',
+  moreRuns: 'and {0} more',
+  erasedUndoRuns: 'The undoing of these erased runs is incomplete, so some of their effects may remain: {0}',
   undone: 'Undone',
   outcomeUnknown: 'Outcome unknown',
   hasUndo: 'has an undo',

@@ -179,7 +179,7 @@ export class HttpApi {
       return (payload) => this.#clients.use(token, (clients) => readPayload(clients, payload));
     };
     const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
-    return { status: route.status, body: answer };
+    return { status: route.status === 204 && route.answer && answer !== undefined ? 200 : route.status, body: answer };
   }
 
   /** Checks the request's token, or else its session. Resolves with undefined if the cluster has no tokens. */

@@ -55,7 +55,8 @@ function operation(route: Route, tag: string, schemas: OpenApiSchemas): object {
     parameters: [...variables, ...queryParameters(query, schemas)],
     ...(needsBody ? { requestBody: { required: true, content: json(body) } } : {}),
     responses: {
-      [status]: { description: 'Done', ...contentOf(route, schemas) },
+      [status]: { description: 'Done' },
+      [status === 204 && route.answer ? 200 : status]: { description: 'Done', ...contentOf(route, schemas) },
       default: { $ref: '#/components/responses/Refused' },
     },
   };

@@ -1,6 +1,7 @@
 /** The schemas of requests and answers. Answers have the same fields as the output of `taskctl --json`. */
 
 import { z } from 'zod';
+import type { Erased } from '../../client/jobs/run-eraser.js';
 import type { Debounce } from '../../model/debounce.js';
 import type { RunPolicy } from '../../model/policy.js';
 import { runStates } from '../../model/run.js';
@@ -205,6 +206,16 @@ export function startShape(source: 'job' | 'dead letter'): {
 
 export const newRun: z.ZodType = namedObject('NewRun', { id: text.describe('Id of the new run, such as 3:1742') });
 
+export const undoIncomplete: z.ZodType<readonly string[]> = z
+  .array(text)
+  .describe('The ids of the erased runs and descendants whose undoing is incomplete, so that effects may remain');
+
+export const erased: z.ZodType = namedObject('Erased', { undoIncomplete });
+
+/** An erasure that has nothing to report is answered without a body. */
+export const erasedBody = (answer: Erased): Erased | undefined =>
+  answer.undoIncomplete.length > 0 ? answer : undefined;
+
 export const duplicateState: z.ZodType = runState
   .optional()
   .describe('For a duplicate whose earlier run has expired, or is only in the history: how that run has ended');
@@ -332,6 +343,9 @@ export const appStats: z.ZodType = namedObject('AppStats', {
   ...{ submittedTotal: count, succeededTotal: count, failedAttemptsTotal: count },
   ...{ lostTotal: count, cancelledTotal: count, expiredTotal: count, replayedTotal: count, paused },
   refusedTotal: count.optional().describe('Number of submitted runs that ended as REFUSED. Absent if none did'),
+  undoIncompleteTotal: count
+    .optional()
+    .describe('Number of runs that ended with "isUndoIncomplete". Absent if none did'),
   throttledTotal: count.optional().describe('How often a run was throttled. Absent if none was'),
   throttles: z
     .array(

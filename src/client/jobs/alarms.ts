@@ -8,9 +8,9 @@ const testDeadlineMs = 30_000;
 /** An active alarm. */
 export interface Alarm {
   /**
-   * The type of alarm. About an app: `dead`, `refused`, `deadlock`, `failing`, `paused`, `slow`, `skipped`, `noWorker`,
-   * `badWorker`, `queueLength` or `queueAge`. About the cluster: `unhealthy`. About a scheduler: `stalled` or
-   * `unregistered`.
+   * The type of alarm. About an app: `dead`, `refused`, `undoIncomplete`, `deadlock`, `failing`, `paused`, `slow`,
+   * `skipped`, `noWorker`, `badWorker`, `queueLength` or `queueAge`. About the cluster: `unhealthy`. About a scheduler:
+   * `stalled` or `unregistered`.
    */
   readonly kind: string;
   /** The scheduler's node id. Set only in an alarm about a scheduler or the cluster. */
@@ -29,6 +29,7 @@ export interface Alarm {
    * The meaning depends on `kind`:
    * - `dead`: when the run failed.
    * - `refused`: when the run was refused.
+   * - `undoIncomplete`: when the run ended.
    * - `deadlock` and `failing`: when it was found.
    * - `paused`: when the pause began.
    * - `slow`: when the run started.

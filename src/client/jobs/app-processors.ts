@@ -52,6 +52,11 @@ export interface ProcessorStats {
   readonly oldestHeldMs?: number;
   /** The run that is in the way of the oldest held runs. Absent if there are none, or if they wait for a rate. */
   readonly blocker?: Blocker;
+  /**
+   * The ids of the runs that have ended with `isUndoIncomplete` in the last day, and were not replayed. The newest come
+   * first. Each shard keeps 100 for an app. Absent if there are none.
+   */
+  readonly undoIncomplete?: readonly string[];
   /** How many slots the processor could use now. For autoscalers. */
   readonly demand: number;
   /** Number of connected workers that have the processor. */
@@ -158,6 +163,9 @@ function merged(views: readonly View[]): ProcessorStats {
   const [blocker] = views
     .flatMap(({ shard, blocker: each }) => (each ? { runId: formatRunId(shard, each.run!), forMs: each.forMs! } : []))
     .sort((a, b) => b.forMs - a.forMs);
+  const undoIncomplete = views.flatMap(({ shard, undoIncomplete }) =>
+    undoIncomplete.map((run) => formatRunId(shard, run)),
+  );
   return {
     app: views[0]!.app,
     name: views[0]!.name,
@@ -169,6 +177,7 @@ function merged(views: readonly View[]): ProcessorStats {
     oldestReadyMs: ages.length === 0 ? null : Math.max(...ages),
     ...(heldAges.length > 0 && { oldestHeldMs: Math.max(...heldAges) }),
     ...(blocker && { blocker }),
+    ...(undoIncomplete.length > 0 && { undoIncomplete }),
     demand: sum(({ demand }) => demand),
     // A worker has a session in each shard.
     workers: Math.max(...views.map(({ workers }) => workers)),

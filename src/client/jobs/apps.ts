@@ -17,6 +17,7 @@ import type { EventSources } from '../events/shard-events.js';
 import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
 import { allProcessors, type ProcessorList, processorsOf } from './app-processors.js';
 import type { Controls } from './controls.js';
+import type { ErasedOrVoid } from './run-eraser.js';
 import type { Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -169,6 +170,8 @@ export interface AppStats {
   readonly throttledTotal?: number;
   /** Number of submitted runs that ended as REFUSED. Skips by `overlap` don't count. Absent if there is none. */
   readonly refusedTotal?: number;
+  /** Number of runs that have ended with `isUndoIncomplete`. Absent if there is none. */
+  readonly undoIncompleteTotal?: number;
   /** At most 20 of the throttles in force. Absent if there is none. */
   readonly throttles?: readonly AppThrottle[];
   /** The workers that are connected for this app now. */
@@ -292,10 +295,12 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, budgets, pauses and idempotency
    * keys. The app is no longer listed until something is stored under its name again. Its history expires as usual.
    *
-   * With `erase`, its runs are erased instead, and don't compensate. That also works for an app that was removed before.
-   * If the call fails, repeat it.
+   * With `erase`, its runs are erased instead, and don't undo their steps: the answer lists those that leave work behind.
+   * That also works for an app that was removed before. If the call fails, repeat it.
    */
-  async remove(appName: string, options: RemoveAppOptions = {}): Promise<void> {
+  remove(appName: string, options: RemoveAppOptions & { readonly erase: true }): Promise<ErasedOrVoid>;
+  remove(appName: string, options?: RemoveAppOptions): Promise<void>;
+  async remove(appName: string, options: RemoveAppOptions = {}): Promise<unknown> {
     // As a callback of `map` or `forEach`, this method gets an index instead of options.
     if (typeof options !== 'number') checkOptions(options, 'apps.remove', removeNames);
     const { erase = false } = options;
@@ -320,7 +325,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
         if (erase) await this.#log.obeyed(place, what, stored, deadline);
       }
     });
-    if (erase) await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt));
+    return erase ? this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt)) : undefined;
   }
 
   /**
@@ -438,6 +443,7 @@ async function statsOf(schedulers: Schedulers, app: App, deadline: Deadline): Pr
     expiredTotal: sum('expiredTotal'),
     replayedTotal: sum('replayedTotal'),
     ...(sum('refusedTotal') > 0 && { refusedTotal: sum('refusedTotal') }),
+    ...(sum('undoIncompleteTotal') > 0 && { undoIncompleteTotal: sum('undoIncompleteTotal') }),
     ...(sum('throttledTotal') > 0 && { throttledTotal: sum('throttledTotal') }),
     ...(throttles.length > 0 && { throttles }),
     workers: workersOf(answers),

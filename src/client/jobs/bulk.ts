@@ -15,7 +15,7 @@ import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { Jobs } from './jobs.js';
 import { conditionNames, type RunConditions, runFilterOf } from './run-conditions.js';
-import { isUnfinished, type Target, targetOf } from './run-eraser.js';
+import { type Erased, isUnfinished, type Target, targetOf } from './run-eraser.js';
 import type { RunFilter, Runs } from './runs.js';
 import { comparePositions, formatSearchCursor, parseSearchCursor, type RunPosition } from './search-merge.js';
 
@@ -59,6 +59,8 @@ export interface BulkProgress {
   readonly done: number;
   /** Number of jobs or runs to which the action no longer applied, for example because another client changed them. */
   readonly skipped: number;
+  /** For an erasure: as in the answer of `runs.erase`. Absent if there are no such runs. */
+  readonly undoIncomplete?: readonly string[];
 }
 
 /** The options with which `Selection.apply` can be slowed down, followed and stopped. */
@@ -88,8 +90,8 @@ export interface Selection {
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }
 
-/** Changes the jobs or runs of a selection from index `from` up to `to`, and returns the errors of those that failed. */
-type Step = (from: number, to: number, options: ApplyOptions) => Promise<readonly unknown[]>;
+/** Changes the jobs or runs of a selection from index `from` up to `to`. `errors` has those of the ones that failed. */
+type Step = (from: number, to: number, options: ApplyOptions) => Promise<{ errors?: unknown[] } & Partial<Erased>>;
 
 interface Selected {
   readonly target: Target;
@@ -232,10 +234,9 @@ export class Bulk {
 
   #erasure(app: string, found: readonly Selected[], filter: taskd.RunFilter.$Properties, hasJobs: boolean): Selection {
     const ids = found.map(({ target }) => target.id);
-    const ofRuns = this.#selection(ids, erasedRunsMax, async (from, to) => {
+    const ofRuns = this.#selection(ids, erasedRunsMax, (from, to) => {
       const step = found.slice(from, to);
-      await this.#runs.erasing((eraser) => eraser.erase(() => this.#current(step, filter)));
-      return [];
+      return this.#runs.erasing((eraser) => eraser.erase(() => this.#current(step, filter)));
     });
     if (!hasJobs) return ofRuns;
     const combinations = (filter.labelChoices ?? []).reduce((product, { values }) => product * values!.length, 1);
@@ -279,7 +280,7 @@ export class Bulk {
   #oneByOne(ids: readonly string[], change: (id: string, options: ApplyOptions) => Promise<unknown>): Selection {
     return this.#selection(ids, parallelMax, async (from, to, options) => {
       const outcomes = await Promise.allSettled(ids.slice(from, to).map((id) => change(id, options)));
-      return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+      return { errors: outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : [])) };
     });
   }
 
@@ -292,7 +293,7 @@ export class Bulk {
     checkFunction(options.onProgress, 'onProgress');
     checkInteger(options.perSecond, 'perSecond', 1, Number.MAX_SAFE_INTEGER);
     const { onProgress, signal, perSecond = Number.POSITIVE_INFINITY } = options;
-    const progress = { total, done: 0, skipped: 0 };
+    const progress: { -readonly [K in keyof BulkProgress]: BulkProgress[K] } = { total, done: 0, skipped: 0 };
     const step = Math.min(pageSize(this.#paging, stepMax), perSecond);
     let nextMs = 0;
     for (let from = 0; from < total; from += step) {
@@ -301,7 +302,9 @@ export class Bulk {
       if (signal?.aborted) break;
       nextMs = this.#clock.monotonicMs() + (1_000 * step) / perSecond;
       const to = Math.min(from + step, total);
-      const errors = await change(from, to, options);
+      const { errors = [], undoIncomplete = [] } = await change(from, to, options);
+      if (undoIncomplete.length > 0)
+        progress.undoIncomplete = [...new Set(progress.undoIncomplete?.concat(undoIncomplete) ?? undoIncomplete)];
       const failures = errors.filter((error) => !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND));
       progress.done += to - from - errors.length;
       progress.skipped += errors.length - failures.length;

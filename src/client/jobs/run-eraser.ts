@@ -5,6 +5,7 @@
  * 2. Cancel the runs that have begun, and wait a limited time while they compensate. Find the descendants again.
  * 3. Erase the descendants, then the runs. If that is interrupted, the same selector still leads to what is left.
  * 4. Erase the children that unfinished runs have created since they were last looked for.
+ * 5. Ask the runs that were still at work whether the erasure has cut their undoing off.
  *
  * A run that has expired hides none of its descendants, because these have the ids of the runs above them.
  */
@@ -32,6 +33,21 @@ import type { ShardLog } from './shard-log.js';
 const compensationMsMax = 10_000;
 const pollMsMin = 20;
 const pollMsMax = 1_000;
+/** Maximum number of runs that are read at the same time. */
+const readsMax = 200;
+
+/** What an erasure resolves with. */
+export interface Erased {
+  /**
+   * The ids of the erased runs and descendants that have `isUndoIncomplete`, for example because their undoing took longer
+   * than the erasure waits. Some of their effects may remain, and taskd no longer knows which.
+   */
+  readonly undoIncomplete: readonly string[];
+}
+
+/** Code that was written for earlier releases may expect a `Promise<void>`. */
+// biome-ignore lint/suspicious/noConfusingVoidType: see above
+export type ErasedOrVoid = Erased & void;
 
 /** What an erasure needs to know of a run. It may hold a million of these. @internal */
 export interface Target {
@@ -44,6 +60,7 @@ export interface Target {
   /** The run may have done something that it would undo if it were cancelled. */
   readonly hasBegun: boolean;
   readonly isErased: boolean;
+  readonly isUndoIncomplete?: true;
 }
 
 /** @internal */
@@ -58,10 +75,13 @@ export function targetOf({
   originals,
   startedMs,
   isErased,
+  isUndoIncomplete,
 }: Run): Target {
   const isWaiting = state === 'SCHEDULED' || state === 'READY';
   const hasBegun = !isWaiting || startedMs > 0 || parts !== undefined || replayOf !== undefined;
-  return { id, app, state, parent: part?.parent ?? caller, replayOf, originals, hasBegun, isErased: isErased === true };
+  const parent = part?.parent ?? caller;
+  const target = { id, app, state, parent, replayOf, originals, hasBegun, isErased: isErased === true };
+  return isUndoIncomplete ? { ...target, isUndoIncomplete } : target;
 }
 
 /** @internal */
@@ -70,6 +90,8 @@ export const isUnfinished = ({ state }: Pick<Run, 'state'>): boolean => !finalSt
 /** One erasure, for the length of one call or one step of a bulk action. @internal */
 export class RunEraser {
   readonly deadline: Deadline;
+  /** See `Erased`. */
+  readonly undoIncomplete: Set<string> = new Set<string>();
   readonly #sources: RunSources;
   readonly #log: ShardLog;
   readonly #own: OwnResults;
@@ -126,12 +148,29 @@ export class RunEraser {
     await this.#write(descendants);
     await this.#write(runs);
 
-    const erased = new Set(runs.concat(descendants).map((run) => run.id));
+    const erased = new Map(runs.concat(descendants).map((run) => [run.id, run]));
     for (let parents = unfinished.concat(descendants.filter(isUnfinished)); parents.length > 0; ) {
       const late = (await this.#descendants(parents)).filter((run) => !erased.has(run.id));
       await this.#write(late);
-      for (const run of late) erased.add(run.id);
+      for (const run of late) erased.set(run.id, run);
       parents = late.filter(isUnfinished);
+    }
+    await this.#noteUndoings([...erased.values()]);
+  }
+
+  /** `erased` has the runs as they were before their erasure. */
+  async #noteUndoings(erased: readonly Target[]): Promise<void> {
+    for (const { id, isUndoIncomplete } of erased) if (isUndoIncomplete) this.undoIncomplete.add(id);
+    const atWork = erased.filter((run) => isUnfinished(run) && run.hasBegun);
+    const size = pageSize(this.#sources.schedulers, readsMax);
+    const read = (id: string): Promise<Run | undefined> =>
+      new RunLookup(this.#sources, id)
+        .find(this.deadline)
+        .catch((error: unknown) => (isTaskdError(error, ErrorCode.NOT_FOUND) ? undefined : Promise.reject(error)));
+    for (let from = 0; from < atWork.length; from += size) {
+      this.deadline.renew();
+      const runs = await Promise.all(atWork.slice(from, from + size).map(({ id }) => read(id)));
+      for (const run of runs) if (run?.isUndoIncomplete) this.undoIncomplete.add(run.id);
     }
   }
 
@@ -149,7 +188,8 @@ export class RunEraser {
     // those of older releases, and those in the app itself that were created after its deletion.
     const ancestorsFrom = await this.#ancestorsFrom(app, deletedAt.keys());
     const lateCallers = new Set<string>();
-    await this.#eraseChildrenOfSome(app, ({ id, caller, isErased }) => {
+    await this.#eraseChildrenOfSome(app, ({ id, caller, isErased, isUndoIncomplete }) => {
+      if (isErased && isUndoIncomplete) this.undoIncomplete.add(id);
       if (!isErased && caller !== undefined && isBelow(deletedAt, caller)) lateCallers.add(caller);
       return isBelow(ancestorsFrom, id);
     });

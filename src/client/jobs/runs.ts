@@ -38,7 +38,7 @@ import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import type { RunConditions } from './run-conditions.js';
 import { type CountOptions, type RunCount, runCount } from './run-count.js';
-import { RunEraser } from './run-eraser.js';
+import { type Erased, type ErasedOrVoid, RunEraser } from './run-eraser.js';
 import { RunFolders } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -482,12 +482,13 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * result, error, steps, signals, log, output, key or labels. Their ids, times and states stay. The bytes leave the disks within
    * a day, or with `apps.wipe`.
    *
-   * An unfinished run is cancelled first, and has 10 s to compensate. The token needs `manage` for the app of the run and
-   * for those of its children. If the call fails, repeat it. If the run has expired, this erases the descendants that
-   * are still kept. Rejects with NOT_FOUND if the run is unknown and has none.
+   * An unfinished run is cancelled first, and has 10 s to undo its steps. `undoIncomplete` in the answer lists the runs
+   * that have not finished that. The token needs `manage` for the app of the run and for those of its children. If the call
+   * fails, repeat it. If the run has expired, this erases the descendants that are still kept. Rejects with NOT_FOUND if
+   * the run is unknown and has none.
    */
-  async erase(id: string): Promise<void> {
-    await this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]));
+  async erase(id: string): Promise<ErasedOrVoid> {
+    return this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)])) as Promise<ErasedOrVoid>;
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */
@@ -496,9 +497,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /** Calls `use` with a new eraser, as a command of this client. @internal */
-  erasing(use: (eraser: RunEraser) => Promise<void>): Promise<void> {
+  async erasing(use: (eraser: RunEraser) => Promise<void>): Promise<Erased> {
     const eraser = new RunEraser(this.#sources, this.#log, this.#results);
-    return this.#schedulers.command(use(eraser).catch((error) => Promise.reject(eraser.deadline.outcomeOf(error))));
+    await this.#schedulers.command(use(eraser).catch((error) => Promise.reject(eraser.deadline.outcomeOf(error))));
+    return { undoIncomplete: [...eraser.undoIncomplete] };
   }
 
   /**

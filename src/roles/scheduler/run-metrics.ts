@@ -77,6 +77,12 @@ export function addRunMetrics(
     read: perApp(({ refusedTotal = 0 }, labels) => [{ labels, value: refusedTotal }]),
   });
   metrics.family({
+    name: 'runs_undo_incomplete_total',
+    help: 'Runs that ended without success, and whose work may not be fully undone, by app',
+    kind: 'counter',
+    read: perApp(({ undoIncompleteTotal = 0 }, labels) => [{ labels, value: undoIncompleteTotal }]),
+  });
+  metrics.family({
     name: 'runs_expired_total',
     help: 'Runs that ended as timed_out because no attempt could start within their startWithinMs, by app and job',
     kind: 'counter',

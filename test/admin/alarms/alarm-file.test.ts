@@ -21,7 +21,7 @@ t.test('without rules, every receiver gets the usual alarms of all apps', (t) =>
       {
         apps: ['*'],
         jobs: ['*'],
-        limits: { dead: 0, skipped: 0, noWorker: 60_000, badWorker: 60_000 },
+        limits: { dead: 0, skipped: 0, noWorker: 60_000, badWorker: 60_000, undoIncomplete: 0 },
         receivers: ['chat'],
       },
     ],
@@ -184,6 +184,19 @@ t.test('only a rule that names "refused" turns it off', async (t) => {
   t.strictSame(receiversWith('[{ dead: true, to: a }, { refused: true, to: b }]'), ['b']);
   t.equal(receiversWith('[{ dead: true }, { apps: shop, refused: false }]'), undefined);
   t.throws(() => receiversWith('[{ jobs: j, refused: true }]'), /whole apps/);
+});
+
+t.test('a file with rules gets "undoIncomplete" only if it names that', async (t) => {
+  const isOn = (rules: string): boolean => {
+    const { settings } = read(`receivers:\n  a: { type: slack, url: "https://h" }\nrules: ${rules}`);
+    return new AlarmRules(withDefaultRules(settings)).find('undoIncomplete', 'shop') !== undefined;
+  };
+  t.same(['[]', '[{ to: a }]', '[{ dead: true }]', '[{ undoIncomplete: true }]'].map(isOn), [
+    false,
+    false,
+    false,
+    true,
+  ]);
 });
 
 t.test('"failing" and "paused" are on by default, and take limits', async (t) => {

@@ -31,6 +31,12 @@ t.test('a backlog that has not moved for unusually long is blocked', async (t) =
   t.same(kinds([processor('p', { ...held(60_000), duration: took(50_000) })]), ['backlog']);
 });
 
+t.test('an incomplete undoing has one row, with or without its alarm', async (t) => {
+  const processors = [processor('p', { undoIncomplete: ['0:1'] })];
+  t.same(kinds(processors), ['undoIncomplete']);
+  t.same(kinds(processors, { alarms: [{ kind: 'undoIncomplete', app: 'a', processor: 'p' }] }), ['undoIncomplete']);
+});
+
 t.test('a slow processor is found without earlier durations', async (t) => {
   const slow = { duration: took(4_000) };
   t.same(kinds([processor('p', { ...slow, ...old }), processor('q')]), ['slow']);

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inEnglish } from '../../../src/base/reason-sentences.js';
+import { incompleteUndoError } from '../../../src/model/marks.js';
 import t from '../../support/tap.js';
 import { bundled } from './bundled.js';
 
@@ -41,5 +42,9 @@ t.test('nested sentences are translated, and the texts of users stay', async (t)
     '第 2 次尝试在 w 上失败：Error: {worker} [x] $&\n  at f',
   );
   t.equal(inChinese('the label "a" is empty: give it a value, or leave it out'), '标记“a”的值为空：请填写值，或去掉它');
+  t.equal(
+    inChinese(incompleteUndoError('not undone: "a"; the outcome of "b" is unknown', 'cancelled with force')),
+    '撤销未完成：未撤销："a"；"b" 的结果未知。运行自身的错误：已被强制取消',
+  );
   t.equal(inChinese('Error: the attempt timed out'), undefined);
 });

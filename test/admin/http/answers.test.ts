@@ -53,7 +53,7 @@ const job = {
 };
 const stats = {
   ...numbers(
-    'scheduled ready running retryWait dead submittedTotal succeededTotal failedAttemptsTotal lostTotal cancelledTotal expiredTotal replayedTotal throttledTotal refusedTotal',
+    'scheduled ready running retryWait dead submittedTotal succeededTotal failedAttemptsTotal lostTotal cancelledTotal expiredTotal replayedTotal throttledTotal refusedTotal undoIncompleteTotal',
   ),
   throttles: [{ scope: 'budget', name: 'plan', value: 'acme', untilMs: 9 }],
   workers: [
@@ -204,7 +204,8 @@ const cases: Record<string, Case> = {
   getTimeline: {
     message: taskd.ReadStepsResponse,
     sent: {
-      length: 7,
+      length: 12,
+      isIdle: true,
       entries: [
         {
           id: 1,
@@ -226,6 +227,11 @@ const cases: Record<string, Case> = {
         { id: 5, appendMs: 50, step: { kind: taskd.StepKind.STEP_KIND_WAIT, name: 'any', signalNames: ['a', 'b'] } },
         { appendMs: 60, step: { kind: taskd.StepKind.STEP_KIND_SIGNAL, closes: 5, signalName: 'b' } },
         { id: 6, appendMs: 70, step: { kind: taskd.StepKind.STEP_KIND_RESULT, name: 'state', isStatus: true } },
+        { id: 7, appendMs: 80, step: { kind: taskd.StepKind.STEP_KIND_MARK, name: 'room' } },
+        { id: 8, appendMs: 81, step: { kind: taskd.StepKind.STEP_KIND_RESULT, name: 'room' } },
+        { id: 9, appendMs: 82, step: { kind: taskd.StepKind.STEP_KIND_MARK, name: 'car' } },
+        { id: 10, appendMs: 83, step: { kind: taskd.StepKind.STEP_KIND_RESULT, name: 'undo', undoes: 7 } },
+        { id: 11, appendMs: 84, step: { kind: taskd.StepKind.STEP_KIND_MARK, name: 'bus' } },
       ],
       inbox: [{ appendMs: 6, step: { name: 'paid' } }],
       attempts: [
@@ -241,6 +247,10 @@ const cases: Record<string, Case> = {
         { name: 'ship', kind: 'call', child: { processor: 'p', id: '3:9' } },
         { name: 'any', signals: ['a', 'b'], signal: 'b' },
         { name: 'state', role: 'status' },
+        { name: 'room', hasUndo: true, isUndone: true },
+        { name: 'car', isUnknown: true },
+        { undoes: 'room' },
+        { name: 'bus', isUnknown: true },
       ],
       inbox: [{ name: 'paid', sent: iso(6) }],
       attempts: [{ ...attempt, started: iso(1), ended: iso(2), retry: iso(3) }],

@@ -10,7 +10,15 @@ import { ask, bytes, falsyValues, iso, type Row, testRows } from './route-rig.js
 const { STEP_KIND_RESULT, STEP_KIND_RETRY, STEP_KIND_FAILURE, STEP_KIND_SLEEP, STEP_KIND_WAIT } = taskd.StepKind;
 const post = (name: string, body: object) => ({ request: `POST /workers/w/${name}`, body: { leaseToken: 7, ...body } });
 
-const profile = { app: 'shop', name: 'http', steps: false, announcesSteps: false, prefetch: 0, resumable: false };
+const profile = {
+  app: 'shop',
+  name: 'http',
+  steps: false,
+  announcesSteps: false,
+  undoesSteps: false,
+  prefetch: 0,
+  resumable: false,
+};
 const processors = ['p'];
 testRows(
   'a login weighs as much as its slots, and learns which runs it keeps',

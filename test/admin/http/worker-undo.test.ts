@@ -138,7 +138,22 @@ t.test('only force skips the undoing', async (t) => {
   const cancel = async (force: unknown) => (await ask('POST', `/runs/${id}/cancel`, { body: { force } })).body;
   t.match(await cancel(false), { state: 'CANCELLING', hasUndo: true });
   t.match(await cancel('yes'), { error: { message: /force/ } });
-  t.match(await cancel(true), { state: 'CANCELLED', isUndoIncomplete: true, error: /"room"/ });
+  await cancel(true);
+  t.match(await client.runs.result(id), { state: 'CANCELLED', isUndoIncomplete: true, error: /"room"/ });
+});
+
+t.test('an erasure is answered with the runs whose undoing it has cut off', async (t) => {
+  const { id, take } = await flow(t, 'erased');
+  const { post, mark } = await take();
+  await mark('room');
+  await post('reports', { error: 'the worker gives up' });
+  await client.runs.result(id);
+  t.match((await ask('GET', '/apps/erased/processors')).body.processors, [{ undoIncomplete: [id] }]);
+  const bulk = await ask('POST', '/apps/erased/bulk/runs', { body: { action: 'erase', processor: 'p' } });
+  t.same(bulk.body.undoIncomplete, [id]);
+  const answer = { status: 200, body: { undoIncomplete: [id] } };
+  t.match(await ask('POST', `/runs/${id}/erase`), answer);
+  t.match(await ask('DELETE', '/apps/erased?erase=true'), answer);
 });
 
 t.test('a marked try keeps its key, and wrong requests are refused', async (t) => {

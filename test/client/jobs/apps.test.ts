@@ -112,7 +112,10 @@ t.test('remove ends the split, deletes in the home shard last, and erases only o
       awaitErasure: done,
     });
     const parents: string[] = [];
-    client.runs.erasing = (use) => use({ eraseChildrenOf: async (app: string) => parents.push(app) } as never);
+    client.runs.erasing = async (use) => {
+      await use({ eraseChildrenOf: async (app: string) => parents.push(app) } as never);
+      return { undoIncomplete: [] };
+    };
     await client.apps.remove('shop', options);
     const shards = [4, 5, 3];
     t.match(client.requests('splitApp'), [{ groups: 0 }]);

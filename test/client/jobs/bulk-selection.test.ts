@@ -46,7 +46,10 @@ function rig(items: object[], errors: Record<string, Error> = {}): Rig {
     list: async (_app: string, list: object) => find({ list }),
     matching: (search: object) => [find({ search })],
     cancelIn: change('cancel'),
-    erasing: (use: (eraser: object) => unknown) => use(eraser),
+    erasing: async (use: (eraser: object) => unknown) => {
+      await use(eraser);
+      return { undoIncomplete: [] };
+    },
   };
   const dead = { replay: change('replay'), purge: change('purge') };
   return { bulk: new Bulk({ clock }, jobs as never, runs as never, dead as never), clock, changes, queries };

@@ -3,7 +3,7 @@ import { appShardsMax } from '../../../base/limits.js';
 import { namedObject } from '../named-shapes.js';
 import { rate } from '../policy-shapes.js';
 import { type Route, route } from '../route.js';
-import { paused } from '../shapes.js';
+import { erased, erasedBody, paused } from '../shapes.js';
 import { present } from '../work-body.js';
 
 const limitsPath = '/apps/{app}/limits';
@@ -37,7 +37,11 @@ export const appSettingRoutes: readonly Route[] = [
       "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, budgets, pauses and idempotency keys.",
     query: z.strictObject({ erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app') }),
     status: 204,
-    handle: ({ client, path, query }) => client.apps.remove(path['app']!, { erase: query.erase === 'true' }),
+    answer: erased,
+    handle: async ({ client, path, query }) =>
+      query.erase === 'true'
+        ? erasedBody(await client.apps.remove(path['app']!, { erase: true }))
+        : client.apps.remove(path['app']!, { erase: false }),
   }),
   route({
     method: 'POST',

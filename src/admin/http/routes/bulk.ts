@@ -12,7 +12,7 @@ import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { bodyConditions, conditionsInBody } from '../run-conditions.js';
-import { runState, waitMsMax } from '../shapes.js';
+import { runState, undoIncomplete, waitMsMax } from '../shapes.js';
 
 const sampleMax = 20;
 const stepMsDefault = 2_000;
@@ -56,13 +56,14 @@ const runsBody = namedObject('BulkRunsRequest', {
   ...stepShape,
 });
 
-const answerFor = (name: string, body: z.ZodType): z.ZodType =>
+const answerFor = (name: string, body: z.ZodType, more: z.ZodRawShape = {}): z.ZodType =>
   namedObject(name, {
     matched: z.int().min(0).describe('How many matched the filter when this step began'),
     sample: z.array(z.string()).describe(`The names or ids of the first ${sampleMax} of them`),
     done: z.int().min(0).describe('How many this step has changed'),
     skipped: z.int().min(0).describe('How many no longer qualified, such as runs that had ended'),
     remaining: z.int().min(0),
+    ...more,
     next: body.nullable().describe('The body of the request for the next step; null if nothing remains'),
   });
 
@@ -87,7 +88,7 @@ async function step(
   const onProgress = (): void => {
     hasChanged = true;
   };
-  const { total, done, skipped } = await apply({
+  const { total, done, skipped, ...ofErasure } = await apply({
     signal,
     onProgress,
     traceparent,
@@ -101,6 +102,7 @@ async function step(
     done,
     skipped,
     remaining,
+    ...ofErasure,
     next: remaining === 0 ? null : { ...next, ...pins?.(done + skipped) },
   };
 }
@@ -127,7 +129,7 @@ export const bulkRoutes: readonly Route[] = [
     summary: 'Count, cancel, retry, replay, purge or erase the runs that match a filter, in steps.',
     body: runsBody,
     status: 200,
-    answer: answerFor('BulkRunsResult', runsBody),
+    answer: answerFor('BulkRunsResult', runsBody, { undoIncomplete: undoIncomplete.optional() }),
     handle: async (call) => {
       const { client, path, body } = call;
       const app = path['app']!;

@@ -43,6 +43,12 @@ const processorList = namedObject('ProcessorList', {
       blocker: namedObject('Blocker', { runId: z.string(), forMs: z.int() })
         .optional()
         .describe("The run that is in the way of the oldest held runs, and how long they haven't moved"),
+      undoIncomplete: z
+        .array(z.string())
+        .optional()
+        .describe(
+          'The ids of the latest runs that have ended with "isUndoIncomplete" in the last day, and were not replayed',
+        ),
       demand: z.int().describe('How many slots the processor could use now; for autoscalers'),
       workers: z.int(),
       windowMs: z.int().describe('The time that the rate, the outcomes and the times cover: at most 6 minutes'),

@@ -13,6 +13,8 @@ import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import {
   duplicateState,
+  erased,
+  erasedBody,
   errorDetail,
   newRun,
   run,
@@ -231,7 +233,8 @@ export const runRoutes: readonly Route[] = [
     id: 'eraseRun',
     summary: 'Erase the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.',
     status: 204,
-    handle: ({ client, path }) => client.runs.erase(path['id']!),
+    answer: erased,
+    handle: async ({ client, path }) => erasedBody(await client.runs.erase(path['id']!)),
   }),
   route({
     method: 'POST',

@@ -64,13 +64,15 @@ function shownTimes(times: Percentiles | null): string {
 }
 
 function stateOf(stats: ProcessorStats): string {
-  const { isFailing, isSlower, isUnserved, isPaused, earlierDuration, blocker } = stats;
+  const { isFailing, isSlower, isUnserved, isPaused, earlierDuration, blocker, undoIncomplete } = stats;
   const states = [
     isFailing && 'failing',
     isSlower && `slower than before (${duration(earlierDuration!.p50Ms)})`,
     isUnserved && 'no worker',
     isBlocked(stats) && `blocked by run ${blocker!.runId} for ${duration(blocker!.forMs)}`,
     isPaused && 'paused',
+    undoIncomplete &&
+      `undoing incomplete in run ${undoIncomplete[0]}${undoIncomplete.length > 1 ? ` and ${undoIncomplete.length - 1} more` : ''}`,
   ];
   return states.filter(Boolean).join(', ') || 'ok';
 }

@@ -12,7 +12,7 @@ import { appName, processorName } from '../new-names.js';
 import { appByApp } from './app-by-app.js';
 import { addAppEvents } from './app-events.js';
 import { addAppProcessors } from './app-processors.js';
-import { confirmErasure, unconfirmed } from './bulk.js';
+import { confirmErasure, noteUndoIncomplete, unconfirmed } from './bulk.js';
 import { addRetention, addWipe, countedRuns, countRuns } from './erasure.js';
 import type { CommandContext, WithSession } from './session.js';
 import { addSettingFlags, changedOptions, withoutNull } from './setting-flags.js';
@@ -267,8 +267,13 @@ async function removeAndErase(
     const runs = countedRuns(await countRuns(session, { app }));
     if (!(await confirmErasure(session, `${deletion}, and its runs would be erased: ${runs}`))) return ExitCode.USAGE;
   }
-  await session.client.apps.remove(app, { erase: true });
-  session.output.done(`app ${app} is deleted, and all its runs are erased`, { app, erased: true });
+  const { undoIncomplete } = await session.client.apps.remove(app, { erase: true });
+  noteUndoIncomplete(session.output, undoIncomplete);
+  session.output.done(`app ${app} is deleted, and all its runs are erased`, {
+    app,
+    erased: true,
+    ...(undoIncomplete.length > 0 && { undoIncomplete }),
+  });
   return ExitCode.OK;
 }
 

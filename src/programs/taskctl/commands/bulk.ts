@@ -76,6 +76,16 @@ export function noteStopped(output: Output, progress: BulkProgress, action: Bulk
   output.note(`stopped with ${progressText(progress, action)}: repeat the command for the rest`);
 }
 
+/** Maximum number of runs that a note names. */
+const namedMax = 20;
+
+/** Warns of the erased runs whose undoing is incomplete. */
+export function noteUndoIncomplete(output: Output, ids: readonly string[] = []): void {
+  if (ids.length === 0) return;
+  const named = ids.slice(0, namedMax).join(', ') + (ids.length > namedMax ? ', … (--json lists all)' : '');
+  output.note(`the undoing of ${counted(ids.length, 'erased run')} is incomplete, so effects may remain: ${named}`);
+}
+
 /** Prints the size of the selection, and applies the action. Returns `ExitCode.FAILED` if Ctrl-C stops it early. */
 export async function applyInBulk(
   session: CommandContext,
@@ -107,6 +117,7 @@ export async function applyInBulk(
     await apply({ signal: stopSignal(session), onProgress });
   } finally {
     if (progress.done + progress.skipped < progress.total) noteStopped(output, progress, action);
+    noteUndoIncomplete(output, progress.undoIncomplete);
   }
   output.done(progressText(progress, action), { ...progress });
   return progress.done + progress.skipped < progress.total ? ExitCode.FAILED : ExitCode.OK;

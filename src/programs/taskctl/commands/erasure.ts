@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import type { RunSearch } from '../../../client/client.js';
-import type { Selection } from '../../../client/jobs/bulk.js';
+import type { BulkProgress, Selection } from '../../../client/jobs/bulk.js';
 import { needing } from '../../../link/needed-right.js';
 import { retentionMsMax, retentionMsMin } from '../../../model/erasure.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
@@ -66,12 +66,15 @@ async function selectIds({ client }: CommandContext, given: readonly string[]): 
   const steps = Array.from({ length: Math.ceil(ids.length / size) }, (_, i) => ids.slice(i * size, (i + 1) * size));
   for (const id of ids) await client.runs.erasing(async (eraser) => void (await eraser.find(id)));
   const apply: Selection['apply'] = async ({ signal, onProgress } = {}) => {
-    const progress = { total: ids.length, done: 0, skipped: 0 };
+    let progress: BulkProgress = { total: ids.length, done: 0, skipped: 0 };
+    const incomplete = new Set<string>();
     for (const step of steps) {
       if (signal?.aborted) break;
-      await Promise.all(step.map((id) => client.runs.erase(id)));
-      progress.done += step.length;
-      onProgress?.({ ...progress });
+      const answers = await Promise.all(step.map((id) => client.runs.erase(id)));
+      for (const id of answers.flatMap(({ undoIncomplete }) => undoIncomplete)) incomplete.add(id);
+      const done = progress.done + step.length;
+      progress = { ...progress, done, ...(incomplete.size > 0 && { undoIncomplete: [...incomplete] }) };
+      onProgress?.(progress);
     }
     return progress;
   };

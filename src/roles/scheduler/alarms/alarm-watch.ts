@@ -1,7 +1,8 @@
 import type { AlarmKind, AlarmRule, AlarmRules } from '../../../model/alarm-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Job } from '../core/jobs/job-table.js';
-import type { AlarmFacts, QueueFact, RefusalFact, RunFact } from '../core/queries/alarm-facts.js';
+import type { AlarmFacts, IncompleteUndoFact, QueueFact, RefusalFact, RunFact } from '../core/queries/alarm-facts.js';
+import { attentionMs } from '../core/runs/incomplete-undos.js';
 import type { AlarmTable, LastingAlarm } from './alarm-table.js';
 import { type AppShards, hasRecovered, latestFailure } from './failing-processors.js';
 
@@ -13,7 +14,9 @@ type NewAlarm = taskd.Alarm.$Properties;
  * reported, by rule and app.
  */
 const deadMax = 500;
-/** Once a shard has this many active alarms, new alarms are raised only for dead and refused runs, and deadlocks. */
+/** The same for `undoIncomplete`. */
+const undoIncompleteMax = 100;
+/** Once a shard has this many active alarms, new alarms are raised only for runs that have ended, and for deadlocks. */
 const lastingMax = 1_000;
 /** To prevent flapping, an alarm for which `mayFlap` holds ends only after its condition has been false this long. */
 const calmMs = 30_000;
@@ -129,11 +132,11 @@ export class AlarmWatch {
   }
 
   /**
-   * Checks whether an alarm of kind `dead`, `refused`, `slow` or `skipped` should end. If so, returns the reason, which
+   * Checks whether an alarm of kind `dead`, `refused`, `undoIncomplete`, `slow` or `skipped` should end. If so, returns the reason, which
    * may be ''. Returns undefined if the alarm stays active, and for all other kinds.
    */
   #endOf(
-    { key, kind, run, token, appId, job, error }: taskd.Alarm,
+    { key, kind, run, token, appId, job, error, sinceMs }: taskd.Alarm,
     facts: AlarmFacts,
     wallMs: number,
   ): string | undefined {
@@ -142,6 +145,10 @@ export class AlarmWatch {
       return Math.abs(wallMs - facts.refusedMs(appId)) < refusalsOverMs ? undefined : 'no further run was refused';
     if (kind === 'skipped' && error !== '') return facts.dependencyProblem(appId, job) === '' ? '' : undefined;
     if (kind === 'skipped') return facts.isMissed(appId, job, wallMs) ? undefined : '';
+    if (kind === 'undoIncomplete') {
+      if (facts.fateOf(run ?? 0) === 'replayed') return 'replayed';
+      return Math.abs(wallMs - sinceMs) < attentionMs ? undefined : 'a day has passed';
+    }
     if (kind === 'dead') {
       const fate = facts.fateOf(run ?? 0);
       return fate === 'dead' ? undefined : fate;
@@ -149,7 +156,7 @@ export class AlarmWatch {
     return kind === 'slow' && !facts.isLeased(run ?? 0, token) ? '' : undefined;
   }
 
-  /** Finds the runs that have died or were refused since the last check, by any owner. */
+  /** Finds the runs that have died, were refused or have left work behind since the last check, by any owner. */
   #findFailed(
     { facts, nextOffset, nameOf }: ShardView,
     table: AlarmTable,
@@ -160,7 +167,9 @@ export class AlarmWatch {
     const shard = this.#shard;
     const read = table.readIn(shard);
     const from = read?.offset ?? 0;
-    const all = [...facts.deadSince(from), ...facts.refusedSince(from)].sort((a, b) => a.causeAt - b.causeAt);
+    const all = [...facts.deadSince(from), ...facts.refusedSince(from), ...facts.incompleteUndosSince(from)].sort(
+      (a, b) => a.causeAt - b.causeAt,
+    );
     if (read === undefined) {
       // This shard has never been scanned for dead runs. Only store where the scan begins: after the runs that died
       // before this scheduler started. The next check raises alarms for the dead runs from there on.
@@ -175,8 +184,10 @@ export class AlarmWatch {
     if (last !== undefined || wallMs - read.writtenMs > refreshMs) {
       changes.push({ read: { shard, offset: last === undefined ? read.offset : last.causeAt + 1 } });
     }
-    let room = deadMax;
-    for (const { alarm } of table.lastingIn(shard).values()) if (alarm.kind === 'dead') room--;
+    const room = { dead: deadMax, undoIncomplete: undoIncompleteMax };
+    for (const { alarm } of table.lastingIn(shard).values()) {
+      if (alarm.kind === 'dead' || alarm.kind === 'undoIncomplete') room[alarm.kind]--;
+    }
     const others = new Map<AlarmRule, Map<string, NewAlarm & { count: number }>>();
     for (const run of failed) {
       const app = nameOf(run.appId);
@@ -185,17 +196,18 @@ export class AlarmWatch {
         if (rule !== undefined) changes.push({ began: this.#refusalAlarm(run, rule, app, facts) });
         continue;
       }
-      const rule = rules.find('dead', app, run.job);
+      const kind = 'isUndoIncomplete' in run ? 'undoIncomplete' : 'dead';
+      const rule = rules.find(kind, app, run.job);
       if (rule === undefined) continue;
-      if (room-- > 0) {
-        changes.push({ began: { ...this.#alarm('dead', `${run.run}`, rule, app, run.sinceMs), ...aboutRun(run) } });
+      if (room[kind]-- > 0) {
+        changes.push({ began: { ...this.#alarm(kind, `${run.run}`, rule, app, run.sinceMs), ...aboutRun(run) } });
         continue;
       }
       let counts = others.get(rule);
       if (counts === undefined) others.set(rule, (counts = new Map()));
-      const other = counts.get(app);
+      const other = counts.get(`${kind}/${app}`);
       if (other !== undefined) other.count++;
-      else counts.set(app, { ...this.#alarm('dead', '', rule, app, run.sinceMs), count: 1 });
+      else counts.set(`${kind}/${app}`, { ...this.#alarm(kind, '', rule, app, run.sinceMs), count: 1 });
     }
     for (const counts of others.values()) {
       for (const alarm of counts.values()) changes.push({ began: alarm });
@@ -452,6 +464,7 @@ function mayFlap({ key }: taskd.Alarm): boolean {
   return /^(?:noWorker|badWorker|queueLength|queueAge|failing|paused)\//.test(key);
 }
 
-function aboutRun({ run, job, processor, token }: RunFact): NewAlarm {
-  return { run, job, processor, token };
+function aboutRun(fact: RunFact | IncompleteUndoFact): NewAlarm {
+  const { run, job, processor } = fact;
+  return { run, job, processor, ...('token' in fact && { token: fact.token }) };
 }

@@ -273,7 +273,7 @@ export class Alarms {
   /** Adds the run's error to each new alarm about an ended run, after the text that it has. */
   async #addErrors(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
     const ended = changes.flatMap(({ began }) =>
-      (began?.kind === 'dead' || began?.kind === 'refused') && began.run != null && !isDeadlockAlarm(began)
+      began?.run != null && ['dead', 'refused', 'undoIncomplete'].includes(began.kind!) && !isDeadlockAlarm(began)
         ? [began]
         : [],
     );

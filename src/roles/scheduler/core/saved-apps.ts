@@ -4,6 +4,7 @@ import { Budget } from './budgets/budget.js';
 import type { Section } from './checkpoints/section.js';
 import { Pauses } from './dispatch/pauses.js';
 import type { App } from './dispatch/ready-queue.js';
+import { IncompleteUndos } from './runs/incomplete-undos.js';
 import { OutboxKeys } from './runs/outbox-keys.js';
 import type { Tables } from './shard-state.js';
 
@@ -59,6 +60,7 @@ function savedApp(app: App, nowMs: number): taskd.SavedApp.$Properties {
     budgets: Array.from(app.budgets.values(), (budget) => budget.saved(nowMs)),
     throttled: app.throttledTotal || null,
     refusals: app.refusals ?? null,
+    incompleteUndos: app.incompleteUndos?.saved() ?? null,
     isDeleted: app.isDeleted,
     retention: app.retention ?? null,
   };
@@ -76,6 +78,8 @@ function restoreApp(app: App, saved: taskd.SavedApp): void {
   for (const budget of saved.budgets as taskd.SavedBudget[]) app.budgets.set(budget.name, Budget.restored(budget));
   app.throttledTotal = saved.throttled;
   app.refusals = (saved.refusals as taskd.SavedRefusals | null) ?? undefined;
+  if (saved.incompleteUndos != null)
+    app.incompleteUndos = IncompleteUndos.restored(saved.incompleteUndos as taskd.SavedIncompleteUndos);
   app.isDeleted = saved.isDeleted;
   app.retention = (saved.retention as taskd.Retention | null) ?? undefined;
 }

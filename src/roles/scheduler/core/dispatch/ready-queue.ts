@@ -5,6 +5,7 @@ import { SortedSet } from '../../../../base/sorted-set.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Budget } from '../budgets/budget.js';
 import type { IdempotencyKeys } from '../runs/idempotency-keys.js';
+import type { IncompleteUndos } from '../runs/incomplete-undos.js';
 import type { OutboxKeys } from '../runs/outbox-keys.js';
 import { Tallies, type Tally } from '../runs/processor-tallies.js';
 import { RateWindow } from '../runs/rate-window.js';
@@ -68,6 +69,8 @@ export class App {
   throttledTotal = 0;
   /** The number of submitted runs that were refused, and the last of them. Undefined if none was. */
   refusals: Pick<taskd.SavedRefusals, 'total' | 'run' | 'causeAt' | 'appendMs'> | undefined;
+  /** Undefined if no run has ended with an incomplete undoing. */
+  incompleteUndos: IncompleteUndos | undefined;
   readonly window: RateWindow = new RateWindow();
   /** The days of each calendar, by its name. */
   calendars: ReadonlyMap<string, ReadonlySet<number>> = noCalendars;

@@ -41,6 +41,12 @@ export interface RefusalFact extends Pick<RunFact, 'run' | 'appId' | 'processor'
   readonly isRefusal: true;
 }
 
+/** A run that has ended with an incomplete undoing. */
+export interface IncompleteUndoFact
+  extends Pick<RunFact, 'run' | 'appId' | 'job' | 'processor' | 'causeAt' | 'sinceMs'> {
+  readonly isUndoIncomplete: true;
+}
+
 /**
  * A summary of one ready queue. `ready` and `oldestDueMs` also include the runs that have left the queue but haven't
  * started, such as leased runs that wait at a worker (see `Hold.eachDue`) and throttled ones. An app has one or
@@ -122,6 +128,15 @@ export class AlarmFacts {
       const { run, causeAt, appendMs: sinceMs } = refusals;
       const row = runs.find(run);
       yield { isRefusal: true, run, appId, processor: row === 0 ? '' : queues.of(row).processor, causeAt, sinceMs };
+    }
+  }
+
+  /** Yields the runs with an incomplete undoing that have ended at or after log offset `from`, as far as they are kept. */
+  *incompleteUndosSince(from: number): IterableIterator<IncompleteUndoFact> {
+    for (const { id: appId, incompleteUndos } of this.#state.queues.apps.values()) {
+      for (const { appendMs: sinceMs, ...run } of incompleteUndos?.since(from) ?? []) {
+        yield { isUndoIncomplete: true, ...run, appId, sinceMs };
+      }
     }
   }
 

@@ -24,6 +24,8 @@ export interface ProcessorSnapshot extends Outcomes {
   readonly oldestReadyMs: number | null;
   readonly oldestHeldMs: number | null;
   readonly blocker: { readonly run: number; readonly forMs: number } | null;
+  /** Absent if no run of the app has ever had an incomplete undoing. */
+  readonly undoIncomplete?: number[];
   readonly demand: number;
   readonly workers: number;
   readonly isPaused: boolean;
@@ -113,6 +115,7 @@ export function processorPage(
       oldestReadyMs: Number.isFinite(waitingSinceMs) ? ageOf(waitingSinceMs) : null,
       oldestHeldMs: heldSinceMs === undefined ? null : ageOf(heldSinceMs),
       blocker: blockage ? { run: blockage.run, forMs: ageOf(blockage.sinceMs) } : null,
+      ...(app.incompleteUndos && { undoIncomplete: app.incompleteUndos.of(name, nowMs) }),
       demand: processorDemand(state, owner, app, tally, own, broadcasts),
       workers,
       isPaused: app.pauses?.covers(name) === true,

@@ -150,10 +150,12 @@ export interface WorkerSnapshot {
 export interface AppSnapshot
   extends Omit<
     taskd.AppStatsResponse,
-    'workers' | 'applied' | 'extraShards' | 'throttledTotal' | 'throttles' | 'refusedTotal'
+    'workers' | 'applied' | 'extraShards' | 'throttledTotal' | 'throttles' | 'refusedTotal' | 'undoIncompleteTotal'
   > {
   /** Absent if it is 0. */
   readonly refusedTotal?: number;
+  /** Absent if it is 0. */
+  readonly undoIncompleteTotal?: number;
   /** Absent if it is 0. */
   readonly throttledTotal?: number;
   /** Absent if nothing is throttled. */

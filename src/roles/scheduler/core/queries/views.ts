@@ -28,6 +28,7 @@ import { type Work, workOf } from '../steps/dead-letter-waits.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
 import type { Receipt } from '../steps/receipts.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
+import { isCutOffByErasure } from '../steps/undoing.js';
 import { Backlogs } from './backlogs.js';
 import { demands } from './demand.js';
 import { jobProblem } from './job-problem.js';
@@ -609,6 +610,7 @@ export class Views {
       replayedTotal: app?.replayedTotal ?? 0,
       earliestDueMs: Number.isFinite(earliestDueMs) ? earliestDueMs : undefined,
       paused: app?.pauses?.shown() ?? null,
+      ...(app?.incompleteUndos && { undoIncompleteTotal: app.incompleteUndos.total }),
       ...(app?.refusals && { refusedTotal: app.refusals.total }),
       ...(app?.throttledTotal && { throttledTotal: app.throttledTotal }),
       ...(app?.throttles && { throttles: this.#state.throttles.shown(app) }),
@@ -672,7 +674,7 @@ export class Views {
       isReplaced: runs.hasTrait(row, Trait.REPLACED),
       isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED),
       isOverdue: this.#state.stopFacts.has(row, StopFact.OVERDUE),
-      undoLeft: this.#state.stopFacts.left(row),
+      undoLeft: isErased && isCutOffByErasure(this.#state, row) ? '' : this.#state.stopFacts.left(row),
       hasMarks: isLive && this.#state.journals.hasMarks(row),
       isErased,
       argumentsAt: runs.argumentsAt(row),

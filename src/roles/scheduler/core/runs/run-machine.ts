@@ -74,6 +74,7 @@ import {
   hasUnknownOutcome,
   needsUndoing,
   newUndoing,
+  noteIncompleteUndo,
   settleUndoing,
   stoppedState,
   type UndoCause,
@@ -931,6 +932,7 @@ export class RunMachine {
     if (rules < replayRulesUndo) return false;
     stopFacts.remove(row, StopFact.BY_OTHERS);
     settleUndoing(this.#state, row, journal, how);
+    if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) noteIncompleteUndo(this.#state, row, cause);
     if (runs.isDeadLetter(row) && runs.policyOf(row)?.ordered && childrenOf(this.#state, row).length > 0)
       windDowns.beginOfDeadLetter(cause, row);
     return relations.callers.has(row) && hasUnknownOutcome(this.#state, row, how);
@@ -1065,6 +1067,7 @@ export class RunMachine {
     app.removeDead(runs, dead);
     queues.of(dead).count(runs.state.get(dead), -1);
     runs.setFlag(dead, why === 'replayed' ? Flag.REPLAYED : Flag.DROPPED);
+    if (why === 'replayed') app.incompleteUndos?.replayed(runs.id.get(dead));
     this.#state.debounces.forget(dead);
     this.#state.recencies.unlisted(dead);
     this.#rememberEnded(dead);

@@ -13,6 +13,7 @@ import { errorCopyLengthMax } from '../../../../base/limits.js';
 import { MarkState } from '../../../../model/marks.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { errorLengthMax, tryDecode } from '../hot-records.js';
+import { IncompleteUndos } from '../runs/incomplete-undos.js';
 import { Trait } from '../runs/run-table.js';
 import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
@@ -99,6 +100,24 @@ export function settleUndoing(
   if (left === '') return;
   const goesOn = undoing !== undefined && marks.hasWork && runs.isDeadLetter(row);
   stopFacts.setIncomplete(row, goesOn ? `${left}; a replay goes on undoing` : left);
+}
+
+/** Counts a run whose undoing is incomplete in its app. `causeAt` is the record that has ended it. */
+export function noteIncompleteUndo(
+  { runs, queues, jobs, appendMs }: Tables<'runs' | 'queues' | 'jobs' | 'appendMs'>,
+  row: number,
+  causeAt: number,
+): void {
+  const { app, processor } = queues.of(row);
+  const job = jobs.nameAt(runs.job.get(row));
+  (app.incompleteUndos ??= new IncompleteUndos()).add({ run: runs.id.get(row), job, processor, causeAt, appendMs });
+}
+
+/** True if an erased run that still stops its attempt leaves work behind. It can store no further step. */
+export function isCutOffByErasure({ runs, journals }: Tables<'runs' | 'journals'>, row: number): boolean {
+  if (!runs.isErased(row) || !runs.isLive(row)) return false;
+  if (journals.hasMarks(row)) return journals.of(row)!.marks!.left(false) !== '';
+  return journals.hasEntries(row) || journals.facts.restarts(row) > 0;
 }
 
 /**

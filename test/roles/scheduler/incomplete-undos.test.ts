@@ -1,0 +1,106 @@
+/** Who learns of a run whose undoing is incomplete: alarms, figures, and the answer of an erasure. */
+import type { AlarmMessage } from '../../../src/model/alarm-rules.js';
+import { type FlowContext, NonRetryable } from '../../../src/worker/worker.js';
+import t from '../../support/tap.js';
+import { onStage } from './policy-world.js';
+import { onSplitStage } from './split/split-stage.js';
+
+const fail = (): never => {
+  throw new Error('the bank is closed');
+};
+const slowRetry = { attemptsMax: 5, delaysMs: [60_000] };
+
+/** Its undo works only if it is told so. */
+async function order(isUndoable: unknown, { step, waitFor }: FlowContext): Promise<void> {
+  await step('charge', () => 1, { undo: isUndoable ? () => {} : fail, undoRetry: slowRetry });
+  await waitFor('packed');
+}
+
+t.test('such a run is counted, listed and raises an alarm, until it is replayed', async (t) => {
+  const sent: AlarmMessage[] = [];
+  const send = async (_: string, message: AlarmMessage): Promise<void> => void sent.push(message);
+  const rules = [{ apps: ['*'], jobs: ['*'], limits: { undoIncomplete: 0 }, receivers: ['chat'] }];
+  const outlet = { settings: { rules, receivers: ['chat'], healthReceivers: [] }, send };
+  await onSplitStage(
+    async (stage) => {
+      const { client, metrics } = stage;
+      let isOpen = false;
+      const trip = async (_: unknown, { step }: FlowContext): Promise<void> => {
+        await step('charge', () => 1, { undo: () => isOpen || fail(), undoRetry: { attemptsMax: 1 } });
+        throw new NonRetryable('no seats');
+      };
+      await stage.worker({ trip });
+      const { id } = await client.runs.submit('a', { processor: 'trip' });
+      await stage.elapse(20_000);
+      const listed = async () => (await client.apps.processors('a')).processors[0]!.undoIncomplete;
+      t.same(await listed(), [id]);
+      t.match(sent, [{ kind: 'undoIncomplete', alarms: [{ alarm: { error: /the undo of "charge" has failed/ } }] }]);
+      t.match((await client.alarms.list()).alarms, [{ kind: 'undoIncomplete', run: id, processor: 'trip' }]);
+
+      isOpen = true;
+      await client.dead.replay(id);
+      await stage.elapse(20_000);
+      t.same([await listed(), (await client.alarms.list()).alarms], [undefined, []]);
+      t.equal((await client.apps.stats('a')).undoIncompleteTotal, 1);
+      const families = metrics.map(
+        (each) => each.families().find(({ name }) => name === 'runs_undo_incomplete_total')!,
+      );
+      t.match(
+        families.flatMap((family) => [...family.read()]),
+        [{ labels: { app: 'a' }, value: 1 }],
+      );
+    },
+    { alarms: { outlet } },
+  );
+});
+
+t.test('an erasure waits 10 s, and lists the runs and descendants that it has cut off', (t) =>
+  onStage(async ({ client, worker, elapse, now }) => {
+    const parent = (_: unknown, { call }: FlowContext) => call('c', { app: 'b', processor: 'order' });
+    const stuck = async (_: unknown, { step, waitFor }: FlowContext): Promise<void> => {
+      await step('charge', () => 1, { undo: () => elapse(600_000) });
+      await waitFor('packed');
+    };
+    await worker({ order, parent, stuck });
+    await worker({ order }, { app: 'b' });
+    const submit = async (processor: string, args?: unknown): Promise<string> => {
+      const { id } = await client.runs.submit('a', { processor, arguments: args, labels: { customer: 'c17' } });
+      await elapse(1_000);
+      return id;
+    };
+    t.same(await client.runs.erase(await submit('order', true)), { undoIncomplete: [] });
+
+    const executing = await submit('stuck');
+    const beganMs = now();
+    t.same(await client.runs.erase(executing), { undoIncomplete: [executing] });
+    t.equal(Math.round((now() - beganMs) / 1_000), 10);
+    t.match(await client.runs.get(executing), { state: 'CANCELLING', isUndoIncomplete: true });
+
+    await submit('order', true);
+    const child = (await client.runs.steps(await submit('parent')))[0]!.child!.runId!;
+    const { undoIncomplete = [] } = await (
+      await client.bulk.runs('a', 'erase', { labels: { customer: 'c17' } })
+    ).apply();
+    t.ok(undoIncomplete.includes(child));
+
+    const { id } = await client.runs.submit('b', { processor: 'order', arguments: true });
+    await elapse(1_000);
+    t.same((await client.apps.remove('b', { erase: true })).undoIncomplete.toSorted(), [child, id].toSorted());
+  }),
+);
+
+t.test('the history keeps the flag, also in an erased copy', async (t) => {
+  await onSplitStage(async (stage) => {
+    const { client } = stage;
+    await stage.worker({ order });
+    const { id } = await client.runs.submit('a', { processor: 'order' });
+    await stage.elapse(1_000);
+    await client.runs.cancel(id);
+    await stage.elapse(1_000);
+    await client.runs.cancel(id, { force: true });
+    await stage.elapse(10_000);
+    t.match((await client.runs.historyPage()).runs, [{ id, isUndoIncomplete: true }]);
+    await client.runs.erase(id);
+    t.match((await client.runs.historyPage()).runs, [{ id, isUndoIncomplete: true, isErased: true }]);
+  });
+});
