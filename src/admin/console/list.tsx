@@ -175,7 +175,11 @@ export function ActionButton<T>({ action, row, name, onDone }: ActionButtonProps
   if (!isOffered(action, row)) return null;
   const perform = async (): Promise<void> => {
     setBusy(true);
-    const tracked = (each: T) => action.perform(each).then(() => setDoneRow(each));
+    const tracked = async (each: T): Promise<unknown> => {
+      const result = await action.perform(each);
+      setDoneRow(each);
+      return result;
+    };
     if (await performAll({ ...action, perform: tracked }, [row], () => name)) onDone();
     setBusy(false);
   };
