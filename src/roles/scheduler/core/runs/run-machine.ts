@@ -790,6 +790,8 @@ export class RunMachine {
     const spec = specs.at(runs.spec.get(row));
     const attempts = runs.attempts.get(row) + 1;
     const isTimedOut = runs.hasFlag(row, Flag.TIMED_OUT);
+    if (isTimedOut && rules >= replayRulesUndo && this.#state.relations.callers.has(row))
+      this.#state.stopFacts.add(row, StopFact.HAD_TIMEOUT);
     this.#notePast(row, 'failed', offset, appendMs);
     runs.attempts.set(row, attempts);
     runs.clearFlag(row, Flag.TIMED_OUT);

@@ -15,6 +15,8 @@ export const StopFact = {
   UNDO_INCOMPLETE: 4,
   /** The run has finished its `Undoing`, and has nothing left that a replay could undo. */
   UNDONE: 8,
+  /** The run is a child, and one of its attempts has timed out, perhaps after it had its effect. */
+  HAD_TIMEOUT: 16,
 } as const;
 
 /** Why runs were stopped, and how their undoing has ended, by row. It is filled only from `replayRulesUndo` on. */

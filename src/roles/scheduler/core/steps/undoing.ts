@@ -127,13 +127,12 @@ export function isCutOffByErasure({ runs, journals }: Tables<'runs' | 'journals'
 export function hasUnknownOutcome(
   { runs, journals, stopFacts, relations }: Tables<'runs' | 'journals' | 'stopFacts' | 'relations'>,
   row: number,
-  { isInterrupted = false, isExpired = false }: Ending = {},
+  { isInterrupted = false }: Ending = {},
 ): boolean {
   if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return true;
   if (journals.hasMarks(row)) return false;
   if (isInterrupted || runs.hasTrait(row, Trait.COMPENSATES)) return true;
   const group = relations.groups.get(row);
   if (group?.isCancelled && group.created > 0) return true;
-  const hasTimedOut = runs.state.get(row) === RunState.TIMED_OUT && !isExpired && !stopFacts.has(row, StopFact.OVERDUE);
-  return hasTimedOut || runs.lost.get(row) + runs.stops.get(row) > 0;
+  return stopFacts.has(row, StopFact.HAD_TIMEOUT) || runs.lost.get(row) + runs.stops.get(row) > 0;
 }

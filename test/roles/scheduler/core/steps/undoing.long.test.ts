@@ -258,6 +258,22 @@ t.test('a marked caller waits until its children have undone their steps, and ge
   t.match(h.shown(caller.run), ['DEAD', /^the undoing is incomplete: the outcome of "stopped" is unknown/]);
 });
 
+t.test('a child without marks has an unknown outcome if any of its attempts has timed out', async (t) => {
+  for (const end of ['fails', 'is cancelled']) {
+    const h = new Shard();
+    const caller = h.start();
+    h.call(caller, 'pay', { hasUndo: true, child: { appId, processor: 'p', retry: { delaysMs: [1_000] } } });
+    h.end(h.dispatch(), Outcome.OUTCOME_TIMED_OUT);
+    if (end === 'fails') {
+      h.pass(2_000, [h.session]);
+      h.die(h.dispatch());
+    }
+    h.die(caller);
+    if (end === 'is cancelled') h.undone(h.dispatch());
+    t.match(h.shown(caller.run), ['DEAD', /the outcome of "pay" is unknown/], end);
+  }
+});
+
 t.test('a caller that waits for a retry doesn’t undo while its child works', async (t) => {
   const h = new Shard();
   const caller = h.start();
