@@ -161,7 +161,11 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   get lacksMailbox(): boolean {
-    return (this.#session().location?.rules ?? replayRulesNewest) < replayRulesMailbox;
+    return this.#rules < replayRulesMailbox;
+  }
+
+  get #rules(): number {
+    return this.#session().location?.rules ?? replayRulesNewest;
   }
 
   linkOf(attempt: Attempt): JournalLink {
@@ -326,7 +330,10 @@ export class SessionSteps implements StepHost<Attempt> {
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
     const steps: Step[] = [];
     let bytes = 0;
-    const rules = this.#session().location?.rules ?? replayRulesNewest;
+    // The session may have begun before its shard took up the present rules.
+    if (this.#rules < replayRulesNewest && given.some((step) => isTooNew(step, this.#rules)))
+      await this.#session().renewRules();
+    const rules = this.#rules;
     for (let step of given) {
       // The entry must not claim a protection that the child lacks. A refusal would leave its work undone for sure.
       if (step.isSpared && rules < replayRulesTogether) step = { ...step, isSpared: null };
@@ -337,11 +344,10 @@ export class SessionSteps implements StepHost<Attempt> {
         const problem = invalid(`${newer.name} needs newer schedulers: update the scheduler of an older release first`);
         return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };
       }
-      const lacksMarks = rules < replayRulesUndo && isMarking(step);
-      if (lacksMarks || (rules < replayRulesMailbox && usesMailbox(step))) {
+      if (isTooNew(step, rules)) {
         if (steps.length > 0) break;
         const message = mailboxTooOld(
-          lacksMarks ? 'steps and calls with undo' : 'setStatus, reply, and waitFor with a list or until',
+          isMarking(step) ? 'steps and calls with undo' : 'setStatus, reply, and waitFor with a list or until',
         );
         return { indexes: [], ids: [], length: 0, refusal: { code: ErrorCode.UNSUPPORTED_VERSION, message } };
       }
@@ -590,4 +596,10 @@ function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalE
   // Older schedulers don't say when a signal arrived.
   if (kind === taskd.StepKind.STEP_KIND_SIGNAL) plain.sentMs ||= appendMs;
   return { id, childRun, appendMs, step: plain };
+}
+
+/** True if a shard with these rules would refuse the step, or drop some of its fields. */
+function isTooNew(step: Step, rules: number): boolean {
+  if (step.child && settingBeyond(step.child.policy, rules)) return true;
+  return (rules < replayRulesUndo && isMarking(step)) || (rules < replayRulesMailbox && usesMailbox(step));
 }

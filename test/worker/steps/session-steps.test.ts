@@ -1,5 +1,6 @@
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { type Logger, silentLogger } from '../../../src/base/logger.js';
+import { replayRulesUndo } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { Processor } from '../../../src/worker/processors/processor.js';
 import t from '../../support/tap.js';
@@ -155,6 +156,18 @@ t.test("no step's function is called until the shard's rules can store steps", a
   t.equal(calls, 0);
   place.rules = 15;
   await made.clock.advance(2_000);
+  await start(made, [21]);
+  t.same(outcomes(made), [Outcome.OUTCOME_FAILED, Outcome.OUTCOME_SUCCEEDED]);
+});
+
+t.test('a worker asks for the rules again before it refuses a step with an undo', async (t) => {
+  const made = await stepRig((_, { step }) => step('a', () => 1, { undo: () => {} }));
+  const place = { ...(await made.owner.locate()), rules: replayRulesUndo - 1 };
+  made.owner.locate = () => Promise.resolve({ ...place });
+  made.owner.session.lose();
+  await made.clock.advance(300);
+  await start(made, [11]);
+  place.rules = replayRulesUndo;
   await start(made, [21]);
   t.same(outcomes(made), [Outcome.OUTCOME_FAILED, Outcome.OUTCOME_SUCCEEDED]);
 });
