@@ -11,7 +11,7 @@ const rules: Record<string, Edit[]> = {
   'pending leases count for the rate of a key': edit('runs/gate', '> permits - this.leased - this.resting', '> 0'),
   'limits are checked again before each lease': edit(
     'runs/gates',
-    'gate.allows(runs.policyOf(row), gate.permits - 1, logClock)',
+    'this.#allows(gate, runs.policyOf(row), gate.permits - 1)',
     'true',
   ),
   'a replayed lease takes a permit': edit(
@@ -140,7 +140,7 @@ const rules: Record<string, Edit[]> = {
     'dead !== 0 && runs.isDeadLetter(dead)',
     'false',
   ),
-  'cancelling a parent cancels its parts': edit('runs/run-machine', 'this.cancelled(part.run, offset, appendMs);', ';'),
+  'cancelling a parent cancels its parts': edit('runs/run-machine', 'this.cancelled(part, offset, appendMs);', ';'),
   'each part of a broadcast has its worker': edit('runs/run-creator', ', group.workers[index])', ')'),
   'a part of a broadcast ends if its worker is gone': edit('runs/splitter', 'this.#orphans.decide(monoMs);', ';'),
   'an orphan is a dead letter': edit('runs/run-creator', 'end(row, RunState.DEAD,', 'end(row, RunState.REFUSED,'),

@@ -62,11 +62,11 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a replay keeps the keys of its steps',
-      edits: [[`${steps}/handover.js`, 'if (fromStep !== undefined) {', 'if (true) {']],
+      edits: [[`${steps}/handover.js`, 'if (rewind.isOrigin) {', 'if (true) {']],
     },
     {
       name: 'steps that a replay does again get new keys',
-      edits: [[`${steps}/handover.js`, 'if (fromStep !== undefined) {', 'if (false) {']],
+      edits: [[`${steps}/handover.js`, 'if (rewind.isOrigin) {', 'if (false) {']],
     },
     {
       name: 'a replay from a step returns the later signals to the inbox',
@@ -86,8 +86,8 @@ export const stepsMutants: MutantList = {
         [`${steps}/call-machine.js`, 'guest?.state === 0', 'false'],
         [
           `${steps}/call-machine.js`,
-          'calls.endGuest(guest, state, 0);',
-          'calls.endGuest(guest, state, 0); return true;',
+          'calls.endGuest(guest, state, 0, true);',
+          'calls.endGuest(guest, state, 0, true); return true;',
         ],
       ],
     },

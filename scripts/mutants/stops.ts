@@ -13,11 +13,11 @@ export const stopsMutants: MutantList = {
     { name: 'a stop is free under the old rules', edits: [[machine, 'rules < replayRulesStops || ', '']] },
     {
       name: 'a run with one attempt is handed back',
-      edits: [[machine, '.attemptsMax > 1 && ', '.attemptsMax > 0 && ']],
+      edits: [[machine, 'this.#mayStartAgain(row) && !runs', '!runs']],
     },
     {
       name: 'an attempt that has timed out is handed back',
-      edits: [[machine, '> 1 && !runs.hasFlag(row, Flag.TIMED_OUT)', '> 1']],
+      edits: [[machine, 'StartAgain(row) && !runs.hasFlag(row, Flag.TIMED_OUT)', 'StartAgain(row)']],
     },
     { name: 'an own delay climbs the ladder', edits: [[machine, 'attempts - runs.ownDelays.get(row)', 'attempts']] },
     { name: 'an own delay uses no level under the old rules', edits: [[machine, ' && rules >= replayRulesStops', '']] },

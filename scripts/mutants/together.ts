@@ -61,8 +61,8 @@ export const togetherMutants: readonly MutantList[] = [
   ),
   among(['cancel-previous', 'replay'], 'a replay brings back no replaced run', [
     `${core}/runs/run-creator.js`,
-    'this.#state.recencies.conflict(dead)',
-    'undefined',
+    'conflict = this.#state.recencies.conflict(dead)',
+    'conflict = undefined',
   ]),
   among(["children on their callers' keys", 'ordered'], 'runs in a deadlock say so', [
     `${core}/queries/views.js`,
