@@ -1,4 +1,4 @@
-"""A checkout as one task: reserve, charge, wait for the warehouse's webhook, then ship or refund.
+"""A checkout as one task: reserve, charge, wait for the warehouse's webhook, then ship. Otherwise, undo the steps.
 
 pip install ./clients/python
 python examples/checkout.py           # starts a worker, and buys twice
@@ -11,7 +11,7 @@ from datetime import timedelta
 
 import taskd
 
-worker = taskd.Worker("checkout", lost_after=timedelta(seconds=5), strict_cancel=True)
+worker = taskd.Worker("checkout", lost_after=timedelta(seconds=5))
 
 
 def request(what: str, idempotency_key: str) -> dict[str, str]:
@@ -24,16 +24,19 @@ def request(what: str, idempotency_key: str) -> dict[str, str]:
 
 @worker.task
 def checkout(ctx: taskd.Context, order: str, pack_within_seconds: float) -> str:
-    ctx.step("reserve", lambda key: request(f"{order}: reserved", key))
-    charge = ctx.step("charge", lambda key: request(f"{order}: charged", key))
-    try:
-        # The run holds no slot while it waits, and survives restarts of workers and servers.
-        packed = ctx.wait_for("packed", timeout=pack_within_seconds)
-    except (taskd.WaitTimeout, taskd.Cancelled):
-        # A cancel must not stop the refund halfway.
-        ctx.step("refund", lambda key: request(f"{order}: refunded {charge['receipt']}", key), cancellable=False)
-        ctx.step("release", lambda key: request(f"{order}: released", key), cancellable=False)
-        return "not packed in time"
+    ctx.step(
+        "reserve",
+        lambda key: request(f"{order}: reserved", key),
+        undo=lambda _, key: request(f"{order}: released", key),
+    )
+    ctx.step(
+        "charge",
+        lambda key: request(f"{order}: charged", key),
+        undo=lambda charge, key: request(f"{order}: refunded {charge['receipt']}", key),
+        timeout=30,
+    )
+    # The run holds no slot while it waits, and survives restarts of workers and servers.
+    packed = ctx.wait_for("packed", timeout=pack_within_seconds)
     return str(ctx.call("ship", ship, packed))
 
 
@@ -56,7 +59,10 @@ def main() -> None:
         print(f"run {packed}: {client.result(packed)}")
 
         forgotten = buy(f"{order}-b", timedelta(milliseconds=300))
-        print(f"run {forgotten}: {client.result(forgotten)}")
+        try:
+            client.result(forgotten)
+        except taskd.RunFailed as failure:
+            print(f"run {forgotten}: {'work is left' if failure.run.is_undo_incomplete else 'undone'}")
 
 
 if __name__ == "__main__":

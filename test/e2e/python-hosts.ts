@@ -57,7 +57,7 @@ async function outputOf(argv: string[]): Promise<string[]> {
 }
 
 const results = (await outputOf([checkout])).flatMap((line) => /^run \S+: (.*)/.exec(line)?.[1] ?? []);
-check('the checkout example', results, ['shipped in box 7', 'not packed in time']);
+check('the checkout example', results, ['shipped in box 7', 'undone']);
 
 // Even orders are packed, and odd ones are refunded.
 const orders = Array.from({ length: 20 }, (_, number) => number);
@@ -102,8 +102,8 @@ check('a Node.js parent calls a Python child', (await client.runs.result(id)).va
 const runs = await Promise.all(ids.map((each) => client.runs.result(each)));
 check(
   'each checkout ends with its result',
-  runs.map(({ value }) => value),
-  orders.map((order) => (order % 2 ? 'not packed in time' : `shipped in box ${order}`)),
+  runs.map(({ state, value, isUndoIncomplete }) => value ?? `${state}${isUndoIncomplete ? ' with work left' : ''}`),
+  orders.map((order) => (order % 2 ? 'DEAD' : `shipped in box ${order}`)),
 );
 for (const { child } of [last, greeter]) child.kill('SIGTERM');
 check('SIGTERM ends the workers', await Promise.all([last.ended, greeter.ended]), [0, 0]);

@@ -44,8 +44,9 @@ def now() -> float:
 
 
 def run(token: int = 1, **fields: Any) -> Json:
-    """Returns a run of the processor `work`, as the server hands it out."""
+    """Returns a run of the processor `work`, as the server hands it out. `is_old`: one of release 0.4.0."""
     ids = {"id": f"0:{token}", "leaseToken": token, "idempotencyBase": str(UUID(int=token))}
+    ids |= {} if fields.pop("is_old", False) else {"stableId": str(UUID(int=token + 1_000))}
     return {**ids, "processor": "work", "attempt": 1, **dict.fromkeys(("job", "deadline", "arguments")), **fields}
 
 

@@ -121,8 +121,11 @@ class Flow:
             case {"step": name}:
                 retry = taskd.Retry(op["tries"], [HOUR / 3]) if "tries" in op else None
                 finish = _outcome if self._is_async else _without_loop
-                options = {"retry": retry, "uses": op.get("uses"), **spared}
+                options = {"retry": retry, "uses": op.get("uses"), **spared, **self._undo_of(name, op)}
+                options["timeout"] = 1 if "timesOut" in op else None
                 return ctx.step(name, lambda key: finish(self._in_step(op, key)), **options)
+            case {"stable": name}:
+                return ctx.step(name, lambda _: notes.add("did", name, ctx.stable_id))
             case {"sleep": name, "hours": hours}:
                 return ctx.sleep(name, hours * HOUR)
             case {"waitFor": name}:
@@ -141,7 +144,8 @@ class Flow:
                 return ctx.restart({**self._script, "code": code})
             case {"call": name, "child": code}:
                 script = {**self._script, "code": code, "isChild": True}
-                return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **spared)
+                options = {"app": op.get("app"), **spared, **self._undo_of(name, op)}
+                return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **options)
             case {"patched": name}:
                 return ctx.patched(name)
             case {"emit": str(words)}:
@@ -170,6 +174,18 @@ class Flow:
                 return asyncio.wait_for(self._run(op["timeLimit"]), HOUR)
         return None
 
+    def _undo_of(self, name: str, op: Json) -> Json:
+        if "undo" not in op:
+            return {}
+        step = {"step": f"undo {name}", **op["undo"]}
+
+        def undo(result: object, key: str) -> object:
+            self._notes.add("reached", step["step"])
+            self._notes.add("got", step["step"], result)
+            return self._in_step(step, key) if self._is_async else _without_loop(self._in_step(step, key))
+
+        return {"undo": undo, "undo_retry": taskd.Retry(step["tries"], [HOUR / 3]) if "tries" in step else None}
+
     async def _pause(self, seconds: float) -> None:
         sleep: Callable[[float], Any] = asyncio.sleep if self._is_async else time.sleep
         await _outcome(sleep(seconds))
@@ -177,14 +193,30 @@ class Flow:
     async def _in_step(self, op: Json, key: str) -> Any:
         self._notes.add("did", op["step"], key)
         calls = self._notes.count("did", op["step"])
+        if calls <= op.get("timesOut", 0):
+            await self._pause(2)
         await self._run(op.get("does", []))
         if "used" in op:
             await _outcome(self._ctx.used(op["used"]))
         for index, event in enumerate(self._script["events"]):
             while event.get("during") == op["step"] and not self._notes.count("happened", index):
                 await self._pause(0.02)
+            # A cancel interrupts only a step that looks for it.
+            if (
+                event.get("during") == op["step"]
+                and "cancel" in event
+                and "undo" in op
+                and op.keys() & {"fails", "error"} == {"fails"}
+            ):
+                await self._until_stopped()
         _fail_if_due(op, calls)
         return op.get("returns", op["step"])
+
+    async def _until_stopped(self) -> None:
+        with contextlib.suppress(taskd.Interrupted):
+            while True:
+                self._ctx.check()
+                await self._pause(0.02)
 
     def _limit_of(self, op: Json) -> Json:
         if "untilHour" in op:

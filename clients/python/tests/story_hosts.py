@@ -15,7 +15,7 @@ from typing import Any
 from story_flow import HOUR, Json, Notes, async_flow, plain_flow
 
 import taskd
-from taskd.testing import Signal, run_processor
+from taskd.testing import Signal, UndoIncomplete, run_processor
 
 OPTIONS: dict[str, Json] = {
     "flow": {},
@@ -31,10 +31,15 @@ def register(worker: taskd.Worker, name: str, is_async: bool) -> Any:
 
 def serve(kind: str, _port: str, proxy_port: str, *names: str) -> None:
     pool: Json = {"pool": "process", "slots": 3} if kind == "pool" else {}
-    worker = taskd.Worker("stories", url=f"http://127.0.0.1:{proxy_port}", lost_after=10, **pool)
+    url = f"http://127.0.0.1:{proxy_port}"
+    worker, other = (
+        taskd.Worker("stories", url=url, lost_after=10, **pool),
+        taskd.Worker("other", url=url, lost_after=10),
+    )
     for name in names:
         register(worker, name, kind == "async" or name.endswith(".async"))
-    with worker:
+    register(other, "flow", kind == "async")
+    with worker, other:
         print("ready", flush=True)
         threading.Event().wait()
 
@@ -42,6 +47,7 @@ def serve(kind: str, _port: str, proxy_port: str, *names: str) -> None:
 class KitPlay:
     def __init__(self, play: Json) -> None:
         name, self._script = play["processor"], play["script"]
+        self._hours = play["story"].get("finishHours")
         self._processor = register(taskd.Worker("stories"), name, name.endswith(".async"))
         self._notes = Notes(self._script["notes"])
         self._cancel, self._ended = threading.Event(), threading.Event()
@@ -60,18 +66,23 @@ class KitPlay:
                 signals=signals,
                 children={"flow": _child},
                 cancel=self._cancel,
+                attempts_max=1,
+                finish_within=self._hours and self._hours * HOUR,
                 middleware=[self._after_execution],
                 **lists,
             )
             outcome = {"state": "SUCCEEDED", "result": result}
-        except taskd.Cancelled:
-            outcome = {"state": "CANCELLED"}
+        except UndoIncomplete as error:
+            state = "DEAD" if "failed" in error.steps.values() else _state_after(error.__cause__)
+            outcome = {"state": state, "error": str(error), "isUndoIncomplete": True}
         except Exception as error:
-            outcome = {"state": "REJECTED" if isinstance(error, AssertionError) else "DEAD", "error": repr(error)}
+            outcome = {"state": _state_after(error), "error": repr(error)}
         finally:
             self._ended.set()
         replies = {each["signal"]: each["value"] for each in lists["replies"]}
         return {
+            "isUndoIncomplete": False,
+            "attempt": 1,
             **outcome,
             "output": lists["output"],
             "log": [each.getMessage() for each in log.buffer],
@@ -101,8 +112,13 @@ class KitPlay:
         return list(due.values())
 
 
+def _state_after(error: BaseException | None) -> str:
+    states = {taskd.Cancelled: "CANCELLED", taskd.AttemptStopped: "TIMED_OUT", AssertionError: "REJECTED"}
+    return next((state for kind, state in states.items() if isinstance(error, kind)), "DEAD")
+
+
 def _child(script: Json) -> Any:
-    return run_processor(async_flow, script, children={"flow": _child})
+    return run_processor(async_flow, script, children={"flow": _child}, attempts_max=1)
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ def ask(request: pytest.FixtureRequest) -> Iterator[Ask]:
             self.end_headers()
             self.wfile.write(json.dumps(body).encode())
 
-        do_POST = do_GET
+        do_POST = do_DELETE = do_GET
 
     def asking(call: Callable[[Any], Any], *bodies: Any) -> Any:
         answers[:] = [each if isinstance(each, tuple) else (200, each) for each in bodies]
@@ -66,9 +66,10 @@ BUDGET = texts("name concurrency spent waiting")
     [
         (
             lambda client: client.get("1:2"),
-            {**RUN_JSON, "isErased": True, "progress": 0.5, "status": [1], "unreadSignals": 2, "restarts": 3},
+            {**RUN_JSON, "isErased": True, "progress": 0.5, "status": [1], "unreadSignals": 2, "restarts": 3}
+            | {"hasUndo": True, "isUndoIncomplete": True},
             {**RUN, "waits_for": "a worker", "created": day(1), "ended": day(3), "is_erased": True, "progress": 0.5}
-            | {"status": [1], "unread_signals": 2, "restarts": 3},
+            | {"status": [1], "unread_signals": 2, "restarts": 3, "has_undo": True, "is_undo_incomplete": True},
         ),
         (lambda client: client.get_job("a", "j"), {**JOB, "nextFire": iso(1)}, {**JOB, "next_fire": day(1)}),
         (
@@ -88,6 +89,22 @@ def test_models(ask: Ask, call: Any, body: Any, fields: Any) -> None:
     model = dataclasses.asdict(ask(call, body))
     assert model.pop("raw", body) == body
     assert model == fields
+
+
+def test_an_erasure_names_the_runs_that_are_not_undone(ask: Ask) -> None:
+    for call in (lambda client: client.erase("1:2"), lambda client: client.remove_app("a", erase=True)):
+        assert [ask(call, each).undo_incomplete for each in ({"undoIncomplete": ["1:3"]}, None)] == [["1:3"], []]
+    pages: Any = [
+        {"done": 2, "undoIncomplete": [run_id], "next": more} for run_id, more in (("1:2", {}), ("1:3", None))
+    ]
+    count = ask(lambda client: client.bulk_runs("a", "erase", key="k"), {"next": {}}, *pages)
+    assert (count, count.undo_incomplete) == (4, ["1:2", "1:3"])
+
+
+def test_a_cancel_with_force_names_an_older_server(ask: Ask) -> None:
+    refusal = {"code": "INVALID", "message": "POST /runs/{id}/cancel doesn't take the field force, so nothing was done"}
+    with pytest.raises(taskd.InvalidRequest, match="older release, which lacks 'force'"):
+        ask(lambda client: client.cancel("1:2", force=False), (400, {"error": refusal}))
 
 
 def test_events(ask: Ask) -> None:

@@ -5,6 +5,7 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from functools import partial
 from typing import Any
 
 import pytest
@@ -128,21 +129,53 @@ def test_a_branch_behind_a_lock_that_other_code_holds_gets_to_its_step() -> None
 
 
 @JOINS
-@pytest.mark.parametrize(("seconds", "busy_ms", "wakes"), [(0.5, 0, []), (8, 0, [8]), (8, 8_000, [])])
-def test_a_branch_at_work_gets_to_its_step(join: Any, seconds: float, busy_ms: int, wakes: list[int]) -> None:
+@pytest.mark.parametrize(
+    ("seconds", "fields", "gets_there"),
+    [(0.5, {}, True), (8, {}, False), (8, {"busyMs": 8_000}, True), (8, {"lateFailures": 1}, False)],
+)
+def test_a_branch_at_work_gets_to_its_step(join: Any, seconds: float, fields: Any, gets_there: bool) -> None:
     async def ask(ctx: taskd.AsyncContext) -> None:
         await asyncio.sleep(seconds)
         await ctx.step("ask", str)
 
-    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), {**NEW, "busyMs": busy_ms}, waits=[OPEN])
+    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), {**NEW, **fields}, waits=[OPEN])
+    wakes = [] if gets_there else [8] if join is background else [0]
     assert [round(each["busyMs"] / 1_000) for each in server.bodies("wakes")] == wakes
-    assert len(server.bodies("steps")) == 1 - len(wakes)
+    assert len(server.bodies("steps")) == gets_there
+
+
+@pytest.mark.parametrize("join", [gather, group, background])
+@pytest.mark.parametrize(("failures", "leaves_at"), [(0, 1), (1, 5), (2, 13), (3, 31), (4, 61), (9, 61)])
+def test_the_stay_grows_with_each_late_failure(join: Any, failures: int, leaves_at: int) -> None:
+    def work(ctx: taskd.AsyncContext) -> Any:
+        return join(ctx.wait_for("a"), asyncio.Event().wait())
+
+    server = execute(work, {**NEW, "lateFailures": failures}, waits=[OPEN])
+    assert server.times("suspensions") == [1 if join is background else leaves_at]
+
+
+def test_a_drain_ends_a_longer_stay() -> None:
+    server = FakeServer(exchange=[{"runs": [run(**NEW, lateFailures=4)]}], waits=[OPEN])
+    server.serve(lambda ctx: gather(ctx.wait_for("a"), asyncio.Event().wait()), drain_at=3)
+    assert (list(map(round, server.times("suspensions"))), len(server.bodies("wakes"))) == ([5], 1)
+
+
+def test_an_older_server_is_asked_for_a_longer_stay() -> None:
+    def wakes(busy_ms: int) -> list[Any]:
+        fields = {**NEW, "is_old": True, "busyMs": busy_ms}
+        server = execute(lambda ctx: gather(ctx.wait_for("a"), asyncio.Event().wait()), fields, waits=[OPEN])
+        return [each.get("busyMs") for each in server.bodies("wakes")]
+
+    assert [wakes(each) for each in (0, 12_000, 30_000)] == [[2_500], [30_000], [None]]
 
 
 @JOINS
-def test_a_late_failure_wakes_the_run_without_a_longer_stay(join: Any) -> None:
-    server = execute(lambda ctx: join(ctx.sleep("a", 99), raising(TimeoutError(), 0.5)()), NEW, sleeps=[OPEN])
-    assert (server.times("suspensions"), server.exchanged("reports")) == ([0.1], [])
+def test_a_failure_during_a_longer_stay_is_a_late_one(join: Any) -> None:
+    def work(ctx: taskd.AsyncContext) -> Any:
+        return join(ctx.sleep("a", 99), raising(TimeoutError(), 0.5)())
+
+    server = execute(work, {**NEW, "lateFailures": 1}, sleeps=[OPEN])
+    assert (server.times("suspensions"), server.exchanged("reports")) == ([0.1 if join is background else 0.5], [])
     [wake] = server.bodies("wakes")
     assert wake["busyMs"] == 0 and "TimeoutError" in wake["warning"]
 
@@ -152,10 +185,139 @@ def test_a_failure_that_nothing_awaits_yet_wakes_the_run() -> None:
     assert (server.times("suspensions"), [each["busyMs"] for each in server.bodies("wakes")]) == ([0.5], [0])
 
 
-def test_a_drain_wakes_a_run_whose_branch_is_still_at_work() -> None:
+@pytest.mark.parametrize("is_at_work", [True, False])
+@pytest.mark.parametrize("drain_timeout", [None, 0])
+def test_a_stopping_worker_wakes_a_run_whose_branch_is_still_at_work(is_at_work: bool, drain_timeout: Any) -> None:
+    async def ask(ctx: taskd.AsyncContext) -> None:
+        await asyncio.sleep(8 * is_at_work)
+        await ctx.step("ask", str)
+
     server = FakeServer(exchange=[{"runs": [run(**NEW)]}], waits=[OPEN])
-    server.serve(lambda ctx: gather(ctx.wait_for("a"), asyncio.sleep(8)), drain_at=3)
-    assert (server.times("suspensions"), list(map(round, server.times("wakes")))) == ([1], [3])
+    server.serve(lambda ctx: background(ctx.wait_for("a"), ask(ctx)), drain_at=3, drain_timeout=drain_timeout)
+    assert list(map(round, server.times("wakes"))) == [3] * is_at_work
+
+
+def asks_in_a_thread(ctx: taskd.Context) -> None:
+    def ask() -> None:
+        threading.Event().wait(0 if ctx.raw.get("lateFailures") or ctx.raw.get("busyMs") else 600)
+        ctx.step("ask", str)
+
+    threading.Thread(target=ask, daemon=True).start()
+    ctx.wait_for("approved")
+
+
+@pytest.mark.parametrize("pool", ["thread", pytest.param("process", marks=pytest.mark.heavy)])
+def test_the_next_worker_repeats_a_thread_that_a_deploy_has_lost(server: Taskd, app: str, pool: Any) -> None:
+    old, new = (taskd.Worker(app, url=server.url, slots=1, pool=each) for each in (pool, "thread"))
+    flow = old.processor(asks_in_a_thread)
+    new.processor(asks_in_a_thread)
+    with old:
+        run_id = flow.submit()
+        until(lambda: server.get(f"/runs/{run_id}")["state"] == "SCHEDULED")
+    with new:
+        until(lambda: "'ask'" in str(server.get(f"/runs/{run_id}/steps")))
+
+
+@pytest.mark.parametrize("fails", [False, True])
+@pytest.mark.parametrize("turns", [0, 1, 5])
+def test_a_step_that_is_not_awaited_begins_before_the_run_ends(fails: bool, turns: int) -> None:
+    got, tasks = list[str](), list[Any]()
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def send() -> None:
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            got.append(await ctx.step("receipt", lambda _: asyncio.sleep(2, "sent")))
+
+        await ctx.step("charge", str)
+        tasks.extend(map(asyncio.create_task, (send(), ctx.call("label", "print"))))
+        await asyncio.sleep(0) if turns else None
+        assert not fails
+
+    server = execute(work, NEW)
+    assert [each["name"] for each in server.bodies("steps") + server.bodies("calls")] == ["charge", "receipt", "label"]
+    assert ("error" in server.report) == fails and (fails or got == ["sent"])
+
+
+def test_a_step_that_its_run_leaves_behind_is_named(caplog: pytest.LogCaptureFixture) -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def slow() -> None:
+            await asyncio.sleep(1)
+            await ctx.step("late", str)
+
+        tasks.extend(map(asyncio.create_task, (slow(), ctx.step("held", str))))
+
+    tasks: list[Any] = []
+    server = execute(work, NEW, starts=[{"mayBegin": False}])
+    assert "'held' has not succeeded" in server.bodies("logs")[0]["text"] and "'late' has not begun" in caplog.text
+
+
+def test_a_step_that_has_lost_a_race_before_it_began_never_begins() -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        tasks = map(asyncio.create_task, (ctx.step("charge", str), ctx.sleep("limit", 1)))
+        await asyncio.wait(set(tasks), return_when=asyncio.FIRST_COMPLETED)
+
+    slept = {"name": "limit", "kind": "sleep", "state": "succeeded", "value": None, "index": 1, "place": 1}
+    server = execute(work, {"entries": 2, "steps": [slept]})
+    assert (server.bodies("starts"), server.report) == ([], {"result": None})
+
+
+@pytest.mark.parametrize("join", [gather, group, background])
+@pytest.mark.parametrize("tries", [1, 2])
+def test_a_cancelled_run_waits_for_the_steps_that_are_not_cancellable(join: Any, tries: int) -> None:
+    did, cancel = [], threading.Event()
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def undo(name: str, seconds: float) -> None:
+            await asyncio.sleep(seconds)
+            did.append(name)
+            assert not seconds or did.count(name) == tries
+
+        async def book(what: str, seconds: float) -> None:
+            await ctx.step(f"book {what}", str)
+            try:
+                await ctx.wait_for(what)
+            except taskd.Cancelled:
+                for name in (f"release {what}", f"refund {what}"):
+                    action = partial(undo, name, seconds)
+                    await ctx.step(name, lambda _, act=action: act(), retry=taskd.Retry(2), cancellable=False)  # type: ignore[misc]
+                raise
+
+        async def trip() -> None:
+            await ctx.sleep("think", 1)
+            await ctx.step("cancel", lambda _: cancel.set())
+
+        await join(book("hotel", 0), gather(book("flight", 0.05), trip()))
+
+    with pytest.raises(taskd.Cancelled):
+        run_processor(work, cancel=cancel, strict_cancel=True)
+    assert sorted(did) == sorted(["release hotel", "refund hotel", *["release flight", "refund flight"] * tries])
+
+
+def test_a_cancelled_run_waits_for_a_thread_that_was_not_joined() -> None:
+    did: list[str] = []
+    cancel, has_begun = threading.Event(), threading.Event()
+
+    def release(_: str) -> None:
+        has_begun.set()
+        threading.Event().wait(0.5)
+
+    def work(ctx: taskd.Context) -> None:
+        def undo() -> None:
+            ctx.step("release", release, cancellable=False)
+            ctx.step("refund", did.append, cancellable=False)
+
+        ctx.step("book", lambda _: cancel.set())
+        try:
+            ctx.wait_for("paid")
+        except taskd.Cancelled:
+            threading.Thread(target=undo).start()
+            has_begun.wait()
+            raise
+
+    with pytest.raises(taskd.Cancelled):
+        run_processor(work, cancel=cancel)
+    assert len(did) == 1
 
 
 def test_stays_do_not_use_up_the_time_of_an_attempt() -> None:
@@ -179,8 +341,8 @@ def test_a_run_that_moves_to_an_older_server_is_given_up_and_does_not_fail() -> 
     assert (server.exchanged("givenUp"), server.exchanged("reports")) == ([1], [])
 
 
-@pytest.mark.parametrize(("is_awaited", "unwinds_at"), [(False, 0.1), (True, 60.1)])
-def test_an_endless_task_keeps_no_slot(is_awaited: bool, unwinds_at: float) -> None:
+@pytest.mark.parametrize("is_awaited", [False, True])
+def test_an_endless_task_keeps_no_slot_and_no_lock(is_awaited: bool) -> None:
     ends = []
 
     async def beat() -> None:
@@ -198,8 +360,9 @@ def test_an_endless_task_keeps_no_slot(is_awaited: bool, unwinds_at: float) -> N
             await ctx.step("not while unwinding", str)
 
     server = execute(work, NEW, sleeps=[OPEN])
-    assert (server.times("suspensions"), ends) == ([0.1], [unwinds_at])
-    assert [set(each) for each in server.bodies("wakes")] == [{"leaseToken", "warning"}] * is_awaited
+    assert (server.times("suspensions"), ends) == ([0.1], [0.1])
+    wakes = [(each["busyMs"], "beat was cancelled" in each["warning"]) for each in server.bodies("wakes")]
+    assert wakes == [(0, True)] * is_awaited
     assert "beat is at work outside steps" in server.bodies("logs")[0]["text"]
 
 
@@ -301,16 +464,17 @@ def test_a_thread_beside_a_wait_gets_to_its_step(client: taskd.Client, worker: t
 
 
 async def fails_late(ctx: taskd.AsyncContext) -> None:
-    await gather(ctx.sleep("a", 999), raising(OSError("no route"), 2)())
+    await gather(ctx.sleep("a", 999), raising(OSError("no route"), 0.5)())
 
 
 @pytest.mark.parametrize("pool", ["thread", pytest.param("process", marks=pytest.mark.heavy)])
-def test_a_late_failure_is_in_the_log_of_the_run(server: Taskd, app: str, pool: Any) -> None:
+def test_a_branch_that_keeps_failing_shows_its_error_on_the_run(server: Taskd, app: str, pool: Any) -> None:
     worker = taskd.Worker(app, url=server.url, slots=1, pool=pool)
     flow = worker.processor(fails_late)
     with worker:
         run_id = flow.submit()
-        until(lambda: "OSError: no route" in str(server.get(f"/runs/{run_id}/logs")))
+        until(lambda: "OSError: no route" in str(server.get(f"/runs/{run_id}")["error"]))
+        until(lambda: str(server.get(f"/runs/{run_id}/logs")).count("OSError: no route") > 1)
 
 
 def test_the_kit_and_a_processor_override_strict_cancel() -> None:

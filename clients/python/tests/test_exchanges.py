@@ -31,7 +31,7 @@ def coded(kind: type[taskd.TaskdError], code: str | None) -> taskd.TaskdError:
 
 @pytest.mark.parametrize(("options", "slots", "prefetch"), [({}, 10, 256), ({"slots": 1}, 1, 0)])
 def test_the_default_login(options: Any, slots: int, prefetch: int) -> None:
-    abilities = dict.fromkeys(("steps", "announcesSteps", "resumable"), True)
+    abilities = dict.fromkeys(("steps", "announcesSteps", "undoesSteps", "resumable"), True)
     profile = {"name": socket.gethostname(), "tags": [], "processors": ["work"], "slots": slots, "prefetch": prefetch}
     assert FakeServer().serve(pause, **options).bodies("workers") == [profile | abilities]
 
@@ -57,6 +57,15 @@ def test_a_drain_waits_for_runs_until_its_timeout(timeout: Any, seconds: int) ->
     assert server.times("logout")[0] - 1.5 == pytest.approx(seconds, abs=1.1)
     assert (sorted(server.exchanged("returned")), len(server.exchanged("reports"))) == ([2, 3], int(timeout == 90))
     assert [each["drain"] for each in server.bodies("exchange")] == [each >= 1.5 for each in server.times("exchange")]
+
+
+@pytest.mark.parametrize(("timeout", "seconds", "reports"), [(None, 90, [1]), (7, 7, [])])
+def test_only_a_given_timeout_cuts_off_a_run_with_one_attempt(timeout: Any, seconds: int, reports: list[int]) -> None:
+    server = FakeServer(exchange=[{"runs": [run(1, arguments=91, attemptsMax=1), run(2, arguments=60, attemptsMax=2)]}])
+    server.serve(pause, drain_at=1, drain_timeout=timeout)
+    assert server.times("logout")[0] - 1 == pytest.approx(seconds, abs=1.1)
+    assert [each["leaseToken"] for each in server.exchanged("reports")] == reports
+    assert timeout or server.exchanged("givenUp") == [2]
 
 
 def test_waiting_runs_begin_in_order_or_go_back_in_time() -> None:

@@ -27,7 +27,7 @@ from ._errors import (
 )
 from ._events import Attempt, current_run
 from ._job_sync import Synced
-from ._many_runs import Retention, RunCount
+from ._many_runs import BulkCount, Erased, Retention, RunCount
 from ._messages import AsyncMessage, Message
 from ._middleware import Middleware
 from ._model import Job, RunKey
@@ -50,12 +50,14 @@ __all__ = [
     "Batch",
     "Budget",
     "BudgetLimits",
+    "BulkCount",
     "Cancelled",
     "CertificateError",
     "Client",
     "Conflict",
     "Context",
     "EndedRunId",
+    "Erased",
     "Interrupted",
     "InvalidRequest",
     "Job",

@@ -11,13 +11,14 @@ import gc
 import inspect
 import itertools
 import sys
-from collections.abc import Callable, Collection, Generator, Iterator
+from collections.abc import Callable, Collection, Coroutine, Generator, Iterator
 from contextvars import Context, ContextVar
 from types import CodeType, MethodType
 from typing import Any, TypeVar
 
 Task = asyncio.Task[Any]
 F = TypeVar("F", bound=Callable[..., Any])
+T = TypeVar("T")
 
 _TURNS_MAX = 100
 """A task that spins on `asyncio.sleep(0)` never comes to rest."""
@@ -57,6 +58,8 @@ class Branches:
         self.tasks: set[Task] = set()
         self.creating = 0
         """Above 0 while a branch creates a task. An eager task begins then, before it is known."""
+        self._groups: set[Any] = set()
+        self._spared: set[Task] = set()
         self.on_end: Callable[[Task], object] = lambda _: None
 
     def enter(self) -> None:
@@ -100,6 +103,40 @@ class Branches:
         # A callback such as `tasks.discard` only drops a reference.
         owners = (getattr(each, "__self__", None) for each, _ in getattr(task, "_callbacks", None) or ())
         return task is self.root or any(not isinstance(each, Branches | set | list) for each in owners)
+
+    def cancel(self) -> None:
+        """A group cancels its tasks only once, so those that have outlasted that need a cancel of their own."""
+        for each in (self.root, *self._spared):
+            if each is not None:
+                each.cancel()
+
+    def note_groups(self) -> None:
+        """Remembers each `TaskGroup` that has a branch now."""
+        for task in self.tasks if sys.version_info >= (3, 11) else ():
+            owners = (getattr(each, "__self__", None) for each, _ in getattr(task, "_callbacks", None) or ())
+            self._groups.update(each for each in owners if isinstance(each, vars(asyncio)["TaskGroup"]))
+
+    async def despite_groups(self, work: Coroutine[Any, Any, T]) -> T:
+        """If a noted group cancels the current branch because another has failed, `work` still ends first."""
+        if not self._groups:
+            return await work
+        own: Any = asyncio.current_task()
+        task, is_aborted = asyncio.create_task(work), False
+        self._spared.add(task)
+        task.add_done_callback(self._spared.discard)
+        while not task.done():
+            try:
+                await asyncio.wait([task])
+            except asyncio.CancelledError:
+                if not any(getattr(each, "_aborting", False) for each in self._groups):
+                    task.cancel()
+                    raise
+                is_aborted = True
+        # A group raises its error in its own task anyway.
+        if is_aborted and all(getattr(each, "_parent_task", None) is not own for each in self._groups):
+            own.uncancel()
+            own.cancel()
+        return task.result()
 
     def is_only_queued(self, task: Task) -> bool:
         """True if the task is one of `as_completed`, which calls its `result` only when the code asks for the next."""

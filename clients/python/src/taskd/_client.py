@@ -20,7 +20,9 @@ from ._job_sync import Synced, sync_request, synced_of
 from ._journal import calling_run
 from ._many_runs import (
     BulkAction,
+    BulkCount,
     CountBy,
+    Erased,
     Retention,
     RunCount,
     RunSearch,
@@ -29,6 +31,7 @@ from ._many_runs import (
     count_of,
     count_runs,
     erase_run,
+    erased_of,
     get_retention,
     put_retention,
     remove_app,
@@ -287,10 +290,13 @@ class Client:
                 pass
         return wait.reply(answer, returns)
 
-    def cancel(self, run_id: str) -> Run:
-        """Cancels a run. A second cancel also ends its compensation."""
+    def cancel(self, run_id: str, *, force: bool | None = None) -> Run:
+        """Cancels a run, which then undoes its steps. `force=True` skips that, and sets `is_undo_incomplete`.
+
+        If a flow has no `undo`, a second cancel cuts off what it does in `except Cancelled`, unless `force` is False.
+        """
         path = self._perform(run_path(run_id))
-        return run_of(self._send(Request("POST", f"{path}/cancel")))
+        return run_of(self._send(_cancel(path, force)))
 
     def replay(
         self,
@@ -335,11 +341,13 @@ class Client:
         """
         return count_of(self._send(count_runs(search, by, by_label, limit, within)))
 
-    def erase(self, run_id: str) -> None:
+    def erase(self, run_id: str) -> Erased:
         """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first."""
-        self._send(erase_run(self._perform(resolve(run_id))))
+        return erased_of(self._send(erase_run(self._perform(resolve(run_id)))))
 
-    def bulk_runs(self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]) -> int:
+    def bulk_runs(
+        self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]
+    ) -> BulkCount:
         """Applies the action to all runs that match, and returns their number. `dry_run` only counts them.
 
         "replay" and "purge" apply to dead runs, and "retry" to runs that wait for a retry. "erase"
@@ -358,9 +366,9 @@ class Client:
         """Removes the bytes of erased and expired runs from all disks, which can take minutes. Returns what is left."""
         return self._perform(wipe_steps(app))
 
-    def remove_app(self, app: str, *, erase: bool = False) -> None:
+    def remove_app(self, app: str, *, erase: bool = False) -> Erased:
         """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs."""
-        self._send(remove_app(app, erase=erase))
+        return erased_of(self._send(remove_app(app, erase=erase)))
 
     def put_job(self, app: str, name: str, processor: str | Submittable[Any], **options: Unpack[JobOptions]) -> Job:
         """Creates a job, or replaces its definition. A decorated processor or a task adds its own options."""
@@ -606,9 +614,9 @@ class AsyncClient:
                 pass
         return wait.reply(answer, returns)
 
-    async def cancel(self, run_id: str) -> Run:
+    async def cancel(self, run_id: str, *, force: bool | None = None) -> Run:
         path = await self._perform(run_path(run_id))
-        return run_of(await self._send(Request("POST", f"{path}/cancel")))
+        return run_of(await self._send(_cancel(path, force)))
 
     async def replay(
         self,
@@ -642,12 +650,12 @@ class AsyncClient:
     ) -> RunCount:
         return count_of(await self._send(count_runs(search, by, by_label, limit, within)))
 
-    async def erase(self, run_id: str) -> None:
-        await self._send(erase_run(await self._perform(resolve(run_id))))
+    async def erase(self, run_id: str) -> Erased:
+        return erased_of(await self._send(erase_run(await self._perform(resolve(run_id)))))
 
     async def bulk_runs(
         self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]
-    ) -> int:
+    ) -> BulkCount:
         return await self._perform(bulk_steps(app, action, selector, dry_run=dry_run))
 
     async def retention(self, app: str) -> Retention:
@@ -661,8 +669,8 @@ class AsyncClient:
     async def wipe(self, app: str) -> list[str]:
         return await self._perform(wipe_steps(app))
 
-    async def remove_app(self, app: str, *, erase: bool = False) -> None:
-        await self._send(remove_app(app, erase=erase))
+    async def remove_app(self, app: str, *, erase: bool = False) -> Erased:
+        return erased_of(await self._send(remove_app(app, erase=erase)))
 
     async def put_job(
         self, app: str, name: str, processor: str | Submittable[Any], **options: Unpack[JobOptions]
@@ -812,6 +820,12 @@ def _write_job(method: str, app: str, name: str, options: Mapping[str, Any]) -> 
 def _list_jobs(app: str, after: str) -> Request:
     query = f"?after={quote(after, safe='')}" if after else ""
     return Request("GET", path_of("apps", app, "jobs") + query, repeatable=True)
+
+
+def _cancel(path: str, force: bool | None) -> Request:
+    if not isinstance(force, bool | None):
+        raise InvalidRequest(f"force is {force!r}: give True or False, or leave it out")
+    return Request("POST", f"{path}/cancel", None if force is None else {"force": force})
 
 
 def _start(path: str, arguments: Any, labels: Mapping[str, str] | None, from_step: str | None = None) -> Request:

@@ -9,6 +9,7 @@ import inspect
 import logging
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, get_args, get_origin, overload
@@ -16,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, get_args, get_origin, 
 from ._annotations import result_type
 from ._branches import watched
 from ._costs import checked_used, checked_uses
-from ._errors import Interrupted, InvalidRequest
+from ._errors import Interrupted, InvalidRequest, StepFailed, unsupported
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
 from ._messages import AsyncMessage, Message, signal_value
@@ -27,7 +28,9 @@ from ._restart import Restart
 from ._retry import Retry, checked_retry
 from ._signal_types import check_signal_name
 from ._suspension import calling_thread, is_unwinding
+from ._time_limits import await_within, call_within, checked_timeout
 from ._turns import Ask
+from ._undo import Undo, UndoFunction, declared_undo
 from ._values import UnknownClass, from_json, to_json
 
 if TYPE_CHECKING:
@@ -38,7 +41,18 @@ T = TypeVar("T")
 _WAIT_NAMES_MAX = 100
 
 
+@dataclass(frozen=True)
+class _Step:
+    ask: Ask
+    work: Callable[[str], object]
+    retry: Retry | None
+    timeout: float | None
+
+
 class _BaseContext:
+    _may_see_stop = False
+    """The code has learned of a stop, or can. An error of a step may then be its reaction to that."""
+
     def __init__(self, lease: Lease, journal: Journal, processor: Processor[..., Any]) -> None:
         self._lease, self._journal, self._processor = lease, journal, processor
         self.raw: Json = lease.run
@@ -57,6 +71,16 @@ class _BaseContext:
         """The time in the job's schedule that the run is for."""
         self.deadline: datetime | None = time_of(self.raw["deadline"])
 
+    @property
+    def stable_id(self) -> str:
+        """A UUID that is the same in each attempt and replay, so it can make an effect outside steps happen once.
+
+        It changes with `restart`, and in the replay of a run that was undone.
+        """
+        if not self._lease.knows_undo:
+            raise unsupported("stable_id")
+        return str(self.raw["stableId"])
+
     @cached_property
     def log(self) -> logging.Logger:
         """Writes to the run's log, from INFO up. The records also reach your own handlers, with a field `run_id`."""
@@ -69,8 +93,10 @@ class _BaseContext:
     def check(self) -> None:
         """Raises `Interrupted` if the run was cancelled or has timed out, or if the worker has given it up.
 
-        In a batch, it raises only when that holds for all runs.
+        In a batch, it raises only when that holds for all runs. In a step, it also raises after the step's `timeout`.
         """
+        self._journal.check_try()
+        self._may_see_stop |= self._lease.stopping.is_set()
         self._lease.check()
 
     def restart(self, arguments: Any = None) -> NoReturn:
@@ -112,6 +138,35 @@ class _BaseContext:
             return correct_batch(self._lease, used, batch.uses or ())
         return self._journal.correct(used, tried)
 
+    def _step(
+        self,
+        name: str,
+        work: Callable[[str], object],
+        *,
+        retry: Retry | None,
+        timeout: Duration | None,
+        undo: UndoFunction | None,
+        undo_retry: Retry | None,
+        uses: Mapping[str, int] | None,
+        cancellable: bool,
+        returns: Any,
+    ) -> _Step:
+        """Checks the arguments of `step`."""
+        retry, limit = checked_retry(retry) or self._processor.step_retry, checked_timeout(name, timeout)
+        typed = partial(self._typed, name, returns=returns, source=work)
+        declared = declared_undo(name, undo, undo_retry, retry=retry, timeout=limit, typed=typed)
+        return _Step(self._journal.ask("step", name, cancellable, checked_uses(uses), declared), work, retry, limit)
+
+    def _was_interrupted(self, error: Exception) -> bool:
+        has_noticed = self._may_see_stop or isinstance(error.__context__, asyncio.CancelledError)
+        return has_noticed and self._lease.stopping.is_set()
+
+    def _undo_of_call(
+        self, name: str, processor: object, undo: UndoFunction | None, undo_retry: Retry | None, returns: Any
+    ) -> Undo | None:
+        typed = partial(self._typed, name, returns=returns, source=processor)
+        return declared_undo(name, undo, undo_retry, retry=self._processor.step_retry, timeout=None, typed=typed)
+
     def _typed(self, name: str, value: Any, returns: Any, source: object = None) -> Any:
         """Converts a value to `returns`, or else to the return type of the function that has made it."""
         if returns is None and callable(source) and not self._processor.plain_json:
@@ -135,6 +190,7 @@ class Context(_BaseContext):
     @property
     def stopping(self) -> threading.Event:
         """Set once this run must stop. `stopping.wait(5)` is a pause that ends early."""
+        self._may_see_stop = True
         return self._lease.stopping
 
     def emit(self, value: object, *, step: str | None = None) -> None:
@@ -165,6 +221,9 @@ class Context(_BaseContext):
         work: Callable[[str], object],
         *,
         retry: Retry | None = None,
+        timeout: Duration | None = None,
+        undo: UndoFunction | None = None,
+        undo_retry: Retry | None = None,
         uses: Mapping[str, int] | None = None,
         cancellable: bool = True,
         returns: Any = None,
@@ -173,29 +232,70 @@ class Context(_BaseContext):
 
         Raises `StepFailed` after `NonRetryable`, or after the last try of `retry`, whose default is `step_retry`.
         Without retries, other errors pass. They are stored if the processor goes on to another step or wait.
-        Give a step that undoes work `cancellable=False`, so that `Cancelled` is not raised in its place.
+        With `cancellable=False`, the step also runs after a cancel, and `Cancelled` is not raised in its place.
+
+        If the run ends without success, `undo(result)` or `undo(result, idempotency_key)` is called for each step that
+        has succeeded, the last first. It may be `async`. It is tried as `undo_retry` says, or else as the step is, or
+        else 14 times. It is called after the processor has ended, so it can't use what a `with` block there has opened.
+
+        After `timeout`, a try of the step or of its undo fails with `TimeoutError`. A plain function then has a thread
+        of its own, which goes on until it calls `check`. An `async` one is cancelled.
 
         With `uses`, each try first pays these costs to their budgets. A long wait for that takes no slot.
         """
-        journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
-        ask = journal.ask("step", name, cancellable, checked_uses(uses))
-        step = self._on_loop(journal.begin(ask))
-        while isinstance(step, Try):
-            if self._before_step is not None:
-                self._before_step(name)
-            with journal.in_step(step):
-                try:
-                    with journal.spans.step(name, step.number):
-                        result = work(step.key)
-                except Exception as error:
-                    if (fields := journal.failed(step, error, retry)) is None:
-                        self._on_loop(journal.caught(ask, error))
-                        raise
-                else:
-                    fields = {"result": result}
-                self._on_loop(journal.store(ask, step, fields))
-            step = self._on_loop(journal.after(ask, step))
-        return self._typed(name, step["value"], returns, work)
+        step = self._step(
+            name,
+            work,
+            retry=retry,
+            timeout=timeout,
+            undo=undo,
+            undo_retry=undo_retry,
+            uses=uses,
+            cancellable=cancellable,
+            returns=returns,
+        )
+        return self._typed(name, self._execute(step), returns, work)
+
+    def _execute(self, step: _Step) -> Any:
+        journal = self._journal
+        try:
+            tried = self._on_loop(journal.begin(step.ask))
+            while isinstance(tried, Try):
+                self._try(step, tried)
+                tried = self._on_loop(journal.after(step.ask, tried))
+        finally:
+            if self.raw.get("isCancelled"):
+                with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
+                    self._lease.loop.call_soon_threadsafe(journal.turns.leave, step.ask)
+        return tried["value"]
+
+    def _try(self, step: _Step, tried: Try) -> None:
+        """Stores the outcome of one try, or raises the error that the processor gets itself."""
+        journal, work = self._journal, partial(step.work, tried.key)
+        if self._before_step is not None:
+            self._before_step(tried.name)
+        with journal.in_step(tried):
+            try:
+                with journal.spans.step(tried.name, tried.number):
+                    limit = step.timeout
+                    result = work() if limit is None else call_within(limit, work, partial(tried.time_out, limit))
+            except Exception as error:
+                tried.is_unknown |= self._was_interrupted(error)
+                if (fields := journal.failed(step.ask, tried, error, step.retry)) is None:
+                    self._on_loop(journal.caught(step.ask, tried, error))
+                    raise
+            else:
+                fields = {"result": result}
+            self._on_loop(journal.store(step.ask, tried, fields))
+
+    def _undo_all(self) -> None:
+        def work(undo: Undo, value: Any, key: str) -> None:
+            if inspect.isawaitable(pending := undo(value, key)):
+                self._on_loop(_outcome_of(lambda: pending))
+
+        for ask, undo, value in self._on_loop(self._journal.undos()):
+            with contextlib.suppress(StepFailed):  # The server makes the run a dead letter.
+                self._execute(_Step(ask, partial(work, undo, value), undo.retry, undo.timeout))
 
     def patched(self, name: str) -> bool:
         """Returns False if the run has passed this place under older code. The answer is stored."""
@@ -255,17 +355,20 @@ class Context(_BaseContext):
         arguments: Any = None,
         *,
         app: str | None = None,
+        undo: UndoFunction | None = None,
+        undo_retry: Retry | None = None,
         cancellable: bool = True,
         returns: Any = None,
         **options: Unpack[RunOptions],
     ) -> Any:
         """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`.
 
-        Give a call that undoes work `cancellable=False`, as for `step`. A task's arguments are checked when the child
-        is submitted, and not when the run resumes.
+        `undo`, `undo_retry` and `cancellable` are as for `step`. A task's arguments are checked when the child is
+        submitted, and not when the run resumes.
         """
         child = _call(processor, arguments, app, options)
-        value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable))
+        declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
+        value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable, undo=declared))
         return self._typed(name, value, returns, processor)
 
     def _note(self, take: Callable[..., Awaitable[None]], *given: object) -> None:
@@ -290,8 +393,7 @@ class AsyncContext(_BaseContext):
 
     async def emit(self, value: object, *, step: str | None = None) -> None:
         one = self._journal.emitted(value, step)
-        # After a suspension, the branch must still get to its step. The next execution emits the value.
-        if not self._journal.suspension.delays_unwinding and not self._journal.output.offer(one):
+        if not self._journal.output.offer(one):
             with contextlib.nullcontext() if one.step else self._journal.turns.paused():
                 await self._journal.output.add(one)
 
@@ -304,38 +406,67 @@ class AsyncContext(_BaseContext):
         work: Callable[[str], object],
         *,
         retry: Retry | None = None,
+        timeout: Duration | None = None,
+        undo: UndoFunction | None = None,
+        undo_retry: Retry | None = None,
         uses: Mapping[str, int] | None = None,
         cancellable: bool = True,
         returns: Any = None,
     ) -> Any:
-        journal, retry = self._journal, checked_retry(retry) or self._processor.step_retry
-        ask = journal.ask("step", name, cancellable, checked_uses(uses))
-        try:
-            step = await journal.begin(ask)
-            while isinstance(step, Try):
-                if (error := await self._try(ask, step, work, retry)) is not None:
-                    await journal.caught(ask, error)
-                    raise error
-                step = await journal.after(ask, step)
-        finally:
-            journal.turns.leave(ask)
-        return self._typed(name, step["value"], returns, work)
+        step = self._step(
+            name,
+            work,
+            retry=retry,
+            timeout=timeout,
+            undo=undo,
+            undo_retry=undo_retry,
+            uses=uses,
+            cancellable=cancellable,
+            returns=returns,
+        )
+        executing = self._execute(step)
+        value = await (executing if cancellable else self._journal.branches.despite_groups(executing))
+        return self._typed(name, value, returns, work)
 
-    async def _try(self, ask: Ask, step: Try, work: Callable[[str], object], retry: Retry | None) -> Exception | None:
-        """Stores the outcome of one try, or returns the error that the processor gets itself."""
+    async def _execute(self, step: _Step) -> Any:
         journal = self._journal
-        with journal.turns.working(), journal.in_step(step):
+        try:
+            tried = await journal.begin(step.ask)
+            while isinstance(tried, Try):
+                if (error := await self._try(step, tried)) is not None:
+                    await journal.caught(step.ask, tried, error)
+                    raise error
+                tried = await journal.after(step.ask, tried)
+        finally:
+            journal.turns.leave(step.ask)
+        return tried["value"]
+
+    async def _try(self, step: _Step, tried: Try) -> Exception | None:
+        """Stores the outcome of one try, or returns the error that the processor gets itself."""
+        journal, cancels = self._journal, _cancel_requests()
+        with journal.turns.working(), journal.in_step(tried):
             try:
-                with journal.spans.step(step.name, step.number):
-                    result = work(step.key)
-                    result = await result if inspect.isawaitable(result) else result
+                with journal.spans.step(tried.name, tried.number):
+                    work, limit = _outcome_of(step.work, tried.key), step.timeout
+                    result = await (
+                        work if limit is None else await_within(limit, work, partial(tried.time_out, limit))
+                    )
             except Exception as error:
-                if (fields := journal.failed(step, error, retry)) is None:
+                tried.is_unknown |= self._was_interrupted(error) or _cancel_requests() > cancels
+                if (fields := journal.failed(step.ask, tried, error, step.retry)) is None:
                     return error
             else:
                 fields = {"result": result}
-            await journal.store(ask, step, fields)
+            await journal.store(step.ask, tried, fields)
         return None
+
+    async def _undo_all(self, undos: list[tuple[Ask, Undo, Any]]) -> None:
+        async def work(undo: Undo, value: Any, key: str) -> None:
+            await _outcome_of(undo, value, key)
+
+        for ask, undo, value in undos:
+            with contextlib.suppress(StepFailed):  # The server makes the run a dead letter.
+                await self._execute(_Step(ask, partial(work, undo, value), undo.retry, undo.timeout))
 
     async def patched(self, name: str) -> bool:
         return await self._journal.patched(name)
@@ -383,13 +514,27 @@ class AsyncContext(_BaseContext):
         arguments: Any = None,
         *,
         app: str | None = None,
+        undo: UndoFunction | None = None,
+        undo_retry: Retry | None = None,
         cancellable: bool = True,
         returns: Any = None,
         **options: Unpack[RunOptions],
     ) -> Any:
         child = _call(processor, arguments, app, options)
-        value = await self._journal.wait("call", name, child, cancellable=cancellable)
+        declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
+        calling = self._journal.wait("call", name, child, cancellable=cancellable, undo=declared)
+        value = await (calling if cancellable else self._journal.branches.despite_groups(calling))
         return self._typed(name, value, returns, processor)
+
+
+async def _outcome_of(work: Callable[..., object], *args: object) -> object:
+    result = work(*args)
+    return await result if inspect.isawaitable(result) else result
+
+
+def _cancel_requests() -> int:
+    """How often the current task was cancelled. Python 3.10 doesn't count that."""
+    return int(getattr(asyncio.current_task(), "cancelling", int)())
 
 
 def _sleep(duration: Duration | datetime) -> Json:

@@ -86,7 +86,7 @@ class StepFailed(TaskdError):
 
 
 class Cancelled(TaskdError):
-    """A run with stored steps was cancelled. Catch this to undo its work: `step` and `call` still work."""
+    """A run with stored steps was cancelled. Each step's `undo` is called, whether or not you catch this."""
 
 
 class Interrupted(asyncio.CancelledError):
@@ -152,6 +152,13 @@ class Throttled(Exception):
 
     def __str__(self) -> str:
         return "the service takes no calls now"
+
+
+def unsupported(what: str) -> Unavailable:
+    """Not final, because the next attempt may find a newer server."""
+    error = Unavailable(f"the server runs an older release, which lacks {what}: update it")
+    error.code = "UNSUPPORTED_VERSION"
+    return error
 
 
 def _seconds_of_retry_after(text: str) -> float | None:

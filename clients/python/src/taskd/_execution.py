@@ -9,7 +9,7 @@ import contextvars
 import inspect
 import traceback
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from . import _sentry
 from ._context import AsyncContext, Context
@@ -28,6 +28,7 @@ from ._errors import (
 )
 from ._events import Listeners, Observer
 from ._journal import Journal
+from ._late_branches import note_suspended
 from ._lease import BatchLease, Ending, Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
@@ -37,6 +38,7 @@ from ._processor import Processor
 from ._restart import RETURN_RESTART, Restart
 from ._threads import Job
 from ._throttle import Throttle, scope_of
+from ._undoing_calls import undo_async, undo_plain
 from ._values import json_text
 
 _ERROR_LENGTH_MAX = 4_000
@@ -140,7 +142,22 @@ def perform_here(
 
 
 def _call_plain(call: Call, middleware: Sequence[Middleware]) -> Outcome:
-    return _outcome(call.lease, lambda: around(middleware, call.contexts, call))
+    return _outcome(call.lease, lambda: around(middleware, call.contexts, lambda: _plain_to_end(call)))
+
+
+def _plain_to_end(call: Call) -> Any:
+    lease, journal, context = call.lease, call.journals[0], cast(Context, call.contexts[0])
+    if not lease.run.get("isCancelled") or lease.batch:
+        return call()
+    if lease.is_undoing:
+        return undo_plain(context, call, lambda outcome: call.endings([outcome])[0])
+    try:
+        result = call()
+    except Exception as error:
+        context._on_loop(journal.wind_up(error))
+        raise
+    context._on_loop(journal.wind_up(None))
+    return result
 
 
 def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[Job], None]) -> Awaitable[Any]:
@@ -160,7 +177,19 @@ def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[J
         return await result
 
     inner = call if inspect.iscoroutinefunction(call.processor.function) else call_wrapper
-    return around_async(middleware, call.contexts, inner)
+
+    async def to_end() -> Any:
+        if lease.is_undoing and not lease.batch:
+            return await undo_async(cast(AsyncContext, call.contexts[0]), inner)
+        try:
+            result = await inner()
+        except Exception as error:
+            await call.journals[0].wind_up(error)
+            raise
+        await call.journals[0].wind_up(None)
+        return result
+
+    return around_async(middleware, call.contexts, to_end)
 
 
 async def _endings(call: Call, ended: asyncio.Future[Outcome], grace: float | None) -> list[Ending]:
@@ -294,6 +323,8 @@ class Call:
     def endings(self, outcomes: Sequence[Outcome | None]) -> list[Ending]:
         """An outcome is None if the function still executes."""
         endings = list(map(_ending, self._leases, self.journals, outcomes))
+        if endings[0][0] == "suspensions":
+            note_suspended(self.contexts[0])
         for lease, (operation, body) in zip(self._leases, endings, strict=True) if self._raised else ():
             if operation == "reports" and "throttle" in body:
                 body |= self._raised[lease].fields()  # Only the time that is left.
@@ -357,7 +388,7 @@ def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
 
 
 def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
-    if refusal := journal.output.untold_refusal:
+    if (refusal := journal.output.untold_refusal) and not lease.is_undoing:
         outcome = None, refusal
     elif journal.suspension.has_begun or journal.throttle:
         if journal.branches.root is None and not journal.throttle and outcome and isinstance(outcome[1], Exception):
@@ -366,7 +397,8 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
         if journal.throttle:
             lease.error = journal.throttle.error
         return "suspensions", journal.suspension_fields()
-    if journal.has_called_restart and outcome and outcome[1] is None and not isinstance(outcome[0], Restart):
+    has_restarted = journal.has_called_restart and not lease.is_undoing
+    if has_restarted and outcome and outcome[1] is None and not isinstance(outcome[0], Restart):
         outcome = (
             None,
             InvalidRequest(f"the processor has called restart, but returned another value: {RETURN_RESTART}"),
@@ -409,32 +441,24 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
 
 def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
     ended: asyncio.Future[Outcome] = lease.loop.create_future()
-    suspension = journal.suspension
 
     async def guarded() -> None:
         journal.branches.enter()
-        outcome: Outcome
+        # The task's own result would be lost if its processor has stopped the run just before it ends.
         try:
             lease.check()
-            outcome = await call(), None
+            ended.set_result((await call(), None))
         except BaseException as error:  # also SystemExit, which would end the event loop
-            outcome = None, error
-        if not ended.done():
-            return ended.set_result(outcome)
-        lease.on_stop = lambda: None
-        if suspension.delays_unwinding:
-            suspension.went_on() if outcome[1] is None else suspension.failed(outcome[1])
-        await journal.turns.close()
+            ended.set_result((None, error))
 
     def stop() -> None:
         if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
             lease.loop.call_later(0.1, stop)
-        elif journal.branches.root:  # A task that is cancelled before it begins would give no outcome.
-            task.cancel()
+        elif journal.branches.root is task:  # A task that is cancelled before it begins would give no outcome.
+            journal.branches.cancel()
 
     task = asyncio.create_task(guarded())
     lease.on_stop = stop
-    suspension.on_leave = lambda: ended.set_result((None, None))
     return ended
 
 

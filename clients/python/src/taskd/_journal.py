@@ -11,7 +11,7 @@ import contextlib
 import itertools
 import threading
 import uuid
-from collections.abc import Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
@@ -33,8 +33,10 @@ from ._errors import (
     cause_of,
     mark_stored,
     throttled_in,
+    unsupported,
 )
 from ._lease import MAILBOX_OPERATIONS, Lease, logger
+from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
 from ._output import Emitted, Output
@@ -42,13 +44,17 @@ from ._payments import Payment, Payments
 from ._restart import RETURN_RESTART
 from ._retry import Retry, next_delay_ms
 from ._signal_waits import SignalWaits
-from ._suspension import Suspension, is_unwinding
+from ._suspension import Suspension, calling_thread, is_unwinding
 from ._throttle import Throttle
 from ._tracing import spans_of
 from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, list_entry
+from ._undo import LoopVariables, Undo
+from ._undoing import Undoing
 from ._wait_groups import WaitGroups
 
 _THREAD_REPEAT_MS = 20
+_THREAD_GAP_SECONDS = 0.25
+"""Nothing tells whether a thread that the function has not joined goes on to another step, so it gets this long."""
 
 _in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
 _current_try: ContextVar[Try] = ContextVar("taskd try")
@@ -71,7 +77,7 @@ def calling_run() -> Json | None:
     return journal._lease.run if journal else None
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False)
 class Try:
     """A step whose function may be called now."""
 
@@ -81,6 +87,13 @@ class Try:
     payment: Payment | None = None
     enclosing: tuple[Payment, ...] = ()
     """Those of the steps in whose functions this one was called, innermost first."""
+    has_timed_out: bool = False
+    is_unknown: bool = False
+    """It has timed out or was interrupted, so its error doesn't mean that it has had no effect."""
+
+    def time_out(self, limit: float) -> TimeoutError:
+        self.has_timed_out = self.is_unknown = True
+        return TimeoutError(f"the step {self.name!r} has not ended within its timeout of {limit:g} s")
 
     @property
     def payments(self) -> tuple[Payment, ...]:
@@ -94,6 +107,7 @@ class Journal:
         self.run_id: str = lease.run["id"]
         self.branches = Branches()
         self.suspension = Suspension(lease, self.branches)
+        self.undoing = Undoing(lease) if lease.is_undoing else None
         self.throttle: Throttle | None = None
         """Of the throttles that steps have raised, the one that lasts longest."""
         self.spans = spans_of(lease.run)
@@ -118,21 +132,34 @@ class Journal:
         """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
         self._committing = asyncio.Lock()
         self._owes_cancel: bool = lease.run.get("isCancelled", False)
-        self._refuses_steps, self._has_refused = strict_cancel and self._owes_cancel, False
+        self._is_strict, self._has_refused = strict_cancel, False
         earlier = itertools.takewhile(lambda each: each["state"] != "cancelled", steps)
         self._before_cancel = {each["name"] for each in earlier}
-        self._has_ended = False
+        self._has_ended = self._is_finishing = False
+        self._threads: set[threading.Thread | None] = set()
+        """Those that have asked for an entry."""
+        self._spared_count = 0
+        """The number of asks that were not cancellable."""
+        self._watching: asyncio.Task[None] | None = None
         self._is_replaying = bool(steps)
         self._replay: asyncio.Task[None] | None = None
 
     @cached_property
     def turns(self) -> Turns:
         """Made at its first use, so that a run without steps doesn't pay for it."""
-        return Turns(self._lease, self.branches, self.suspension, self._commit)
+        return Turns(self._lease, self.branches, self.suspension, self.undoing, self._commit)
 
     @cached_property
     def _payments(self) -> Payments:
-        return Payments(self._lease, self.turns, self.suspension)
+        return Payments(self._lease, self.turns, self.suspension, self._marks)
+
+    @cached_property
+    def _marks(self) -> Marks:
+        return Marks(self._lease, self.turns)
+
+    @cached_property
+    def _loop_variables(self) -> LoopVariables:
+        return LoopVariables()
 
     @cached_property
     def _signal_waits(self) -> SignalWaits:
@@ -146,9 +173,24 @@ class Journal:
     def _notes(self) -> Notes:
         return Notes(self._lease, self.turns, self._store_note)
 
-    def ask(self, kind: str, name: str, cancellable: bool, uses: Costs) -> Ask:
+    def ask(self, kind: str, name: str, cancellable: bool, uses: Costs, undo: Undo | None = None) -> Ask:
         is_nested = self._is_in_step()
-        return Ask(kind, name, cancellable and not is_nested, is_nested, uses)
+        if undo is not None:
+            self._check_undo(name, undo)
+            # What has an undo never begins after a cancel. A call that has begun may go on.
+            if self._lease.run.get("isCancelled") and (kind == "step" or name not in self.turns.stored):
+                cancellable = True
+        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo)
+
+    def _check_undo(self, name: str, undo: Undo) -> None:
+        if self._is_in_step():
+            cause = f"{name!r} has an undo, but is inside the function of a step, which is not executed again"
+            raise InvalidRequest(f"{cause}: give the undo to the outer step, or move {name!r} out of it")
+        if not self._lease.knows_undo:
+            raise unsupported(f"the undo of {name!r}")
+        if variable := self._loop_variables.changed_in(undo.function):
+            cause = f"the undo of {name!r} reads the variable {variable!r}, and will get its last value"
+            self._lease.warn(f"{cause}: if a loop changes it, bind it, as in lambda result, {variable}={variable}: …")
 
     async def begin(self, ask: Ask) -> Try | Json:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
@@ -164,7 +206,7 @@ class Journal:
             self._free(ask)
         return await self.after(ask, Try(name, key, 0))
 
-    def failed(self, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
+    def failed(self, ask: Ask, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
         cause = cause_of(error)
         if isinstance(cause, NonRetryable):
@@ -173,15 +215,19 @@ class Journal:
             throttle = Throttle(throttled)
             self.throttle = max(self.throttle or throttle, throttle, key=lambda each: each.end)
             return throttle
-        if retry is None or isinstance(cause, Cancelled) or self._lease.stopping.is_set():
+        if retry is None or (isinstance(cause, Cancelled) and not ask.is_undo) or self._lease.stopping.is_set():
             return None
         text = "run %s: try %d of the step %r has failed"
         logger.warning(text, self._lease.run["id"], tried.number, tried.name, exc_info=error)
         delay_ms = next_delay_ms(retry, tried.number, error)
-        return _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
+        fields = _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
+        return fields | {"isUnknown": True} if ask.undo and tried.is_unknown else fields
 
-    async def caught(self, ask: Ask, error: Exception) -> None:
+    async def caught(self, ask: Ask, tried: Try, error: Exception) -> None:
         """Returns when the processor may get the error of a try, for which `failed` has returned None."""
+        if ask.undo:
+            await asyncio.shield(self._marks.end_try(ask, is_unknown=tried.is_unknown))
+        self._warn_if_ignored(ask, error)
         if self._lease.may_finish_step and not ask.is_nested:
             # The next execution raises the cancel in this place, or tries the step again.
             logger.warning("run %s: the step %r has failed after a stop", self.run_id, ask.name, exc_info=error)
@@ -200,8 +246,10 @@ class Journal:
             self.suspension.used_context()
         if isinstance(fields, Throttle):
             ask.is_throttled = True
-            await asyncio.shield(fields.send(self._lease))
+            ends = [self._marks.end_try(ask, is_unknown=tried.is_unknown)] if ask.undo else []
+            await asyncio.shield(asyncio.gather(fields.send(self._lease), *ends))
         else:
+            ask.marked_key = None
             await self._store("steps", ask.entry, {"name": ask.entry, **fields})
             if tried.payment:
                 tried.payment.has_ended = True
@@ -216,11 +264,16 @@ class Journal:
         if last.number:
             self._forget_nested(last.name)
         self._nested.pop(last.name, None)
-        return Try(last.name, last.key, stored.get("tries", 0) + 1, payment, enclosing)
+        key = ask.marked_key if ask.marked_key and ask.entry == ask.name else last.key
+        return Try(last.name, key, stored.get("tries", 0) + 1, payment, enclosing)
 
-    async def wait(self, kind: str, name: str, fields: Json | Exception, *, cancellable: bool = True) -> Any:
+    async def wait(
+        self, kind: str, name: str, fields: Json | Exception, *, cancellable: bool = True, undo: Undo | None = None
+    ) -> Any:
         """Opens a sleep or a call, and returns its value. An error is raised only if that is not stored."""
-        ask = self.ask(kind, name, cancellable, {})
+        ask = self.ask(kind, name, cancellable, {}, undo)
+        if undo and not isinstance(fields, Exception):
+            fields = fields | {"hasUndo": True}
         if not (cancellable or isinstance(fields, Exception)):
             fields = fields | self._newer({"cancellable": False})
         try:
@@ -314,6 +367,7 @@ class Journal:
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
+        self.check_try()
         step = self.try_for("emit", name)
         if self._lease.is_abandoned or (step is None and not self._may_emit_after_suspension()):
             self._lease.check()
@@ -321,10 +375,13 @@ class Journal:
 
     async def correct(self, used: Costs, step: Try | None) -> None:
         """`step` is the try that the caller works for."""
-        if step is None and self.suspension.delays_unwinding:
-            return  # The branch must still get to its step. The next execution makes the correction.
         with self.turns.working(), contextlib.nullcontext() if step else self.turns.paused():
             await self._payments.correct(used, step.payments if step else ())
+
+    def check_try(self) -> None:
+        """Stops the function of a step that goes on after its timeout."""
+        if _in_step_of.get() is self and (tried := _current_try.get()).has_timed_out:
+            raise Interrupted(f"the step {tried.name!r} has timed out")
 
     def try_for(self, method: str, name: str | None) -> Try | None:
         """Returns the latest try of the named step, or else that of the caller. Runs on the caller's thread."""
@@ -387,10 +444,54 @@ class Journal:
         """True if `close` would have to wait."""
         return self.turns.busy > 0 or self.output.has_unstored
 
+    async def wind_up(self, error: Exception | None) -> None:
+        """The processor's function has ended, and has raised `error`. Its other branches get their due."""
+        if error is not None:
+            self.suspension.processor_failed(error)
+        if self._lease.stopping.is_set() or self._lease.batch:
+            return
+        if len(self.branches.tasks) > 1:
+            await self.turns.begin_last(has_returned=error is None)
+        if self._lease.run.get("isCancelled"):
+            self._is_finishing = True
+            await self._finish()
+
+    def watch_undoing(self, on_stall: Callable[[], object]) -> None:
+        """Call this on the loop when the processor of an undoing run begins."""
+        assert self.undoing
+        self._watching = self.turns.start(self.turns.watch_undoing(self.undoing, on_stall))
+
+    def code_ended(self, error: Exception | None) -> None:
+        """Like `wind_up`, for an undoing run. Any thread may call it."""
+        assert self.undoing
+        self._is_finishing = self.undoing.has_code_ended = True
+        if error and self.undoing.unreached and not isinstance(cause_of(error), Cancelled):
+            logger.info("run %s: the processor has failed before it has reached all undos", self.run_id, exc_info=error)
+
+    async def undos(self) -> list[tuple[Ask, Undo, Any]]:
+        """Waits until the code has handed over the undos. Returns them in their order, each with its step's value."""
+        assert self.undoing
+        await self._finish()
+        self.turns.forget_branches()
+        return [
+            (Ask("step", name, False, False, {}, is_undo=True), undo, self.turns.stored[step]["value"])
+            for step, name, undo in self.undoing.begin()
+        ]
+
+    async def _finish(self) -> None:
+        await self.turns.finish()
+        seen = -1
+        while self._threads - {None, calling_thread.get()} and seen < self._spared_count:
+            seen = self._spared_count
+            await asyncio.sleep(_THREAD_GAP_SECONDS)
+            await self.turns.finish()
+
     async def close(self) -> None:
         """Waits for the steps that other tasks of the processor have begun, and stores the rest of the output."""
         self._has_ended = True
-        if (self._trail or self._owes_cancel) and not self.suspension.delays_unwinding:
+        if self._watching:
+            self._watching.cancel()
+        if self._trail or self._owes_cancel:
             await self.turns.close()
         await self.output.close()
 
@@ -398,6 +499,7 @@ class Journal:
         return _in_step_of.get() is self and _current_try.get() in self._tries
 
     def _check(self, name: str) -> None:
+        self.check_try()
         if _in_step_of.get() is not self or self._lease.is_abandoned or self._has_ended:
             if self.suspension.has_begun:
                 self.suspension.used_context()
@@ -405,7 +507,9 @@ class Journal:
         if self._lease.batch is not None:
             raise InvalidRequest(f"a batch has no steps or waits, such as {name!r}: use a processor without batch")
         if self._has_ended:
-            raise Interrupted(f"{name!r} began after the processor had ended: await each step")
+            text = f"{name!r} has not begun, because the processor had ended: await each step, or cancel its task"
+            logger.warning("run %s: %s", self.run_id, text)
+            raise Interrupted(text)
         if problem := self._lease.run.get("stepsError"):
             raise Unavailable(problem)
 
@@ -416,6 +520,10 @@ class Journal:
         entry = entry_name(name, number := self._numbers.get((kind, name), 1))
         stored = self.turns.stored.get(entry, {})
         self._trail[entry, False] = None
+        self._threads.add(calling_thread.get())
+        self._spared_count += not ask.is_cancellable
+        if self.undoing and not (ask.is_undo or ask.is_nested):
+            await self._note_for_undoing(self.undoing, ask, entry, stored)
         # Each execution gets the cancel at the same place: the operations that had not ended before it.
         if self._owes_cancel and ask.is_cancellable and stored.get("name") not in self._before_cancel:
             await self.turns.cancel(ask)
@@ -423,19 +531,18 @@ class Journal:
             if self._owes_cancel or stored.get("state", "cancelled") == "cancelled":
                 cancel = next((each for each in self.turns.stored.values() if each["state"] == "cancelled"), {})
                 self._got(cancel.get("name", entry), cancel)
-                self._owes_cancel = False
-                raise Cancelled("the run was cancelled")
+                raise self._cancel()
         if entry in self._used:
             remedy = "steps and signals share their names, so choose another, or in a loop, put the item's id into it"
             raise InvalidRequest(f"the name {name!r} is used twice in this run: {remedy}")
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
-        if self._refuses_steps and ask.is_cancellable and not stored and kind in ("step", "call"):
-            if not self._has_refused:
+        if not stored and self._is_refused(ask):
+            if not (self._has_refused or self.undoing or ask.undo):
                 cause = "the run is cancelled and has strict_cancel"
                 remedy = "if it undoes work, give it cancellable=False"
                 self._lease.warn(f'{kind} "{name}" has not begun, because {cause}: {remedy}')
-            self._has_refused = True
+                self._has_refused = True
             raise Cancelled("the run was cancelled")
         self._used.add(entry)
         if ask.is_nested:
@@ -443,6 +550,24 @@ class Journal:
         self.turns.enter(ask, entry)
         await self._let_threads_repeat(stored)
         return stored
+
+    def _is_refused(self, ask: Ask) -> bool:
+        if not (ask.is_cancellable and self._lease.run.get("isCancelled")):
+            return False
+        return bool(self.undoing or ask.undo or (self._is_strict and ask.kind in ("step", "call")))
+
+    async def _note_for_undoing(self, undoing: Undoing, ask: Ask, entry: str, stored: Json) -> None:
+        if not stored:
+            await asyncio.sleep(0)  # A loop that catches each cancel must not block the event loop.
+        if undoing.has_begun:
+            raise Interrupted("the run is being undone")
+        undoing.reached(entry, ask.undo)
+        if stored:
+            undoing.progressed()
+        # The error of one thread could keep a pool from executing the others.
+        is_thread = self.branches.root is None and _in_processor_of.get() is not self
+        if is_thread and ask.is_cancellable and stored.get("state") in ("failed", "timed-out"):
+            await self.turns.cancel(ask)
 
     async def _wait(self, ask: Ask, stored: Json, fields: Json | Exception) -> Json:
         """Opens a wait that has claimed its entry, unless it is `stored`. Returns it when it has ended."""
@@ -524,14 +649,27 @@ class Journal:
                     error = StepFailed(stored["name"], stored["error"], stored.get("child"))
                     error.__cause__ = cause
                 self._failures[id(error)] = error, ask.entry
+                if stored.get("index", -1) >= self._lease.run.get("entries", 0):
+                    self._warn_if_ignored(ask, cause)
                 raise error
             case "timed-out":
                 names = " or ".join(map(repr, stored.get("signals") or [stored["signal"]]))
                 raise WaitTimeout(f"the signal {names} has not come in time")
             case "cancelled":
-                self._owes_cancel = False
-                raise Cancelled("the run was cancelled")
+                raise self._cancel()
         return stored
+
+    def _warn_if_ignored(self, ask: Ask, error: Exception) -> None:
+        """The run's end will not show this failure, so its log must."""
+        if (self.undoing or self._is_finishing) and not (ask.is_undo or ask.is_nested):
+            cause = f'{ask.kind} "{ask.name}" has failed after the run was stopped ({_failure(error)["error"]})'
+            self._lease.warn(f"{cause}: if it undoes work, declare that as the undo of the work's step")
+
+    def _cancel(self) -> Cancelled:
+        if self._owes_cancel:
+            self._owes_cancel = False
+            self.branches.note_groups()
+        return Cancelled("the run was cancelled")
 
     def _free(self, ask: Ask) -> None:
         """Lets the processor use a name again, for a new entry."""
@@ -560,6 +698,8 @@ class Journal:
         await self.turns.beginning(ask)
         if self._has_ended:
             self._check(ask.name)
+        if self._is_finishing and ask.is_cancellable:
+            raise self._cancel()
         self._lease.is_repeating = False
         # A nested step is a part of the outer one, which could not end without it.
         is_part = ask.is_nested and not ask.is_throttled
@@ -567,14 +707,27 @@ class Journal:
             await self._commit()
             if ask.kind in ("sleep", "waitFor") or (is_part and not ask.uses):
                 return None
-            if not (ask.uses or self.throttle) and (await self._post("starts", {"name": ask.entry}))["mayBegin"]:
+            if not (ask.uses or self.throttle) and await self._may_begin(ask):
                 return None
         if ask.uses and (is_part or not self.throttle) and (payment := await self._payments.pay(ask, enclosing)):
             if is_part or not self.throttle:  # Another step may have been throttled during the wait.
                 return payment
-            self._payments.give_back(payment)
+            self._payments.give_back(payment, ask)
         await self.turns.park(ask, is_held=True)
         return None
+
+    async def _may_begin(self, ask: Ask) -> bool:
+        starting = self._post("starts", self._marks.start_fields(ask))
+        if ask.undo is None:
+            return bool((await starting)["mayBegin"])
+        request = self.turns.start(starting)
+        try:
+            answer = await asyncio.shield(request)
+        except asyncio.CancelledError:
+            self._marks.end_try(ask, start=request)
+            raise
+        self._marks.started(ask, answer)
+        return bool(answer["mayBegin"])
 
     async def _commit(self) -> bool:
         """Stores the caught errors. Returns False if there were none."""
@@ -608,7 +761,7 @@ class Journal:
         try:
             stored: Json = await asyncio.shield(request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
-            if error.code == "UNSUPPORTED_VERSION" and operation in MAILBOX_OPERATIONS:
+            if error.code == "UNSUPPORTED_VERSION" and (operation in MAILBOX_OPERATIONS or "hasUndo" in body):
                 raise  # Another execution would get the same answer.
             if not self._lease.stopping.is_set():
                 self._lease.give_up(error)
@@ -616,8 +769,8 @@ class Journal:
         return stored
 
     async def _post_after_output(self, operation: str, body: Json) -> Any:
-        if operation != "starts":
-            await self.output.flush()
+        if operation != "starts":  # A refused value must not keep the undos from being stored.
+            await (self.output.store_all() if self.undoing else self.output.flush())
         return await self._lease.post(operation, body)
 
 

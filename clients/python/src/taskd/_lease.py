@@ -22,6 +22,8 @@ _BATCH_LENGTH = 100_000
 _REQUESTS_AT_ONCE_MAX = 32
 _GATHER_SECONDS = 0.04
 MAILBOX_OPERATIONS = ("wait-groups", "statuses", "replies")
+WORKER_DRAINS = "workerDrains"
+"""The session adds this field to each answer to `changes`, so that it also reaches the child of a pool."""
 _STORING = frozenset(("steps", "sleeps", "waits", "calls", "patches", *MAILBOX_OPERATIONS))
 
 StopCause = Literal["cancelled", "timed-out", "lease-lost", "worker-stops"]
@@ -79,6 +81,15 @@ class Lease:
     def has_places(self) -> bool:
         """False if the run comes from a server of release 0.3.0, which knows no order of outcomes and no wakes."""
         return "entries" in self.run
+
+    @property
+    def knows_undo(self) -> bool:
+        """False if the run comes from a server of release 0.4.0 or older, which also counts no late failures."""
+        return "stableId" in self.run
+
+    @property
+    def is_undoing(self) -> bool:
+        return bool(self.run.get("isUndoing"))
 
     def stop(self, why: str, cause: StopCause | None = None) -> None:
         if not self.stopping.is_set():

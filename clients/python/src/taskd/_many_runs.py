@@ -71,6 +71,21 @@ class RunCount:
 
 
 @dataclass(frozen=True)
+class Erased:
+    """What `erase` and `remove_app` return."""
+
+    undo_incomplete: list[str]
+    """The ids of the erased runs and descendants whose undoing is incomplete, so that effects may remain."""
+
+
+class BulkCount(int):
+    """The number of runs that `bulk_runs` returns."""
+
+    undo_incomplete: Sequence[str] = ()
+    """After the action "erase": as in `Erased`."""
+
+
+@dataclass(frozen=True)
 class Retention:
     """How long an app's runs are kept after their end. None stands for the server's own limits."""
 
@@ -127,17 +142,27 @@ def erase_run(run_id: str) -> Request:
     return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS, is_recent=True)
 
 
-def bulk_steps(app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool) -> Generator[Request, Any, int]:
+def erased_of(raw: Json | None) -> Erased:
+    return Erased(list(raw["undoIncomplete"]) if raw else [])
+
+
+def bulk_steps(
+    app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool
+) -> Generator[Request, Any, BulkCount]:
     """Yields requests, whose answers must be sent in. Returns the number of runs."""
     path = path_of("apps", app, "bulk", "runs")
     # The count fixes the time of the selection, which makes all later requests safe to repeat.
     body = {"action": action, "dryRun": True, **_conditions(selector, RunSelector.__optional_keys__)}
     answer = yield Request("POST", path, body, repeatable=True, held=_ERASE_SECONDS)
     count: int = answer["matched"] if dry_run else 0
+    incomplete: list[str] = []
     while not dry_run and answer["next"] is not None:
         answer = yield Request("POST", path, answer["next"], repeatable=True, held=_ERASE_SECONDS)
         count += answer["done"]
-    return count
+        incomplete += answer.get("undoIncomplete", ())
+    result = BulkCount(count)
+    result.undo_incomplete = incomplete
+    return result
 
 
 def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:

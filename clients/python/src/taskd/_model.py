@@ -151,6 +151,8 @@ def run_of(raw: Json) -> Run:
         status=raw.get("status"),
         unread_signals=raw.get("unreadSignals", 0),
         restarts=raw.get("restarts", 0),
+        has_undo=raw.get("hasUndo", False),
+        is_undo_incomplete=raw.get("isUndoIncomplete", False),
     )
 
 

@@ -8,17 +8,25 @@ import re
 
 from ._errors import InvalidRequest
 
-_RECENT_FIELDS = "ordered|overlap|uses|batches|resumable|per|for|defaults|arguments|labels|restart|unreadWaits"
-_RECENT_FIELD = re.compile(rf"there is no field (?:\w+ or )*({_RECENT_FIELDS})\b")
+_RECENT_FIELDS = (
+    "ordered|overlap|uses|batches|resumable|per|for|defaults|arguments|labels|restart|unreadWaits"
+    "|undoesSteps|finishWithinMs|force"
+)
+_RECENT_FIELD = re.compile(rf"(?:there is no|doesn't take the) field (?:\w+ or )*({_RECENT_FIELDS})\b")
 
 
 class LackingField(InvalidRequest):
     """The server is older than a field of the request."""
 
+    field = ""
+
 
 def lacking_field(refusal: str) -> LackingField | None:
-    found = _RECENT_FIELD.search(refusal)
-    return LackingField(f"the server runs an older release, which lacks {found[1]!r}: update it") if found else None
+    if not (found := _RECENT_FIELD.search(refusal)):
+        return None
+    error = LackingField(f"the server runs an older release, which lacks {found[1]!r}: update it")
+    error.field = found[1]
+    return error
 
 
 def lacks_path(status: int, refusal: str) -> bool:

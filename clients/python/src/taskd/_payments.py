@@ -10,6 +10,7 @@ from typing import Any
 from ._costs import Costs
 from ._errors import Interrupted, InvalidRequest, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._lease import Lease
+from ._marks import Marks
 from ._model import Json
 from ._suspension import Suspension
 from ._turns import Ask, Turns
@@ -44,15 +45,15 @@ async def correct_batch(lease: Lease, used: Costs, batch_uses: Collection[str]) 
 
 
 class Payments:
-    def __init__(self, lease: Lease, turns: Turns, suspension: Suspension) -> None:
-        self._lease, self._turns, self._suspension = lease, turns, suspension
+    def __init__(self, lease: Lease, turns: Turns, suspension: Suspension, marks: Marks) -> None:
+        self._lease, self._turns, self._suspension, self._marks = lease, turns, suspension, marks
         self._endings: dict[str, asyncio.Task[None]] = {}
         """The ends that the server has not confirmed yet, by entry."""
 
     async def pay(self, ask: Ask, enclosing: Sequence[Payment]) -> Payment | None:
         """Returns None if the step may not begin. After a short wait, the run may be suspended."""
         payment = Payment(ask.entry, ask.uses)
-        body: Json = {"name": ask.entry, "uses": ask.uses}
+        body = self._marks.start_fields(ask) | {"uses": ask.uses}
         if ask.is_nested:
             body["enclosing"] = sorted({name for each in enclosing for name in each.uses})
         if ending := self._endings.get(ask.entry):
@@ -69,20 +70,21 @@ class Payments:
                     self._lease.check()
                 answer = await self._answer(request)
         except asyncio.CancelledError:
-            if self._suspension.has_begun or self._lease.stopping.is_set():
+            if self._suspension.has_begun or (self._lease.stopping.is_set() and not ask.undo):
                 request.cancel()  # The server must still know the step when the run is suspended.
             else:
-                self._start_ending(payment, {}, request)
+                self._start_ending(payment, {}, request, ask)
             raise
+        self._marks.started(ask, answer)
         return payment if answer["mayBegin"] else None
 
     def end(self, payment: Payment) -> None:
         """Ends a try whose outcome is not stored now. Storing it would end the payment too."""
         self._start_ending(payment, {}, None)
 
-    def give_back(self, payment: Payment) -> None:
+    def give_back(self, payment: Payment, ask: Ask) -> None:
         """Ends a try whose function is never called."""
-        self._start_ending(payment, _unused(payment), None)
+        self._start_ending(payment, _unused(payment), None, ask)
 
     async def correct(self, used: Costs, payments: Sequence[Payment]) -> None:
         """Each total goes to the first of the payments that has its budget, or else to that of the run."""
@@ -96,7 +98,7 @@ class Payments:
         if left:
             await self._answer(self._request("payments", {"used": left}))
 
-    def _start_ending(self, payment: Payment, fields: Json, start: Request | None) -> None:
+    def _start_ending(self, payment: Payment, fields: Json, start: Request | None, unbegun: Ask | None = None) -> None:
         async def send() -> None:
             # The end must not overtake the start.
             started = await start if start else None
@@ -104,6 +106,9 @@ class Payments:
             answer = await self._request("payments", {"name": payment.entry, "ends": True} | fields | unused)
             if isinstance(answer, OutcomeUnknown | Unavailable):  # The end of the lease ends the payment too.
                 self._lease.give_up(answer)
+            elif unbegun and unbegun.undo:
+                self._marks.started(unbegun, started if isinstance(started, dict) else {})
+                await self._marks.end_try(unbegun)
 
         def sent(_: object) -> None:
             self._endings.pop(payment.entry, None)

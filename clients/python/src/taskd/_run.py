@@ -49,6 +49,10 @@ class Run:
     """The number of accepted signals that the run has ended without reading. Its log names them."""
     restarts: int = 0
     """How often the flow has begun again with `ctx.restart`."""
+    has_undo: bool = False
+    """The run has not ended, and has begun a step with an `undo`. Only a cancel with `force` skips its undoing."""
+    is_undo_incomplete: bool = False
+    """The run has ended without success, and some of its work may not be undone. `error` says which."""
 
     @property
     def has_ended(self) -> bool:

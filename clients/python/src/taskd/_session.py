@@ -17,11 +17,11 @@ from typing import Any
 from ._batch import in_batches
 from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import AsyncHttp, Request, path_of
-from ._lease import MAILBOX_OPERATIONS, Lease, logger
+from ._late_branches import wake_unfinished
+from ._lease import MAILBOX_OPERATIONS, WORKER_DRAINS, Lease, logger
 from ._model import Json, encode, time_of
 from ._older_releases import LackingField
 from ._slots import AHEAD_MAX, Slots
-from ._suspension import wake_unfinished
 from ._throttle import Scope, scope_of, scopes_of
 from ._updates import Updates
 
@@ -176,12 +176,22 @@ class Session:
             self.slots.executions or self._ends or (self._login and (self._login.exchanges or self._login.is_changed))
         ):
             await self._change()
-        wake_unfinished(self)
-        while self._wakes:
-            await self._change()
 
-    async def log_out(self) -> None:
-        """Sends the last reports, and hands back the runs that still execute."""
+    async def hand_back_repeatable(self) -> None:
+        """Returns when the runs that can't be executed again have ended."""
+        if not any(map(_is_single, self.slots.executions.values())):
+            return
+        logger.warning("waiting for the runs with attempts_max=1 to end: set drain_timeout to limit that")
+        for lease in self.slots.executions.values():
+            if not _is_single(lease):
+                lease.abandon("the worker stops", "worker-stops")
+        while any(map(_is_single, self.slots.executions.values())):
+            await self._change()
+        with contextlib.suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(self.drained(), _PATIENCE_SECONDS)
+
+    async def hand_back(self) -> None:
+        """Stops the runs that still execute."""
         self.drain()
         self._leases.clear()
         if executions := self.slots.executions:
@@ -189,11 +199,15 @@ class Session:
             for lease in executions.values():
                 lease.abandon("the worker stops", "worker-stops")
             await asyncio.wait(executions, timeout=2)
+
+    async def log_out(self) -> None:
+        """Sends the last reports and wakes."""
         if (login := self._login) is None:
             return
+        wake_unfinished(lambda lease: lease.session is self)
         end = self._loop.time() + 2
-        while login.exchanges and self._loop.time() < end:
-            await asyncio.wait(login.exchanges, timeout=end - self._loop.time())
+        while (login.exchanges or self._wakes) and self._loop.time() < end:
+            await asyncio.wait(login.exchanges | self._wakes, timeout=end - self._loop.time())
         if self._ends:
             logger.warning("the reports of %d runs are not confirmed, so these may be executed again", len(self._ends))
         login.end(Unavailable("the worker stops"))
@@ -213,7 +227,6 @@ class Session:
         )
         self._wakes.add(waking)
         waking.add_done_callback(self._wakes.discard)
-        waking.add_done_callback(lambda _: self._changed.set())
 
     async def _wake(self, lease: Lease, body: Json) -> None:
         assert self._login
@@ -262,7 +275,7 @@ class Session:
             else:
                 if operation in ("reports", "suspensions"):
                     self._forget(lease)
-                return answer
+                return {**answer, WORKER_DRAINS: self._is_draining} if operation == "changes" else answer
         raise NotFound("the attempt has ended already")
 
     async def _log_in(self) -> _Login:
@@ -291,10 +304,12 @@ class Session:
         return login
 
     async def _send_login(self, body: Json) -> Any:
-        """Each login offers the defaults again, because the server may have been updated since the last one."""
+        """Each login offers all fields again, because the server may have been updated since the last one."""
         try:
             return await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
-        except LackingField:
+        except LackingField as error:
+            if error.field == "undoesSteps":  # A step with an undo then fails, and says why.
+                return await self._send_login({name: each for name, each in body.items() if name != "undoesSteps"})
             if "defaults" not in body:
                 raise
         answer = await self._send_login({name: each for name, each in body.items() if name != "defaults"})
@@ -411,6 +426,11 @@ class Session:
                 leases.append(lease)
         for lease in in_batches(leases):
             self.slots.add(lease)
+
+
+def _is_single(lease: Lease) -> bool:
+    """A run with a single attempt never starts twice."""
+    return any(each.run.get("attemptsMax") == 1 and not each.is_abandoned for each in lease.members)
 
 
 def _is_overdue(run: Json) -> bool:

@@ -5,9 +5,11 @@ Each *turn* waits until the branches have reacted to the one before, and then do
 1. Hand out the outcome with the lowest `place`. If the journal has an unknown entry before it, fetch that first.
 2. Hand out the cancel, unless something that is not cancellable has yet to end.
 3. Let the new steps, waits and calls begin.
-4. If no step executes, store the caught errors, and consider a suspension.
+4. If the function of a cancelled run has ended, and nothing that is not cancellable is left, let the execution end.
+5. If no step executes, store the caught errors, and consider a suspension.
 
-So a race has the same winner in each execution, and its cancelled loser doesn't begin again.
+So a race has the same winner in each execution, and its cancelled loser doesn't begin again. In an execution that
+undoes its run, 1, 2 and 4 may first wait for branches that are on their way to a step to undo.
 """
 
 from __future__ import annotations
@@ -20,14 +22,16 @@ import itertools
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from ._branches import Branches, Task
 from ._costs import Costs
 from ._errors import Interrupted, NotFound, OutcomeUnknown, Unavailable
-from ._lease import Lease
+from ._lease import WORKER_DRAINS, Lease
 from ._model import Json
 from ._suspension import Suspension, calling_thread
+from ._undo import Undo
+from ._undoing import Undoing
 
 NAME_LENGTH_MAX = 256
 _WATCH_DELAY_SECONDS = 0.05
@@ -45,6 +49,11 @@ class Ask:
     is_cancellable: bool
     is_nested: bool
     uses: Costs
+    undo: Undo | None = None
+    is_undo: bool = False
+    """It is the undo of another step."""
+    marked_key: str | None = None
+    """The idempotency key of the try that the server has marked."""
     is_throttled: bool = False
     entry: str = ""
     """Its name in the journal, once it has claimed one."""
@@ -54,8 +63,14 @@ class Ask:
 
 class Turns:
     def __init__(
-        self, lease: Lease, branches: Branches, suspension: Suspension, commit: Callable[[], Awaitable[bool]]
+        self,
+        lease: Lease,
+        branches: Branches,
+        suspension: Suspension,
+        undoing: Undoing | None,
+        commit: Callable[[], Awaitable[bool]],
     ) -> None:
+        self._undoing = undoing
         self._lease, self._branches, self._suspension, self._commit = lease, branches, suspension, commit
         self._numbers = itertools.count()
         # Release 0.3.0 states no places, but lists the steps in the order in which they ended. It tells of a wait
@@ -74,8 +89,12 @@ class Turns:
         """Their outcomes were fetched before their own requests were answered."""
         self._cancels: list[Ask] = []
         self._beginners: list[Ask] = []
+        self._overtaken = 0
+        """This many beginners were already queued when the code got an outcome. They may have lost a race."""
+        self._last: list[Ask] = []
+        self._finishers: list[Ask] = []
         self._parked: set[Ask] = set()
-        self._is_held = self._has_ended = False
+        self._is_held = self._has_ended = self._has_returned = False
         self.busy = self._pauses = 0
         self._idle: asyncio.Event | None = None
         self._turning: Task | None = None
@@ -89,7 +108,7 @@ class Turns:
         self._suspension.progressed()
 
     def leave(self, ask: Ask) -> None:
-        """A plain function needn't call this for its steps, because they take no turns."""
+        """A plain function needn't call this for its steps, which take no turns, unless its run is cancelled."""
         self._asks.pop(ask.entry, None)
         self._unanswered.discard(ask)
         self._plan()
@@ -101,8 +120,7 @@ class Turns:
         elif (index := stored.get("index")) is not None:
             if index <= self.stored.get(entry, {}).get("index", -1):
                 return
-            self._after_gap.add(index)
-            self._advance(self.known)
+            self.learn_index(index)
         stored = self.stored[entry] = {"place": next(self._numbers), **stored}
         if (ask := self._asks.get(entry)) and can_go_on(stored):
             if ask in self._parked:
@@ -111,12 +129,16 @@ class Turns:
             elif self._takes_turns(ask):
                 self._unanswered.add(ask)
 
+    def learn_index(self, index: int) -> None:
+        self._after_gap.add(index)
+        self._advance(self.known)
+
     async def outcome(self, ask: Ask) -> Json:
         """Returns the stored step when it has ended or its next try is due, and it is its turn."""
         self._unanswered.discard(ask)
         if not can_go_on(stored := self.stored[ask.entry]):
             await self.park(ask)
-        elif self._takes_turns(ask):
+        elif self._takes_turns(ask) and not self._has_returned:
             self._queue(ask, stored)
             await self._turn_of(ask)
         stored = self.stored[ask.entry]
@@ -133,7 +155,7 @@ class Turns:
         return entries
 
     async def cancel(self, ask: Ask) -> None:
-        if self._takes_turns(ask):
+        if self._takes_turns(ask) or self._undoing:
             self._cancels.append(ask)
             await self._turn_of(ask)
 
@@ -141,6 +163,31 @@ class Turns:
         if self._takes_turns(ask):
             self._beginners.append(ask)
             await self._turn_of(ask)
+
+    async def begin_last(self, *, has_returned: bool) -> None:
+        """The processor's function has ended. Lets the steps and calls begin that it has started without awaiting them.
+
+        After a failure, a branch that the function awaited has failed with it.
+        """
+        with self.paused():
+            await self._branches.settled()
+            last = [each for each in self._beginners[self._overtaken :] if each.task and each.kind in ("step", "call")]
+            self._last = [each for each in last if has_returned or not self._branches.is_awaited(cast(Task, each.task))]
+            _release(self._last.copy())
+            await asyncio.sleep(0)
+        self._has_returned = has_returned and not self._lease.run.get("isCancelled")
+
+    async def finish(self) -> None:
+        """Returns when no branch executes a step, or has come to one that is not cancellable."""
+        self._finishers.append(ask := Ask("end", "", True, False, {}))
+        await self._turn_of(ask)
+
+    async def watch_undoing(self, undoing: Undoing, on_stall: Callable[[], object]) -> None:
+        await undoing.watch(lambda: self.busy > 0 or not self._are_all_cancellable(), self._plan, on_stall)
+
+    def forget_branches(self) -> None:
+        """From now on, the run doesn't stay for work outside steps."""
+        self._is_held = True
 
     async def park(self, ask: Ask, *, is_held: bool = False) -> None:
         """Waits until the ask's wait ends. `is_held`: it has none, and can go on only in another execution."""
@@ -198,6 +245,11 @@ class Turns:
             self._idle = asyncio.Event()
             await self._idle.wait()
         self._stop_watching()
+        for each in self._last:
+            if each.kind == "step" and self.stored.get(each.entry, {}).get("state") != "succeeded":
+                self._lease.warn(
+                    f"the step {each.name!r} has not succeeded, and its run ends without it: await each step"
+                )
         self._end_asks(None)
 
     def start(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -227,7 +279,8 @@ class Turns:
         self._plan()
 
     def _plan(self) -> None:
-        if self._turning is None and (self._outcomes or self._cancels or self._beginners or self._parked):
+        asks = self._outcomes or self._cancels or self._beginners or self._finishers or self._parked
+        if self._turning is None and asks:
             self._turning = self.start(self._take_turns())
 
     async def _take_turns(self) -> None:
@@ -247,13 +300,19 @@ class Turns:
         if (self._has_ended or self._branches.has_ended) and not self.busy:
             self._end_asks(None)
             return False
+        self._overtaken = len(self._beginners)
         if self._outcomes:
             return self._hand_out()
-        if self._cancels and all(each.is_cancellable for each in self._asks.values()):
+        if self._cancels and self._are_all_cancellable() and not self._awaits_code():
             return _release(self._cancels)
-        if self._beginners:
+        self._overtaken = 0
+        if self._beginners and not self._branches.has_ended:
             return _release(self._beginners)
+        if self._finishers and not self.busy and self._are_all_cancellable() and self._has_code_ended():
+            return _release(self._finishers)
         if not self._parked:
+            if self._lease.stopping.is_set() and self._branches.root is None:
+                self._end_asks(None)
             return False
         if self.busy:
             self._watch(_WATCH_DELAY_SECONDS)
@@ -266,8 +325,24 @@ class Turns:
             self._end_asks(None)
         return False
 
+    def _are_all_cancellable(self) -> bool:
+        return all(each.is_cancellable for each in self._asks.values())
+
+    def _has_code_ended(self) -> bool:
+        return self._undoing is None or (self._undoing.has_code_ended and not self._awaits_code())
+
+    def _awaits_code(self) -> bool:
+        """True if a branch may be on its way to a step that must be undone. Threads can't be seen."""
+        if self._undoing is None or self._undoing.has_begun or not self._undoing.awaits_code:
+            return False
+        waiting = {each.task for each in (*self._asks.values(), *self._cancels, *self._finishers) if each.turn}
+        return self._branches.root is None or bool(self._branches.at_work(waiting))
+
     def _hand_out(self) -> bool:
         place, is_new, _, index, ask = self._outcomes[0]
+        may_end = self._undoing and self._undoing.may_end_branches(self.stored.get(ask.entry, {}), self.stored)
+        if may_end and ask.is_cancellable and self._awaits_code():
+            return False
         if ask.turn and index >= self.known and len(self._asks) > 1 and not self._lease.is_abandoned:
             self._watch(_WATCH_DELAY_SECONDS if self.busy else 0)
             return False
@@ -278,7 +353,7 @@ class Turns:
         return _release(asks)
 
     def _consider_suspension(self) -> None:
-        waiting = {each.task for each in (*self._parked, *self._cancels)}
+        waiting = {each.task for each in (*self._parked, *self._cancels, *self._finishers)}
         only_sleeps = all(each.kind in ("sleep", "step") for each in self._parked)
         seconds = self._suspension.consider(waiting, only_sleeps=only_sleeps, is_held=self._is_held)
         if seconds is None:
@@ -306,6 +381,7 @@ class Turns:
                 for each in answer["steps"]:
                     self.learn(entry_of(each), each)
                 self._advance(answer["entries"])
+                self._suspension.may_overstay = not answer.get(WORKER_DRAINS)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
             self._lease.give_up(error)
             self._end_asks(None)
@@ -321,7 +397,7 @@ class Turns:
             self.known += 1
 
     def _end_asks(self, error: BaseException | None) -> None:
-        for ask in (*self._asks.values(), *self._cancels):
+        for ask in (*self._asks.values(), *self._cancels, *self._finishers):
             if ask.turn and not ask.turn.done():
                 ask.turn.set_exception(error or Interrupted(self._lease.why))
 

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 _SLOTS_MAX = 100
 _RUNS_AT_ONCE_MAX = 20_000
 
+_DRAIN_SECONDS = 25
+
 L = TypeVar("L", bound=Listener)
 
 
@@ -43,7 +45,8 @@ class Worker:
     """Executes the runs of one app. Start it once: with `run`, `serve`, `with` or `async with`.
 
     `url` is as for `Client`. At most `slots` runs execute at once (up to 100). A drain waits `drain_timeout` for them,
-    and then hands them back; keep that 5 s below the time after which the process is killed. If the server hears
+    and then hands them back; keep that 5 s below the time after which the process is killed. By default, it waits
+    25 s, but without a limit for a run with `attempts_max=1`, which no other worker would execute. If the server hears
     nothing for `lost_after` (3 s to 10 minutes, by default 30 s), it gives the runs to other workers.
 
     With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
@@ -62,7 +65,7 @@ class Worker:
         *,
         url: str | Sequence[str] | None = None,
         slots: int = 10,
-        drain_timeout: Duration = 25,
+        drain_timeout: Duration | None = None,
         lost_after: Duration | None = None,
         name: str | None = None,
         tags: Sequence[str] = (),
@@ -79,9 +82,9 @@ class Worker:
         self._middleware, self._listeners = list(middleware), Listeners()
         self._finder: Finder | None = None
         self._app, self._url, self._slots = app, url, slots
-        self._drain_timeout = seconds(drain_timeout)
+        self._drain_timeout = None if drain_timeout is None else seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "tags": tags, "steps": True}
-        self._profile["announcesSteps"] = True
+        self._profile |= {"announcesSteps": True, "undoesSteps": True}
         self._step_retry, self._strict_cancel = checked_retry(step_retry), strict_cancel
         if lost_after is not None:
             self._profile["silentMsMax"] = milliseconds(lost_after)
@@ -364,10 +367,7 @@ class Worker:
         self._http = AsyncHttp(Server(self._url))
         self._loop = asyncio.get_running_loop()
         self._pool = self._create_pool()
-        try:
-            await self._work()
-        finally:
-            await self._pool.close()
+        await self._work()
 
     def _copy_for(self, url: str) -> Self:
         """Returns a worker that has not started, for a test server. It uses threads, so that a test's mocks apply."""
@@ -411,10 +411,11 @@ class Worker:
             self._session = None
             for task in tasks:
                 task.cancel()
-            try:
-                await session.log_out()
-            finally:
-                await self._http.transport.aclose()
+            async with contextlib.AsyncExitStack() as stack:
+                stack.push_async_callback(self._http.transport.aclose)
+                stack.push_async_callback(session.log_out)
+                stack.push_async_callback(self._pool.close)  # A child that ends may wake runs, which needs the login.
+                await session.hand_back()
 
     def _execute(self, lease: Lease) -> Coroutine[Any, Any, None]:
         processor = self._processors[lease.run["processor"]]
@@ -478,10 +479,13 @@ class Worker:
 
     async def _drain(self, session: Session) -> None:
         await self._draining.wait()
-        logger.info("draining: waiting up to %g s for %d runs", self._drain_timeout, len(session.slots.executions))
+        timeout = _DRAIN_SECONDS if self._drain_timeout is None else self._drain_timeout
+        logger.info("draining: waiting up to %g s for %d runs", timeout, len(session.slots.executions))
         session.drain()
         with contextlib.suppress(asyncio.TimeoutError):
-            await asyncio.wait_for(session.drained(), self._drain_timeout)
+            await asyncio.wait_for(session.drained(), timeout)
+        if self._drain_timeout is None:
+            await session.hand_back_repeatable()
 
 
 def _name_of(function: Callable[..., Any], name: str | None, decorator: str) -> str:

@@ -17,7 +17,11 @@ def add_flags(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("--tag", action="append", default=[], help="also take runs that need this tag; can be repeated")
     add("--slots", type=int, help="runs at once (default: 10)")
-    add("--drain-timeout", type=float, help="seconds to wait after SIGTERM (default: 25)")
+    add(
+        "--drain-timeout",
+        type=float,
+        help="seconds to wait after SIGTERM (default: 25; no limit for runs with 1 attempt)",
+    )
     add("--pool", choices=["thread", "process"], help="what a slot is (default: thread)")
     add("--start-method", choices=["spawn", "fork"], help="how a child process starts (default: spawn)")
     add("--runs-max", type=int, help="replace a child process after this number of runs")

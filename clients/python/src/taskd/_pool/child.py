@@ -22,6 +22,7 @@ from .. import _sentry, _tracing
 from .._batch import in_batches
 from .._errors import InvalidRequest, NotFound, TaskdError
 from .._execution import Call, failure, is_async, perform, perform_here
+from .._late_branches import wake_unfinished
 from .._lease import Ending, Lease, StopCause, logger
 from .._model import Json, encode
 from .._threads import Threads
@@ -99,7 +100,7 @@ class _Child:
         self.send(None, "ready")
         for kind, *fields in _messages(self._channel):
             if kind == "exit":
-                return
+                return wake_unfinished(lambda lease: isinstance(lease, _ChildLease))
             [lease] = in_batches([_ChildLease(self, index, run) for index, run in enumerate(fields[0])])
             with self._sending:
                 self._lease, self.has_used_loop = lease, False

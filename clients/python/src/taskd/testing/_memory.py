@@ -13,18 +13,21 @@ from datetime import datetime, timezone
 from typing import Any, NamedTuple, cast
 
 from .._error_fields import error_fields
+from .._errors import AttemptStopped, Cancelled
 from .._lease import Lease
 from .._model import Json
 from .._turns import entry_name, list_entry
 from .._values import to_json
 from ._mailbox import MemoryMailbox, Signal
+from ._marks import MemoryMarks, Problem, UndoIncomplete
 from ._output import MemoryOutput
 from ._payments import MemoryPayments
 
 _KINDS = {"steps": "step", "sleeps": "sleep", "waits": "waitFor", "calls": "call"}
 _TICK_MS = 50
-_BRANCH_MS_MAX = 5_000.0
-"""How long time stands still in one run, for branches that are at work after a suspension and don't wake it."""
+_LATE_FAILURES_MAX = 3
+_LATE_SECONDS_MAX = 4.0
+"""Limits the real time of one run for executions after late failures. With an endless task, each would be longer."""
 
 Children = Mapping[str, Callable[..., object]]
 
@@ -46,40 +49,78 @@ class MemoryRun:
         children: Children,
         cancel: threading.Event,
         payments: MemoryPayments,
+        finish_within_ms: float,
     ) -> None:
         start_ms = time.time_ns() // 1_000_000
         self._fields = {"app": "test", "job": None, "deadline": None, "leaseToken": 1, **fields}
         self._fields["created"] = datetime.fromtimestamp(start_ms / 1000, timezone.utc).isoformat()
         self._children, self._cancel, self._payments = children, cancel, payments
+        self._now_ms, self._start_ms, self._finish_within_ms = 0.0, start_ms, finish_within_ms
         self._begin_journal()
         self._is_woken = False
-        self._branch_ms_left = _BRANCH_MS_MAX
-        self._branch_ended = asyncio.Event()
-        self._now_ms, self._start_ms = 0.0, start_ms
-        self.is_cancelled = False
+        self._late_seconds_left, self._taken_at = _LATE_SECONDS_MAX, 0.0
+        self.is_cancelled = self._is_overdue = False
         self.output, self.mailbox = MemoryOutput(), MemoryMailbox(signals)
 
     def _begin_journal(self) -> None:
         self._fields["idempotencyBase"] = str(uuid.uuid4())
+        self._fields["stableId"] = str(uuid.uuid4())
+        self._deadline_ms = self._now_ms + self._finish_within_ms
+        self._marks = MemoryMarks()
         self._steps: dict[str, Json] = {}
         self._waits: dict[str, _End] = {}
         self._entries = self._taken_entries = self._seen_entries = 0
-        self._failed_at = -1
-        """The number of entries at the latest failure that has woken the run."""
+        self._late_failures = 0
 
     def taken(self) -> Json:
         self.output.leased()
         self._taken_entries = self._fields["entries"] = self._entries
-        self._is_woken = False
-        self._branch_ended.clear()
-        return {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
+        self._is_woken, self._taken_at = False, time.monotonic()
+        self._fields["lateFailures"] = self._late_failures
+        run = {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
+        self._marks.execution_ended()
+        return run | {"isUndoing": True, "undos": self.undos} if self.is_cancelled and self.is_marked else run
+
+    @property
+    def is_marked(self) -> bool:
+        return bool(self._marks.names)
+
+    @property
+    def undos(self) -> list[Json]:
+        return self._marks.undos(self._steps)
+
+    @property
+    def problems(self) -> dict[str, Problem]:
+        return self._marks.problems(self._steps)
+
+    @property
+    def must_stop(self) -> bool:
+        """The run was cancelled or is overdue, and its code has not been told."""
+        return not self.is_cancelled and (self._cancel.is_set() or self._now_ms >= self._deadline_ms)
+
+    @property
+    def stop_error(self) -> Exception:
+        if self._is_overdue:
+            return AttemptStopped("timed-out", "the run has not ended within its finish_within")
+        return Cancelled("the run was cancelled")
+
+    def stop(self) -> None:
+        """Ends the open waits, as after a cancel."""
+        self.is_cancelled, self._is_overdue = True, self.must_stop and not self._cancel.is_set()
+        waiting = [name for name, each in self._steps.items() if each["state"] == "waiting"]
+        for name in [each for each in waiting if self._steps[each].get("cancellable", True)] or ["taskd.cancel"]:
+            self._store(name, {"kind": "step", **self._steps.get(name, {}), "state": "cancelled"})
+            self._waits.pop(name, None)
 
     def answer(self, operation: str, body: Json) -> Json:
         if operation == "starts":
-            may_begin = "enclosing" in body or self.is_cancelled or not self._cancel.is_set()
+            may_begin = "enclosing" in body or not self.must_stop
             if may_begin and "uses" in body:
                 self._payments.pay(body["name"], body["uses"])
-            return {"mayBegin": may_begin}
+            return {"mayBegin": may_begin} | (self._mark(body["name"]) if may_begin and "hasUndo" in body else {})
+        if operation == "try-ends":
+            self._marks.end(body["name"], is_unknown=body["isUnknown"])
+            return {}
         if operation == "payments":
             self._payments.change(self._fields["id"], body)
             return {}
@@ -109,6 +150,9 @@ class MemoryRun:
         step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")})
         if operation == "waits":
             step |= {"signals": body["names"]} if "names" in body else {"signal": body["name"]}
+        if "hasUndo" in body:
+            self._marks.names.add(name)
+        self._marks.end(name, is_unknown="isUnknown" in body)
         if "afterEntries" in body:
             step["place"] = body["afterEntries"] - 0.5
         if "error" in body:
@@ -131,7 +175,7 @@ class MemoryRun:
     async def changes(self, known: int) -> Json:
         """While the run executes, its waits end in real time."""
         while known >= self._entries:
-            if self._next_due_ms() <= self._now_ms and self._cancel.is_set() == self.is_cancelled:
+            if self._next_due_ms() <= self._now_ms and not self.must_stop:
                 self._end_next_wait()
             else:
                 await asyncio.sleep(_TICK_MS / 1_000)
@@ -139,30 +183,22 @@ class MemoryRun:
         return {"entries": self._entries, "steps": [each for each in self._steps.values() if each["index"] >= known]}
 
     def wake(self, busy_ms: int) -> None:
-        self._is_woken |= busy_ms > 0 or self._failed_at < self._entries
-        self._failed_at = self._failed_at if busy_ms else self._entries
+        if self._fields["lateFailures"]:
+            self._late_seconds_left -= time.monotonic() - self._taken_at
+        self._late_failures += not busy_ms
+        self._is_woken |= busy_ms > 0 or (self._late_failures <= _LATE_FAILURES_MAX and self._late_seconds_left > 0)
         self._fields["busyMs"] = max(self._fields.get("busyMs", 0), busy_ms)
-        self._branch_ended.set()
 
-    async def resume(self, *, has_branches: bool) -> None:
-        """Applies the cancel, or else ends the wait that is due first, unless a branch wakes the run before."""
+    def resume(self) -> None:
+        """Applies the cancel, or else ends the wait that is due first, unless a branch has woken the run."""
         self._seen_entries = self._entries
         for each in self._steps.values():
             each["isSeen"] = True
-        if self._cancel.is_set() and not self.is_cancelled:
-            self.is_cancelled = True
-            waiting = [name for name, each in self._steps.items() if each["state"] == "waiting"]
-            for name in [each for each in waiting if self._steps[each].get("cancellable", True)] or ["taskd.cancel"]:
-                self._store(name, {"kind": "step", **self._steps.get(name, {}), "state": "cancelled"})
-                self._waits.pop(name, None)
-            return
-        if has_branches:
-            limit_ms = max(0, min(self._next_due_ms() - self._now_ms, self._branch_ms_left))
-            try:
-                await asyncio.wait_for(self._branch_ended.wait(), limit_ms / 1_000)
-            except asyncio.TimeoutError:
-                self._branch_ms_left -= limit_ms
-        if not self._is_woken:
+        if not (self.is_cancelled or self._is_woken) and self._deadline_ms < self._next_due_ms():
+            self._now_ms = self._deadline_ms
+        if self.must_stop:
+            self.stop()
+        elif not self._is_woken:
             self._end_next_wait()
 
     def succeeded(self, report: Json) -> None:
@@ -181,6 +217,12 @@ class MemoryRun:
     def unread_signals(self) -> list[Signal]:
         return self.mailbox.unread(self._now_ms)
 
+    def _mark(self, name: str) -> Json:
+        self._marks.begin(name)
+        self._entries += 1
+        key = uuid.uuid5(uuid.UUID(self._fields["idempotencyBase"]), name)
+        return {"index": self._entries - 1, "idempotencyKey": str(key)}
+
     def _next_due_ms(self) -> float:
         return min((each.due_ms for each in self._waits.values()), default=math.inf)
 
@@ -194,10 +236,10 @@ class MemoryRun:
             raise AssertionError(f"the run would wait for {awaited!r} forever: add a Signal to `signals`")
         self._now_ms = max(self._now_ms, due_ms)
         step = self._steps[name]
-        self._store(name, step | (change or self._call(step["run"])))
+        self._store(name, step | (change or self._call(name, step["run"])))
 
     def _store(self, name: str, step: Json) -> Json:
-        index, self._entries = self._entries, self._entries + 1
+        index, self._entries, self._late_failures = self._entries, self._entries + 1, 0
         first = self._steps.pop(name, {}).get("first", index)
         self._steps[name] = {**step, "name": name, "first": first, "index": index, "place": index, "isSeen": False}
         return self._steps[name]
@@ -225,7 +267,7 @@ class MemoryRun:
     def _open_group(self, body: Json) -> list[Json]:
         """A wait with a list ends at once if its signal has arrived, so that a long inbox needs few executions."""
         names = [self.answer(kind, each)["name"] for kind in ("waits", "sleeps") for each in body[kind]]
-        is_due = self._next_due_ms() <= self._now_ms and not self._cancel.is_set()
+        is_due = self._next_due_ms() <= self._now_ms and not (self.must_stop or self.is_cancelled)
         if is_due and names == [self._next_wait()] and "signals" in self._steps[names[0]]:
             self._end_next_wait()
         return [self._steps[each] for each in names]
@@ -245,7 +287,7 @@ class MemoryRun:
             return _End(self._now_ms + delay_ms, change)
         return _End(round(datetime.fromisoformat(until).timestamp() * 1000) - self._start_ms, change, -1)
 
-    def _call(self, run: Json) -> Json:
+    def _call(self, name: str, run: Json) -> Json:
         if run["processor"] not in self._children:
             raise AssertionError(f"the run calls {run['processor']!r}: add a function of its arguments to `children`")
         try:
@@ -253,6 +295,7 @@ class MemoryRun:
         except AssertionError:
             raise
         except Exception as error:
+            self._marks.end(name, is_unknown=isinstance(error, UndoIncomplete))
             return {"state": "failed", "error": f"{type(error).__name__}: {error}", "errorFields": error_fields(error)}
 
 

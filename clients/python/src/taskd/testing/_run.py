@@ -12,16 +12,17 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
 
-from .._errors import Cancelled, InvalidRequest
+from .._errors import InvalidRequest
 from .._execution import perform
 from .._lease import BatchLease
 from .._middleware import Middleware
-from .._model import ATTEMPTS_DEFAULT, Json
+from .._model import ATTEMPTS_DEFAULT, Duration, Json, milliseconds
 from .._processor import Destination, Processor
 from .._task import Task
 from .._threads import Job, Threads, start_daemon
 from .._values import to_json
 from ._mailbox import Signal
+from ._marks import UndoIncomplete
 from ._memory import Children, MemoryLease, MemoryRun
 from ._payments import MemoryPayments
 
@@ -45,7 +46,9 @@ class Options(TypedDict, total=False):
     """Replaces the setting of the processor or its worker."""
     attempt: int
     attempts_max: int
-    """Default: that of the task or the processor, or 14."""
+    """Default: that of the task or the processor, or 14. The failure of the last attempt undoes the steps."""
+    finish_within: Duration | None
+    """Limits the run's simulated time. Default: that of the task or the processor."""
     labels: Mapping[str, str]
     """`ctx.labels` has these, and the processor's default labels."""
     middleware: Sequence[Middleware]
@@ -82,6 +85,9 @@ def run_processor(processor: Callable[..., Any], arguments: Any = None, **option
 
     A plain function executes on the calling thread, so it shares the test's database transaction. A batch processor
     gets `arguments` as its only item. The `Throttled` of a step is raised too.
+
+    After a cancel, after `finish_within` or after a failure for good, each step's `undo` is called first. It then
+    raises `Cancelled`, `AttemptStopped` or the processor's error, or `UndoIncomplete` if work may be left.
     """
     return _on_this_thread(lambda start: _run(processor, arguments, options, start))
 
@@ -113,7 +119,13 @@ def _on_this_thread(run: Callable[[Start], Coroutine[Any, Any, T]]) -> T:
     return ended.result()
 
 
-async def _run(given: Callable[..., Any], arguments: Any, options: Options, start: Start) -> Any:
+def _run_child(task: Task[..., Any], children: Children, arguments: Any) -> Any:
+    return _on_this_thread(lambda start: _run(task, arguments, {"children": children}, start, is_child=True))
+
+
+async def _run(
+    given: Callable[..., Any], arguments: Any, options: Options, start: Start, *, is_child: bool = False
+) -> Any:
     if unknown := options.keys() - Options.__optional_keys__:
         raise TypeError(f"there is no option {min(unknown)!r}: pass the run's arguments as one dict")
     processor = given if isinstance(given, Processor) else Processor(given, "test", Destination("test"))
@@ -123,13 +135,14 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
     memory = _memory_runs(processor, [arguments], options)[0]
     try:
         for _ in range(_RESTARTS_MAX + 1):
-            report = await _execute(memory, processor, options, start)
+            report = await _execute(memory, processor, options, start, is_child=is_child)
             if "restart" not in report:
                 memory.succeeded(report)
                 options.get("unread_signals", []).extend(memory.unread_signals)
                 return processor._result(to_json(report["result"]))
-            if "cancel" in options and options["cancel"].is_set():
-                raise Cancelled("the run was cancelled")
+            if memory.must_stop:
+                memory.stop()
+                raise memory.stop_error
             memory.restart(report)
             options.get("restarts", []).append(report["arguments"])
     finally:
@@ -141,20 +154,31 @@ async def _run(given: Callable[..., Any], arguments: Any, options: Options, star
     )
 
 
-async def _execute(memory: MemoryRun, processor: Processor[..., Any], options: Options, start: Start) -> Json:
-    """Returns the report of a success or a restart."""
+async def _execute(
+    memory: MemoryRun, processor: Processor[..., Any], options: Options, start: Start, *, is_child: bool
+) -> Json:
+    """Returns the report of a success or a restart. A child gets one attempt, so each of its failures is final."""
+    failure: BaseException | None = None
     for _ in range(executions_max := _EXECUTIONS_MAX + len(memory.mailbox.signals)):
         lease = MemoryLease(memory)
         whole = BatchLease([lease]) if processor.batch else lease
         [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
-        if lease.error or "error" in body:
-            raise lease.error or InvalidRequest(body["error"])
-        if operation == "suspensions":
-            await memory.resume(has_branches=not lease.stopping.is_set())
-        elif memory.is_cancelled:
-            raise Cancelled("the run was cancelled")
-        else:
+        if memory.is_marked and memory.must_stop and operation == "reports":
+            memory.stop()
+        elif lease.error or "error" in body:
+            failure = lease.error or InvalidRequest(body["error"])
+            is_last = is_child or body.get("final") or lease.run["attempt"] >= lease.run["attemptsMax"]
+            if not (memory.is_marked and is_last) or memory.is_cancelled or "throttle" in body:
+                raise failure
+            memory.stop()
+        elif operation == "suspensions":
+            memory.resume()
+        elif not memory.is_cancelled:
             return body
+        elif all(each in lease.run["undos"] for each in memory.undos):  # A call may have succeeded meanwhile.
+            if memory.problems:
+                raise UndoIncomplete(memory.problems) from failure or memory.stop_error
+            raise failure or memory.stop_error
     raise AssertionError(f"the run has not ended after {executions_max} waits: let its loop end in this test")
 
 
@@ -182,23 +206,30 @@ def _memory_runs(processor: Processor[..., Any], items: Sequence[Any], options: 
         raise TypeError(f"task {processor.name!r} has no function: test the one that @worker.attach returns")
     signals, given = options.get("signals", ()), options.get("children", {})
     children = {
-        name: functools.partial(run_processor, each, children=given) if isinstance(each, Task) else each
+        name: functools.partial(_run_child, each, given) if isinstance(each, Task) else each
         for name, each in given.items()
     }
     cancel = options.get("cancel", threading.Event())
     payments = MemoryPayments(options.get("payments", []), processor.batch.uses if processor.batch else None)
-    return [
-        MemoryRun({"id": f"0:{number}", **_fields(processor, item, options)}, signals, children, cancel, payments)
-        for number, item in enumerate(items, 1)
-    ]
+    runs = []
+    for number, item in enumerate(items, 1):
+        settings = _settings(processor, item, options)
+        fields = {"id": f"0:{number}", "arguments": item, "attempt": options.get("attempt", 1)}
+        limit_ms = milliseconds(settings["finish_within"]) if settings.get("finish_within") else math.inf
+        runs.append(MemoryRun(fields | _fields(processor, settings), signals, children, cancel, payments, limit_ms))
+    return runs
 
 
-def _fields(processor: Processor[..., Any], arguments: Any, options: Mapping[str, Any]) -> Json:
-    """Returns the fields that the run would get from its submit."""
-    run = {name: options[name] for name in ("attempts_max", "labels") if name in options}
+def _settings(processor: Processor[..., Any], arguments: Any, options: Mapping[str, Any]) -> Json:
+    """Returns the options that the run would get from its submit."""
+    run = {name: options[name] for name in ("attempts_max", "finish_within", "labels") if name in options}
     with contextlib.suppress(InvalidRequest):  # The execution refuses these arguments too, and fails only their run.
         run = processor._run_options(arguments, run)
-    fields = {"processor": processor.name, "arguments": arguments, "attempt": options.get("attempt", 1)}
+    return run
+
+
+def _fields(processor: Processor[..., Any], run: Json) -> Json:
+    fields: Json = {"processor": processor.name}
     fields |= {"attemptsMax": run.get("attempts_max") or ATTEMPTS_DEFAULT, "labels": run.get("labels") or {}}
     if isinstance(processor, Task):
         fields |= {"app": processor._app} | ({"key": run["key"]} if run.get("key") else {})
