@@ -198,13 +198,17 @@ export class WorkerDriver {
     await (this.#running().length === 0 ? this.#drained : this.#waits.untilStopped(lastReportsMs));
   }
 
+  /** Takes no more runs, but stays connected until `drain` or `stop`. */
+  beginDrain(): void {
+    if (this.state !== 'working') return;
+    this.#parts.state = 'draining';
+    this.#parts.deadlock.isDraining = true;
+    for (const driver of this.shards.all) driver.beginDrain();
+    void this.#waits.untilStopped(slowDrainMs).then(() => this.#warnOfSlowDrain());
+  }
+
   async #drainAll(): Promise<void> {
-    if (this.state === 'working') {
-      this.#parts.state = 'draining';
-      this.#parts.deadlock.isDraining = true;
-      for (const driver of this.shards.all) driver.beginDrain();
-      void this.#waits.untilStopped(slowDrainMs).then(() => this.#warnOfSlowDrain());
-    }
+    this.beginDrain();
     const extra = this.shards.extra.map((driver) => driver.drained().then(() => driver.stop()));
     await this.shards.home.drained();
     await Promise.all(extra);

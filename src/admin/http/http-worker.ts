@@ -310,8 +310,10 @@ export class HttpWorker {
     if (this.#isDraining) return;
     this.#isDraining = true;
     this.#poll?.end();
+    // A worker with steps may wake its suspended runs until it logs out, which needs the driver's session.
+    if (this.#usesSteps) this.#driver.beginDrain();
     // `close` awaits the same drain, and gets its error.
-    void this.#driver.drain().catch(() => {});
+    else void this.#driver.drain().catch(() => {});
   }
 
   log(token: number, text: string, progress: number | undefined): void {
