@@ -61,7 +61,7 @@ function checkWords(program: Command, argv: readonly string[], mayRepeat: (optio
     }
     const [flag, ...rest] = word.split('=');
     const option = optionOf(command, flag!);
-    if (option === undefined || option.isBoolean()) continue;
+    if (option === undefined || option.isBoolean() || option.negate) continue;
     let text = rest.join('=');
     if (rest.length === 0) {
       if (next === undefined || (option.optional && next.startsWith('-'))) continue;

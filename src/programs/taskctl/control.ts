@@ -255,7 +255,7 @@ function usageError({ code, message }: CommanderError, argv: readonly string[]):
  */
 function refuseEmpty(command: Command): void {
   const isServices = command.parent?.name() === 'ns';
-  const options = command.options.filter((option) => !option.isBoolean());
+  const options = command.options.filter((option) => !option.isBoolean() && !option.negate);
   for (const each of [...options, ...command.registeredArguments]) {
     const name = each.name();
     if (each.defaultValue === '' || name === 'key' || name === 'value' || (isServices && name === 'group')) continue;

@@ -160,11 +160,11 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const view = ended.run;
   view.outputLeases.at(-1).end = view.outputCount;
   const entryOf = (details: Fields) =>
-    historyEntry(view.shard, view.app, { ...view, causeAt: ended.cause }, details, ended.detailPieces);
+    historyEntry(view.shard, view.app, { ...view, causeAt: ended.cause, undoLeft: '' }, details, ended.detailPieces);
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
     notWritten('RunView', encode('RunView', run), view),
-    ['waitsFor', 'itemsDigest', 'waitReason', 'hasSupersededCaller'],
+    ['waitsFor', 'itemsDigest', 'waitReason', 'hasSupersededCaller', 'hasMarks'],
     'a run in the history has none of these',
   );
 
@@ -196,7 +196,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey', 'idempotencyMs', 'progress',
-    'status', 'unreadSignals', 'restarts',
+    'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks',
   ]);
 });
 

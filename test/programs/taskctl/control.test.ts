@@ -113,7 +113,9 @@ t.test('each command calls the client with the values of its flags', async (t) =
     ],
     [['runs', 'chart', '--app', 'mail', '--period', '1h'], [['runs.chart', { app: 'mail', periodMs: 3_600_000 }]]],
     [['runs', 'get', '3:17'], [['runs.get', '3:17']]],
-    [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17']]],
+    [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17', { force: undefined }]]],
+    [['runs', 'cancel', '3:17', '--force'], [['runs.cancel', '3:17', { force: true }]]],
+    [['runs', 'cancel', '3:17', '--no-force'], [['runs.cancel', '3:17', { force: false }]]],
     [['dlq', 'ls', 'mail'], [['dead.list', 'mail', 50]]],
     [['dlq', 'failures', 'mail', '--job=digest'], [['dead.failures', { app: 'mail', job: 'digest' }]]],
     [

@@ -1,9 +1,10 @@
 import { ErrorCode, isTaskdError } from '../../../../src/base/errors.js';
-import { replayRulesBegun, replayRulesSteps } from '../../../../src/model/replay-rules.js';
+import { replayRulesBegun, replayRulesMailbox, replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { command, resolveApp } from '../../../../src/net/wire/methods.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
+import type { ProcessorContext } from '../../../../src/worker/worker.js';
 import t from '../../../support/tap.js';
 import { Rig, shards } from '../rig.js';
 
@@ -221,6 +222,24 @@ t.test('a command that creates no run names the cause', async (t) => {
   ];
   for (const [request, code, message] of refusals) await t.rejects(send(request), { code, message });
 });
+
+for (const rules of [replayRulesMailbox, undefined]) {
+  t.test(`only a cancel with force ends a compensation, under ${rules ? 'older' : 'the newest'} rules`, async (t) => {
+    const { rig, send, client } = await start(t, rules);
+    const flow = (_: unknown, { waitFor }: ProcessorContext) => waitFor('go');
+    const worker = rig.worker('mail', { flow });
+    await worker.start();
+    const submit = async (): Promise<string> => (await send({ app: 'mail', submit: { processor: 'flow' } })).run;
+    const runs = [await submit(), await submit(), await submit()] as const;
+    for (const id of runs) while ((await client.runs.steps(id)).length === 0);
+    await worker.drain();
+    for (let i = 0; i < 2; i++) await send({ cancelRun: runs[0], force: false });
+    await send({ cancelRun: runs[1], force: true });
+    await client.runs.cancel(runs[2], { force: true });
+    const states = await Promise.all(runs.map(async (id) => (await client.runs.get(id)).state));
+    t.same(states, ['CANCELLING', 'CANCELLED', 'CANCELLED']);
+  });
+}
 
 t.test('a replay names the idempotency key that an unfinished run has', async (t) => {
   const { send, client } = await start(t);

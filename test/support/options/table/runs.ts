@@ -163,7 +163,7 @@ export const runOperations: readonly Operation[] = [
   {
     id: 'cancelRun',
     at: 'RunCancel',
-    before: waitingRun,
+    beforeEach: waitingRun,
     ...byId,
     rows: { ...byId.rows, force: { value: true } },
     library: ({ runs }, { id, ...options }) => runs.cancel(id, options),
