@@ -150,7 +150,24 @@ export interface FlowContext<A = any, S = AnySignals, T extends TaskMap<T> = Any
 export type NamedContext<A = any, T extends TaskMap<T> = AnyTasks, V = any> = TaskContext<T, V> &
   Mailbox<A> & { readonly stableId: string };
 
-/** Settings that workers and all processors that are objects can have. */
+/**
+ * Settings that workers and all processors that are objects can have.
+ *
+ * These rules hold for a flow that undoes its work in a `catch`, and has begun no step with an `undo`:
+ * - A cancelled run that has stored a step _compensates_: it is CANCELLING, and what it awaits throws `AttemptStopped`.
+ *   So does each later `sleep` and `waitFor`. Give each step or call that undoes work `cancellable: false`.
+ * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the attempts of
+ *   the cancelled children have stopped. It doesn't wait for an attempt that has timed out or lost its worker.
+ * - A step or child that still succeeds gives its result. A step that fails throws `AttemptStopped`, with its own error
+ *   as the `cause`. If the flow's last step succeeds, nothing throws, and the run ends as SUCCEEDED. Before a `restart`,
+ *   it ends as CANCELLED. In both cases nothing is undone.
+ * - The run ends as CANCELLED when the processor returns or rethrows the cancel, and no other branch goes straight on to a
+ *   step with `cancellable: false`. Any other error is retried.
+ * - After an hour, the run becomes a dead letter, whose replay goes on compensating. A pause doesn't use up that time.
+ *   A replay doesn't undo the steps that its `fromStep` drops.
+ * - A client's second cancel ends the run at once, with `isUndoIncomplete`, unless it has `force: false`.
+ * - If the `catch` has done steps after `finishWithinMs`, the run's replay needs `fromStep`.
+ */
 export interface StepDefaults {
   /**
    * The `retry` of each step that has none of its own. A step is then tried again before the code sees its error, and
@@ -162,21 +179,6 @@ export interface StepDefaults {
    * For flows that undo their work in a `catch` instead of declaring an `undo`. After a cancel, only steps and calls with
    * `cancellable: false` begin. Any other throws `AttemptStopped`, and the run's log names the first. A processor's value
    * replaces the worker's. Default: false, so they begin as usual, even if a library such as `p-limit` had queued them.
-   *
-   * The other rules for such flows:
-   * - A cancelled run that has stored a step _compensates_: it is CANCELLING, and what it awaits throws `AttemptStopped`.
-   *   So does each later `sleep` and `waitFor`. Give each step or call that undoes work `cancellable: false`.
-   * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the attempts of
-   *   the cancelled children have stopped. It doesn't wait for an attempt that has timed out or lost its worker.
-   * - A step or child that still succeeds gives its result. A step that fails throws `AttemptStopped`, with its own error
-   *   as the `cause`. If the flow's last step succeeds, nothing throws, and the run ends as SUCCEEDED. Before a `restart`,
-   *   it ends as CANCELLED. In both cases nothing is undone.
-   * - The run ends as CANCELLED when the processor returns or rethrows the cancel, and no other branch goes straight on to a
-   *   step with `cancellable: false`. Any other error is retried.
-   * - After an hour, the run becomes a dead letter, whose replay goes on compensating. A pause doesn't use up that time.
-   *   A replay doesn't undo the steps that its `fromStep` drops.
-   * - A client's second cancel ends the run at once, with `isUndoIncomplete`, unless it has `force: false`.
-   * - If the `catch` has done steps after `finishWithinMs`, the run's replay needs `fromStep`.
    */
   readonly strictCancel?: boolean | undefined;
 }
