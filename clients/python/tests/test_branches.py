@@ -1,6 +1,7 @@
 """Races and suspensions with asyncio and with threads. test/stories has the rules that all hosts share."""
 
 import asyncio
+import contextlib
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -200,7 +201,8 @@ def test_a_stopping_worker_wakes_a_run_whose_branch_is_still_at_work(is_at_work:
 def asks_in_a_thread(ctx: taskd.Context) -> None:
     def ask() -> None:
         threading.Event().wait(0 if ctx.raw.get("lateFailures") or ctx.raw.get("busyMs") else 600)
-        ctx.step("ask", str)
+        with contextlib.suppress(taskd.Interrupted):
+            ctx.step("ask", str)
 
     threading.Thread(target=ask, daemon=True).start()
     ctx.wait_for("approved")
