@@ -55,7 +55,7 @@ async function request<T>(method: string, path: string, body?: unknown, signal?:
   const hasBody = method !== 'GET' && method !== 'DELETE';
   const response = await fetch(`api/v1${path}`, {
     method,
-    headers: hasBody ? { 'content-type': 'application/json' } : {},
+    headers: { prefer: 'return=representation', ...(hasBody && { 'content-type': 'application/json' }) },
     ...(hasBody ? { body: jsonText(body) } : {}),
     signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
   }).catch((error: unknown) => {

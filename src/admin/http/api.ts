@@ -179,7 +179,9 @@ export class HttpApi {
       return (payload) => this.#clients.use(token, (clients) => readPayload(clients, payload));
     };
     const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
-    return { status: route.status === 204 && route.answer && answer !== undefined ? 200 : route.status, body: answer };
+    if (route.status !== 204) return { status: route.status, body: answer };
+    const hasBody = route.answer !== undefined && answer !== undefined && prefersBody(headers.prefer);
+    return hasBody ? { status: 200, body: answer } : { status: 204, body: undefined };
   }
 
   /** Checks the request's token, or else its session. Resolves with undefined if the cluster has no tokens. */
@@ -270,4 +272,9 @@ async function send(response: ServerResponse, writer: AnswerWriter, status: numb
   }
   response.setHeader('content-type', 'application/json; charset=utf-8');
   await writer.end(body);
+}
+
+/** Reads the header `Prefer` of RFC 7240. */
+function prefersBody(prefer: string | string[] = ''): boolean {
+  return /(^|,)\s*return\s*=\s*"?representation"?\s*($|[,;])/i.test(String(prefer));
 }

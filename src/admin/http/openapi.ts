@@ -56,11 +56,15 @@ function operation(route: Route, tag: string, schemas: OpenApiSchemas): object {
     ...(needsBody ? { requestBody: { required: true, content: json(body) } } : {}),
     responses: {
       [status]: { description: 'Done' },
-      [status === 204 && route.answer ? 200 : status]: { description: 'Done', ...contentOf(route, schemas) },
+      ...(status === 204 && route.answer
+        ? { 200: { description: withPrefer, ...contentOf(route, schemas) } }
+        : { [status]: { description: 'Done', ...contentOf(route, schemas) } }),
       default: { $ref: '#/components/responses/Refused' },
     },
   };
 }
+
+const withPrefer = 'Done, with something to report. Only for a request with `Prefer: return=representation`.';
 
 function queryParameters(query: z.ZodType | undefined, schemas: OpenApiSchemas): object[] {
   if (query === undefined) return [];

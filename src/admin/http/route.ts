@@ -70,7 +70,10 @@ export interface Route {
   readonly describedBody?: z.ZodType;
   /** Status of a successful answer. */
   readonly status: 200 | 201 | 204;
-  /** Schema of the answer's body. Undefined if the answer has no body. With the status 204, a body makes it a 200. */
+  /**
+   * Schema of the answer's body. Undefined if the answer has no body. A route with the status 204 sends its body, as a 200,
+   * only to a request with `Prefer: return=representation`.
+   */
   readonly answer?: z.ZodType;
   /** If set, the response is a stream of server-sent events whose data matches this schema. */
   readonly event?: z.ZodType;

@@ -45,9 +45,12 @@ export interface Erased {
   readonly undoIncomplete: readonly string[];
 }
 
-/** Code that was written for earlier releases may expect a `Promise<void>`. */
-// biome-ignore lint/suspicious/noConfusingVoidType: see above
-export type ErasedOrVoid = Erased & void;
+/**
+ * The value is an `Erased`. It has the type `any`, because code that was written for earlier releases may expect a
+ * `Promise<void>`, or replace the method with a function that returns one.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: see above
+export type ErasedOrVoid = any;
 
 /** What an erasure needs to know of a run. It may hold a million of these. @internal */
 export interface Target {

@@ -488,7 +488,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * the run is unknown and has none.
    */
   async erase(id: string): Promise<ErasedOrVoid> {
-    return this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)])) as Promise<ErasedOrVoid>;
+    return this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]));
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */

@@ -152,8 +152,10 @@ t.test('an erasure is answered with the runs whose undoing it has cut off', asyn
   const bulk = await ask('POST', '/apps/erased/bulk/runs', { body: { action: 'erase', processor: 'p' } });
   t.same(bulk.body.undoIncomplete, [id]);
   const answer = { status: 200, body: { undoIncomplete: [id] } };
-  t.match(await ask('POST', `/runs/${id}/erase`), answer);
-  t.match(await ask('DELETE', '/apps/erased?erase=true'), answer);
+  const headers = { prefer: 'wait=5, return=representation' };
+  t.match(await ask('POST', `/runs/${id}/erase`), { status: 204 }, 'only if the request asks for it');
+  t.match(await ask('POST', `/runs/${id}/erase`, { headers }), answer);
+  t.match(await ask('DELETE', '/apps/erased?erase=true', { headers }), answer);
 });
 
 t.test('a marked try keeps its key, and wrong requests are refused', async (t) => {

@@ -4,6 +4,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
 import type { Paused } from '../../../client/jobs/app-pauses.js';
 import type { AppSplit, AppThrottle, AttachedWorker } from '../../../client/jobs/apps.js';
+import type { Erased } from '../../../client/jobs/run-eraser.js';
 import { needing } from '../../../link/needed-right.js';
 import { shownSettings } from '../../../text/job-settings.js';
 import { counted, duration, parseCount } from '../../../text/quantities.js';
@@ -267,7 +268,7 @@ async function removeAndErase(
     const runs = countedRuns(await countRuns(session, { app }));
     if (!(await confirmErasure(session, `${deletion}, and its runs would be erased: ${runs}`))) return ExitCode.USAGE;
   }
-  const { undoIncomplete } = await session.client.apps.remove(app, { erase: true });
+  const { undoIncomplete }: Erased = await session.client.apps.remove(app, { erase: true });
   noteUndoIncomplete(session.output, undoIncomplete);
   session.output.done(`app ${app} is deleted, and all its runs are erased`, {
     app,

@@ -1,9 +1,11 @@
 /** The commands that erase runs, limit how long they are kept, and wipe their bytes. */
+
 import type { Command } from 'commander';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import type { RunSearch } from '../../../client/client.js';
 import type { BulkProgress, Selection } from '../../../client/jobs/bulk.js';
+import type { Erased } from '../../../client/jobs/run-eraser.js';
 import { needing } from '../../../link/needed-right.js';
 import { retentionMsMax, retentionMsMin } from '../../../model/erasure.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
@@ -70,7 +72,7 @@ async function selectIds({ client }: CommandContext, given: readonly string[]): 
     const incomplete = new Set<string>();
     for (const step of steps) {
       if (signal?.aborted) break;
-      const answers = await Promise.all(step.map((id) => client.runs.erase(id)));
+      const answers: Erased[] = await Promise.all(step.map((id) => client.runs.erase(id)));
       for (const id of answers.flatMap(({ undoIncomplete }) => undoIncomplete)) incomplete.add(id);
       const done = progress.done + step.length;
       progress = { ...progress, done, ...(incomplete.size > 0 && { undoIncomplete: [...incomplete] }) };
