@@ -49,6 +49,7 @@ const scripts = new Map<string, Script>([
   ['rollback', { file: 'replicas/e2e-rollback.js' }],
   ['split', { file: 'split/e2e-split.js' }],
   ['toolchains', { file: 'toolchains/e2e-toolchains.js' }],
+  ['undo', { file: 'undo/e2e-undo.js' }],
   ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts }],
   [
     'windows',

@@ -1,6 +1,7 @@
 /** `npm run e2e -- mailbox [MESSAGES [KILLS]]`: runs mailbox-load.ts, by default with 50,000 messages and 8 kills. */
+
+import type { Usage } from '../processes.js';
 import { mailboxLoad, messagesMin, windows } from './mailbox-load.js';
-import type { Usage } from './processes.js';
 
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 const [messages = 50_000, kills = 8] = process.argv.slice(2).map(Number);

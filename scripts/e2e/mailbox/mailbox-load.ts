@@ -3,9 +3,10 @@
  * each cart restarts after windows 20 and 40. The kills fall into windows 3 to 22. So the same processes do all the rest,
  * and a leak would show.
  */
+import { join } from 'node:path';
 import { freePort } from '../../support/programs.js';
 import { until } from '../../support/until.js';
-import { Processes, type Usage } from './processes.js';
+import { Processes, type Usage } from '../processes.js';
 import { cartsCount, Senders } from './senders.js';
 
 export const windows = 50;
@@ -32,7 +33,7 @@ export async function mailboxLoad(
   told: (text: string) => void,
 ): Promise<MailboxAccount> {
   const size = messages / windows;
-  const processes = new Processes(await freePort());
+  const processes = new Processes(await freePort(), join(import.meta.dirname, 'cart-worker.js'));
   const senders = new Senders(processes.address, (20 * size) / cartsCount);
   const reach = async (window: number): Promise<void> => {
     await senders.sendUpTo(window * size, false);

@@ -3,7 +3,7 @@
  * and prints the used memory.
  */
 import { isMainThread } from 'node:worker_threads';
-import { usedBytes } from '../../bench/used-bytes.js';
+import { usedBytes } from '../bench/used-bytes.js';
 
 const print = (value: number): boolean => process.stdout.write(`usage ${value}\n`);
 

@@ -1,8 +1,8 @@
-/** The server and the two workers of the load, each with usage-probe.ts. */
+/** The server and the two workers of a load, each with usage-probe.ts. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Program, startTaskd } from '../../support/programs.js';
+import { Program, startTaskd } from '../support/programs.js';
 
 export interface Usage {
   readonly server: number;
@@ -14,11 +14,14 @@ const environment = { NODE_OPTIONS: `--import=${new URL('usage-probe.js', import
 
 export class Processes {
   readonly address: string;
-  readonly #folder: string = mkdtempSync(join(tmpdir(), 'taskd-mailbox-'));
+  readonly #folder: string = mkdtempSync(join(tmpdir(), 'taskd-load-'));
+  readonly #workerScript: string;
   readonly #workers: Program[] = [];
   #server: Program | undefined;
 
-  constructor(port: number) {
+  /** `workerScript` gets the server's address, and prints "working" when it has started. */
+  constructor(port: number, workerScript: string) {
+    this.#workerScript = workerScript;
     this.address = `127.0.0.1:${port}`;
   }
 
@@ -57,7 +60,7 @@ export class Processes {
   }
 
   async #startWorker(): Promise<void> {
-    const worker = new Program('worker', join(import.meta.dirname, 'cart-worker.js'), [this.address], environment);
+    const worker = new Program('worker', this.#workerScript, [this.address], environment);
     this.#workers.push(worker);
     await worker.waitFor('it worked', (line) => line === 'working' || undefined);
   }
