@@ -13,7 +13,7 @@ export const mailboxMutants: readonly MutantList[] = [
   ]),
   among(['mailbox'], 'a timer comes before a signal that arrived after its due time', [
     'model/event-order.js',
-    'lateFromMs(timers.at(-1)) <= signal.appendMs',
+    'lateFromMs(timers.at(-1)) <= arrivalMs',
     'false',
   ]),
   among(['mailbox'], 'a success passes its unread signals on', [unread, 'report !== undefined && mayPass', 'false']),

@@ -29,10 +29,12 @@ export function takesSignal({ kind, name, names }: OrderedWait, signal: string):
 /**
  * Matches signals with open waits. Both are given oldest first. Returns the waits to close, in order, each with its signal.
  * A wait without one was due before a signal that follows it. Other timers are left to the caller.
+ * No signal counts as later than `nowMs`, although a broker whose clock was ahead may have stored it.
  */
 export function closings<W extends OrderedWait, S extends OrderedSignal>(
   waits: Iterable<W>,
   signals: readonly S[],
+  nowMs: number = Number.POSITIVE_INFINITY,
 ): [wait: W, signal?: S][] {
   /** By a signal's name: the waits that take it, newest first. */
   const takers = new Map<string, W[]>();
@@ -59,7 +61,8 @@ export function closings<W extends OrderedWait, S extends OrderedSignal>(
   for (const signal of signals) {
     if (left === 0) break;
     if (takerOf(signal) === undefined) continue;
-    while (timers.length > 0 && lateFromMs(timers.at(-1)!) <= signal.appendMs) close(timers.pop()!);
+    const arrivalMs = Math.min(signal.appendMs, nowMs);
+    while (timers.length > 0 && lateFromMs(timers.at(-1)!) <= arrivalMs) close(timers.pop()!);
     const wait = takerOf(signal);
     if (wait !== undefined) close(wait, signal);
   }

@@ -134,7 +134,8 @@ export class StepMachine {
     const journal = this.#state.journals.edit(row);
     if (journal?.waits === undefined || journal.inbox === undefined) return;
     if (journal.isGathering || this.waitsGetCancel(row)) return;
-    this.#close(row, journal, closings(journal.waits.values(), journal.inbox), appendMs);
+    const nowMs = this.#state.rules >= replayRulesUndo ? appendMs : undefined;
+    this.#close(row, journal, closings(journal.waits.values(), journal.inbox, nowMs), appendMs);
   }
 
   #close(row: number, journal: Journal, waits: readonly (readonly [Wait, Signal?])[], appendMs: number): void {

@@ -91,6 +91,16 @@ t.test('a wait for several names takes the oldest signal, and no other', async (
   t.equal(h.core.views.journal(lease.run, 1, 1)!.entries[0]!.sentMs, h.wallMs);
 });
 
+t.test('a timeout loses to a signal in the inbox, even if a clock that was ahead has stored it', async (t) => {
+  const h = Mailbox.open();
+  const lease = h.begin();
+  h.aheadMs += 60_000;
+  const signal = h.send('add', { run: lease.run });
+  h.aheadMs -= 60_000;
+  h.store(lease, [waitFor('add', { delayMs: 200 })]);
+  t.same(h.closings(lease.run), [[0, signal]]);
+});
+
 t.test('a wait until a time takes what arrived before then, however late it begins', async (t) => {
   const h = Mailbox.open();
   const lease = h.begin();
