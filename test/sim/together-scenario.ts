@@ -16,6 +16,7 @@ import {
   checkCallOrder,
   checkDuplicates,
   checkJobs,
+  checkKeptPlaces,
   checkNewest,
   checkPassing,
   checkPlaces,
@@ -30,15 +31,24 @@ import { Observer } from './together/observer.js';
 import { Operator } from './together/operator.js';
 import { metPairs } from './together/pairs.js';
 import { Reader } from './together/reader.js';
-import { checkChildren, checkEnds, checkStarts, checkUndoing } from './together/run-rules.js';
+import {
+  checkChildren,
+  checkChildrenStop,
+  checkEnds,
+  checkFinishes,
+  checkStarts,
+  checkUndoing,
+} from './together/run-rules.js';
 import { Submitter } from './together/submitter.js';
 import { Tenants } from './together/tenants.js';
+import { Agency } from './together/undo/agency.js';
+import { checkTrips } from './together/undo/rules.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 const checkers = [
   ...[checkPlaces, checkCallOrder, checkNewest, checkDuplicates, checkJobs, checkLimits, checkThrottles],
   ...[checkEnds, checkUndoing, checkChildren, checkStarts, checkTurns, checkNeighbours, checkWaiting],
-  ...[checkPassing, checkIdleness, checkMail],
+  ...[checkPassing, checkIdleness, checkMail, checkKeptPlaces, checkChildrenStop, checkFinishes, checkTrips],
 ];
 const worldMsMax = 900_000;
 
@@ -109,7 +119,8 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   const reads = ledger.has('reads') && new Reader(connect(), ledger, runtime.clock).follow(means[0]);
   const postOffice = ledger.has('mailbox') ? new PostOffice(...means) : undefined;
   const mail = postOffice?.act([new Sender(...means), new Sender(connect(), ledger, runtime.clock)]);
-  await round(12, roundMs, Promise.all([tenants.act(trouble), reads, mail]));
+  const agency = ledger.has('undo') ? new Agency(...means) : undefined;
+  await round(12, roundMs, Promise.all([tenants.act(trouble), reads, mail, agency?.open()]));
   if (ledger.has('returning owner')) await cluster.bringBack(runtime);
   await observer.checkOutputs();
   if (ledger.has('retention')) await operator.expire();
@@ -117,6 +128,7 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   for (const run of ledger.runs) if (run.did.has('erase')) await observer.checkErased(run);
   await observer.checkCounts();
   await postOffice?.collect();
+  await agency?.collect();
   if (ledger.has('late leases')) {
     await new LateStarts(...means).act(cluster);
     await observer.awaitEnds();

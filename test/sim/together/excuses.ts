@@ -176,7 +176,7 @@ export class Excuses {
 
   #isKeyFull(life: RunLife): boolean {
     const { run } = life;
-    const hasPlace = this.#waitOf(life)?.after?.outcome === 'suspended' && run.view?.state !== 'CANCELLED';
+    const hasPlace = this.#waitOf(life)?.after?.outcome === 'suspended' && !run.isStopped;
     if (hasPlace || this.#limitsOf(run) === undefined) return false;
     const isCounted = ({ run: other }: RunLife) =>
       other.recipe?.app === run.recipe!.app &&
@@ -185,8 +185,10 @@ export class Excuses {
     const others = this.#othersOf(life).filter(
       (other) => isCounted(other) && !(isParent(other.run) && this.#awaitsDescendants(other)),
     );
-    const holders = others.filter((other) => this.#takesPlace(other, run));
     const counted = this.#lives.filter(isCounted);
+    // A run keeps its place until its cancelled descendants have ended.
+    const keepers = counted.filter((other) => other !== life && !isParent(other.run) && this.#awaitsDescendants(other));
+    const holders = [...new Set([...others.filter((other) => this.#takesPlace(other, run)), ...keepers])];
     // All wait in one line, so the limits of another waiting run can hold this one too.
     return [life, ...others].some(
       (each) => this.#waitOf(each) && this.#isReached(this.#limitsOf(each.run)!, holders, counted),
@@ -206,9 +208,7 @@ export class Excuses {
     if (rate === undefined) return false;
     // A wait that ends without a start counts too: the run may have been cancelled at its worker.
     const starts = counted
-      .flatMap(({ run, waits }) =>
-        waits.filter(({ after }) => after?.outcome !== 'suspended' || run.view?.state === 'CANCELLED'),
-      )
+      .flatMap(({ run, waits }) => waits.filter(({ after }) => after?.outcome !== 'suspended' || run.isStopped))
       .filter(({ toMs }) => this.#meets({ fromMs: toMs, toMs }, rate.perMs));
     return starts.length + holders.filter((each) => this.#waitOf(each)).length >= rate.count;
   }

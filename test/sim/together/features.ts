@@ -39,7 +39,7 @@ export type Feature =
   | 'pause' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
   | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel' | 'tasks' | 'setSlots'
-  | 'reads' | 'lagging owner' | 'late leases' | 'mailbox';
+  | 'reads' | 'lagging owner' | 'late leases' | 'mailbox' | 'undo';
 
 interface Row {
   /**
@@ -79,7 +79,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   summary: { of: 'run', needs: ['parts'], values: ['summary'] },
   timeoutMs: { of: 'run', values: [150, 5_000] },
   startWithinMs: { of: 'run', values: [400, 3_000] },
-  finishWithinMs: { of: 'run', chance: 0, values: [3_000] },
+  finishWithinMs: { of: 'run', chance: 0.2, values: [300, 1_000, 3_000] },
   priority: { of: 'run', values: [1, 9] },
   attemptsMax: { of: 'run', values: [1, 2] },
   delaysMs: { of: 'run', values: [[0], [1_500]] },
@@ -166,6 +166,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   'returning owner': { of: 'cluster', chance: 0.25 },
   reads: { of: 'cluster' },
   mailbox: { of: 'cluster', chance: 0.5 },
+  undo: { of: 'cluster', chance: 0.5 },
   'lagging owner': { of: 'cluster', chance: 0.1, needs: ['two schedulers', 'reads'] },
   'late leases': { of: 'cluster', chance: 0.12, needs: ['uses'] },
   checkpoints: { of: 'cluster', chance: 0.3 },

@@ -1,4 +1,5 @@
 /** Checkers of the rules between the runs of a key or a job. Each yields the broken rules. */
+import { worldEpochMs } from '../../../src/runtime/sim/sim-clock.js';
 import { concurrent, groupBy } from '../budgets/notes.js';
 import type { Feature } from './features.js';
 import { described, type Known, type Ledger } from './ledger.js';
@@ -21,14 +22,15 @@ export function isBehind(later: Known, earlier: Known): boolean {
 }
 
 /**
- * Once a run has started, those that it had to wait for do no more work, and neither do their descendants. A dead letter
- * frees its place: its children go on, and a replay is a run of its own. A second cancel frees it too.
+ * Once a run has started, those that it had to wait for do no more work, and neither do their descendants. The children of
+ * a dead letter go on, and a replay is a run of its own. A second cancel frees the place.
  */
 export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
   for (const { call, what, toMs } of works) {
     const { path } = call.run;
     const free = path.findIndex(
-      (run, i) => i > 0 && (run.isDead || run.mayBeCancelledTwice || path[i - 1]!.replayOf !== undefined),
+      (run, i) =>
+        i > 0 && ((run.isDead && !run.isOverdue) || run.mayBeCancelledTwice || path[i - 1]!.replayOf !== undefined),
     );
     for (const holder of free < 0 ? path : path.slice(0, free)) {
       const next = runs.find(
@@ -37,6 +39,36 @@ export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
       if (next !== undefined)
         yield `places: ${described(next.calls[0]!)} is behind ${holder}, but ${call.run} does "${what}" until ${toMs.toFixed(0)} ms`;
     }
+  }
+}
+
+/**
+ * A stopped run keeps its place in a concurrency until its descendants have ended. An ordered dead letter keeps its place
+ * while a child executes, is queued or awaits a retry.
+ */
+export function* checkKeptPlaces(ledger: Ledger): Generator<string> {
+  for (const { call, what, toMs } of ledger.has('wrong clocks') ? [] : ledger.works) {
+    const [child, holder] = [call.run.whole, call.run.whole.above];
+    if (!holder?.hasEnded || holder.isPart || holder.mayBeCancelledTwice || call.run.replayOf || child.replayOf)
+      continue;
+    const endedMs = holder.view!.endedMs - worldEpochMs;
+    // A replay takes the children over.
+    const isReplayed = ledger.runs.some(({ replayOf }) => replayOf === holder);
+    const isBusy = !child.has('steps') && !child.has('delayMs') && !isReplayed;
+    const mustWait = (run: Known): boolean =>
+      holder.isDead && !holder.isOverdue
+        ? isBusy && run.has('ordered') && holder.has('ordered') && holder.isBefore(run)
+        : run.settings.concurrency === 1 && holder.has('concurrency') && (run.created?.fromMs ?? 0) > endedMs;
+    const next = ledger.runs.find(
+      (run) =>
+        shareKey(run, holder) &&
+        run.calls.length > 0 &&
+        mustWait(run) &&
+        run.calls[0]!.atMs < toMs &&
+        !call.run.path.includes(run),
+    );
+    if (next !== undefined)
+      yield `kept places: ${described(next.calls[0]!)} is behind ${holder}, but ${call.run} does "${what}" until ${toMs.toFixed(0)} ms`;
   }
 }
 

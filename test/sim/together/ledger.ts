@@ -18,6 +18,8 @@ import {
   tenantRecipesOf,
   type Uses,
 } from './recipes.js';
+import { Books } from './undo/books.js';
+import { tripsOf } from './undo/plans.js';
 
 export interface Period {
   readonly fromMs: number;
@@ -136,6 +138,15 @@ export class Known {
     return this.view !== undefined && deadStates.includes(this.view.state);
   }
 
+  get isOverdue(): boolean {
+    return this.view?.state === 'TIMED_OUT' && this.view.error.includes('(finishWithinMs)');
+  }
+
+  /** True if a cancel or its deadline to finish has ended it. */
+  get isStopped(): boolean {
+    return this.view?.state === 'CANCELLED' || this.isOverdue;
+  }
+
   get hasEnded(): boolean {
     return this.view !== undefined && finalStates.has(this.view.state);
   }
@@ -155,11 +166,10 @@ export class Known {
     return this.replayOf?.origin ?? this;
   }
 
-  /** True if a client's cancel may have come when the run was cancelled already. */
+  /** True if a client's cancel may have come after another. One by a caller, a newer run or a deadline doesn't count. */
   get mayBeCancelledTwice(): boolean {
-    const hasOtherCause =
-      this.above !== undefined || this.has('key') || this.has('jobs') || this.actions.includes('bulk cancel');
-    return this.actions.filter((action) => action === 'cancel').length + Number(hasOtherCause) >= 2;
+    const cancels = this.actions.filter((action) => action === 'cancel').length;
+    return cancels + Number(this.actions.includes('bulk cancel')) >= 2;
   }
 
   has(feature: Feature): boolean {
@@ -186,6 +196,7 @@ export class Ledger {
   readonly roots: readonly Recipe[];
   readonly recipes: ReadonlyMap<string, Recipe>;
   readonly mail: Mail;
+  readonly books: Books;
   readonly calls: Call[] = [];
   readonly payments: Payment[] = [];
   readonly works: Work[] = [];
@@ -216,6 +227,7 @@ export class Ledger {
     this.features = features;
     this.roots = recipesOf(this.dice, features);
     this.mail = new Mail(this.has('mailbox') ? roomsOf(this.dice) : []);
+    this.books = new Books(this.has('undo') ? tripsOf(this.dice) : []);
     const withChildren = (recipe: Recipe): Recipe[] => [
       recipe,
       ...recipe.children.concat(recipe.undoer ?? []).flatMap(withChildren),

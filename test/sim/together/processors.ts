@@ -34,6 +34,8 @@ import {
   type Uses,
   usualRetry,
 } from './recipes.js';
+import { tripTaskOf } from './undo/flows.js';
+import { tripApps } from './undo/plans.js';
 
 export const words: readonly string[] = Array.from({ length: 8 }, (_, i) => `${personal} ${i}`);
 export const resultOf = ({ recipe, number, data }: Task): string => `${recipe} ${number} ${data}`;
@@ -94,8 +96,11 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
     return worker;
   };
   const workers = apps.filter((app) => app === 'shop' || ledger.has('children in another app')).map(createWorker);
-  const tasks = ledger.mail.rooms.map((room) => taskOfRoom(room, ledger, runtime.clock));
-  return tasks.length === 0 ? workers : [...workers, new Worker({ ...options, tasks })];
+  const rooms = ledger.mail.rooms.map((room) => taskOfRoom(room, ledger, runtime.clock));
+  if (rooms.length > 0) workers.push(new Worker({ ...options, tasks: rooms }));
+  for (const app of ledger.has('undo') ? tripApps : [])
+    workers.push(new Worker({ ...options, slots: slots + 1, tasks: [tripTaskOf(app, ledger, runtime)] }));
+  return workers;
 }
 
 /** Notes in the ledger when the worker is connected, and which runs have its slots. */

@@ -1,6 +1,7 @@
 /** Checkers of single runs. Each yields the broken rules. */
 
 import type { RunWithValue } from '../../../src/model/run.js';
+import { worldEpochMs } from '../../../src/runtime/sim/sim-clock.js';
 import { groupBy, roundingMs } from '../budgets/notes.js';
 import { areRivals } from './key-rules.js';
 import { described, type Known, type Ledger } from './ledger.js';
@@ -30,7 +31,7 @@ function hasCause(ledger: Ledger, run: Known): boolean {
     case 'CANCELLED':
       return mayBeCancelled(ledger, run);
     case 'TIMED_OUT':
-      return run.has('timeoutMs') || run.has('startWithinMs');
+      return run.has('timeoutMs') || run.has('startWithinMs') || run.whole.has('finishWithinMs');
     case 'REFUSED':
       return run.has('jobs') || run.above !== undefined;
     default:
@@ -64,8 +65,38 @@ function replaces(newer: Known, run: Known): boolean {
 /** A cancelled flow undoes its stored step. A second cancel or an erasure may cut that short. */
 export function* checkUndoing(ledger: Ledger): Generator<string> {
   for (const run of ledger.runs) {
-    if (run.view?.state !== 'CANCELLED' || !run.did.has('write') || run.did.has('undo')) continue;
-    if (!run.mayBeCancelledTwice && !ledger.mayBeErased(run)) yield `undoing: ${run} did none`;
+    const isCutOff = run.whole.mayBeCancelledTwice || run.mayBeCancelledTwice || ledger.mayBeErased(run);
+    if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead) yield `undoing: nothing has cut off that of ${run}`;
+    if (!run.isStopped || !run.did.has('write') || run.did.has('undo')) continue;
+    if (!isCutOff) yield `undoing: ${run} did none`;
+    else if (!run.view!.isUndoIncomplete) yield `undoing: ${run} did none, and doesn't say so`;
+  }
+}
+
+/** A cancelled flow begins to undo when the attempts of its children, and of their parts, have stopped. */
+export function* checkChildrenStop(ledger: Ledger): Generator<string> {
+  for (const { call, what, fromMs } of ledger.works.filter(({ what }) => what === 'undo')) {
+    const late = ledger.works.find(({ call: { run }, what, toMs }) => {
+      const isChild = run.whole.above === call.run && run.recipe !== call.run.recipe!.undoer;
+      return isChild && what === 'all' && toMs > fromMs && !run.replayOf && !run.whole.replayOf;
+    });
+    if (late !== undefined && !call.run.mayBeCancelledTwice)
+      yield `children stop: ${described(call)} begins "${what}" at ${fromMs.toFixed(0)} ms, while ${late.call.run} works`;
+  }
+}
+
+/** A deadline to finish stops no run early. After it, a run starts no work but its undoing. */
+export function* checkFinishes(ledger: Ledger): Generator<string> {
+  for (const run of ledger.has('wrong clocks') ? [] : ledger.runs) {
+    const { created, replayOf, settings, view } = run.isPart && !run.replayOf ? run.above! : run;
+    const { finishWithinMs, delayMs = 0, debounce } = settings;
+    if (created === undefined || finishWithinMs === undefined) continue;
+    if (run.isOverdue) ledger.count('overdue runs');
+    if (run.isOverdue && !replayOf && view!.endedMs - worldEpochMs < created.fromMs + finishWithinMs - roundingMs)
+      yield `deadlines: ${run} is stopped early`;
+    const lateMs = created.toMs + delayMs + (debounce?.maxDelayMs ?? 0) + finishWithinMs + startMsMax;
+    const late = run.calls.find(({ atMs }) => atMs > lateMs && !run.has('steps'));
+    if (late !== undefined && ledger.isCalm(created.fromMs, late.atMs)) yield `deadlines: ${described(late)} is late`;
   }
 }
 

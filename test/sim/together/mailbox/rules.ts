@@ -60,9 +60,11 @@ function* checkEnds({ flows, read }: Story, ledger: Ledger): Generator<string> {
 
 /** Signals are read in the order of their arrival, and no wait passes over an older one that its run could have had. */
 function* checkOrder({ room, letters, read, unread }: Story, ledger: Ledger): Generator<string> {
+  // A clock that jumps can end the time of a key, and the next signal then starts another run.
+  const hasOneRun = room.keepsKey && !ledger.has('wrong clocks');
   for (const [i, letter] of read.entries()) {
     ledger.count('signals read');
-    const overtaken = [...read.slice(i + 1), ...(room.keepsKey ? unread : [])].find((each) => precedes(each, letter));
+    const overtaken = [...read.slice(i + 1), ...(hasOneRun ? unread : [])].find((each) => precedes(each, letter));
     if (overtaken !== undefined) yield `mail order: ${letter.id} has overtaken ${overtaken.id}`;
   }
   const refused = letters.find(({ fate, place }) => fate === 'refused' && place !== undefined);
