@@ -65,6 +65,7 @@ import { stopsMutants } from './stops.js';
 import { takeoverMutants } from './takeover.js';
 import { togetherMutants } from './together.js';
 import { topicsMutants } from './topics.js';
+import { undoMutants } from './undo.js';
 import { wipeMutants } from './wipe.js';
 
 const lists: readonly MutantList[] = [
@@ -106,6 +107,7 @@ const lists: readonly MutantList[] = [
   stepsMutants,
   ...togetherMutants,
   ...mailboxMutants,
+  ...undoMutants,
   ...paymentMutants,
   rarePaymentMutants,
   policiesMutants,

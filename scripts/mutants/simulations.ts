@@ -17,6 +17,7 @@ import { worlds } from '../../test/sim/worlds.js';
 import { mailboxMutants } from './mailbox.js';
 import { paymentMutants } from './payments.js';
 import { togetherMutants } from './together.js';
+import { undoMutants } from './undo.js';
 
 /** Runs one seed. Resolves with what went wrong, or with undefined. */
 export type Simulation = (seed: number) => Promise<string | undefined>;
@@ -35,12 +36,13 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['budgets-throttles', budgetsWith('budgets', 'plain runs', 'splits')],
   ['budgets-batches', budgetsWith('batches')],
   ['budgets-output', budgetsWith('output')],
-  ...[...togetherMutants, ...mailboxMutants, ...paymentMutants].map(
+  ...[...togetherMutants, ...mailboxMutants, ...undoMutants, ...paymentMutants].map(
     ({ simulation }) => [simulation, togetherWith(simulation)] as const,
   ),
   ['budgets-tests', testsIn('roles/scheduler/core/budgets/budgets.test.js')],
   ['deadlines-tests', testsIn('roles/scheduler/core/start-deadlines.test.js')],
   ['payments-tests', testsIn('roles/scheduler/core/budgets/payments.test.js')],
+  ['undoing-tests', testsIn('roles/scheduler/core/steps/undoing.long.test.js')],
   ['slow-checkpoint', standstillWith('checkpoint', 'records')],
   ['slow-erasure', standstillWith('erasure', 'records')],
   ['slow-removal', standstillWith('removal', 'records')],

@@ -1,0 +1,62 @@
+import type { MutantList } from './mutant.js';
+import { among } from './together.js';
+
+const core = 'roles/scheduler/core';
+const machine = `${core}/runs/run-machine.js`;
+
+/** The rules of declared undoing, and of deadlines to finish. */
+export const undoMutants: readonly MutantList[] = [
+  among(['undo'], 'a run that fails for good is undone', [
+    `${core}/steps/undoing.js`,
+    'export function needsUndoing({ journals, calls }, row) {',
+    'export function needsUndoing({ journals, calls }, row) { return false;',
+  ]),
+  {
+    simulation: 'undoing-tests',
+    seeds: 1,
+    mutants: [
+      {
+        name: "a success after a cancel doesn't count",
+        edits: [[machine, '!runs.isErased(row) && !this.#mustUndo(row)', '!runs.isErased(row)'] as const],
+      },
+    ],
+  },
+  among(['undo'], 'a second cancel skips no declared undoing', [machine, ' && !journals.hasMarks(row);', ';']),
+  among(['undo'], 'a try that has timed out or was aborted is named', ['model/marks.js', 'step.isUnknown || ', '']),
+  among(['undo', 'faults'], 'a try without an outcome is named', [
+    'model/marks.js',
+    '{ state: MarkState.IDLE, isUnknown: true }',
+    '{ state: MarkState.IDLE }',
+  ]),
+  among(['undo'], 'the last step is undone first', ['worker/steps/undoing.js', 'findLastIndex', 'findIndex']),
+  among(['undo'], 'an undoing waits for the end of the children', [
+    `${core}/steps/children.js`,
+    'shard >= 0 || journals.hasMarks(caller) || ',
+    'shard >= 0 || ',
+  ]),
+  among(['undo'], 'a child in another shard that succeeds after its cancel is undone', [
+    'roles/scheduler/shard/call-relay.js',
+    'from.core.windDowns.awaitsResult(windDown)',
+    'false',
+  ]),
+  among(['undo'], 'a caller names a child that has left work behind', [
+    `${core}/steps/undoing.js`,
+    'stopFacts.has(row, StopFact.UNDO_INCOMPLETE)',
+    'false',
+  ]),
+  among(['undo'], 'the replay of an undone run has new keys', [
+    `${core}/steps/handover.js`,
+    'isOrigin: wasUndone || hadCalls || fromStep !== undefined',
+    'isOrigin: false',
+  ]),
+  among(['undo'], 'a replay tries the failed undos again', [
+    `${core}/steps/handover.js`,
+    'goesOnUndoing = isHalfUndone(state, dead)',
+    'goesOnUndoing = false',
+  ]),
+  among(['undo'], 'a deadline to finish stops its run', [
+    machine,
+    'return this.#stopOverdue(run, offset, appendMs);',
+    'return true;',
+  ]),
+].map((list) => ({ ...list, subject: 'undo' }));
