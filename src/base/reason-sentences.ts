@@ -152,6 +152,8 @@ const others = {
     'this dead letter is superseded by a newer run with the debounce key {"key"}: purge it, or submit its arguments again if they are still right',
   supersededAbove:
     'this dead letter is superseded by a newer run with the key of its parent or of a caller: purge it, or submit its arguments again if they are still right',
+  callerUndone:
+    'this dead letter has worked for a run that was undone: purge it, since a replay of that run starts a new child',
   supersededByRival:
     'this dead letter is superseded by a newer run with the key {"key"}: purge it, or submit its arguments again if they are still right',
 } as const;

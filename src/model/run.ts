@@ -82,6 +82,8 @@ export interface Run extends RunLinks {
   readonly originals?: readonly string[];
   /** Set if a newer run supersedes one of this dead run's callers in another app. @internal */
   readonly hasSupersededCaller?: true;
+  /** Set with `hasSupersededCaller` if the reason is that a caller was undone. @internal */
+  readonly hasUndoneCaller?: true;
   /**
    * Set if the run's job has the setting `after`, so that it runs after other jobs. Maps the name of each of those jobs
    * to the id of the run that this run followed.
@@ -254,6 +256,7 @@ export function runOf(view: taskd.RunView): Run {
   if (view.isUndoIncomplete) run.isUndoIncomplete = true;
   if (view.outputCount) run.outputCount = view.outputCount;
   if (view.hasSupersededCaller) run.hasSupersededCaller = true;
+  if (view.hasUndoneCaller) run.hasUndoneCaller = true;
   if (view.isErased) run.isErased = true;
   if (links == null) return run;
   linksOf(shard, links, run);

@@ -183,6 +183,7 @@ const otherReasons: Readonly<Partial<Record<ReasonCode, string>>> = {
   replicaDiskFull: '主题 {topic} 的分区 {partition} 所在的磁盘已满[，另有 {more} 个有问题]',
   superseded: '此死信已被防抖键为 {key} 的更新运行取代：请丢弃它；如果参数仍然正确，可重新提交',
   supersededAbove: '此死信已被与其父运行或调用方同键的更新运行取代：请丢弃它；如果参数仍然正确，可重新提交',
+  callerUndone: '此死信的调用方已被撤销：请丢弃它，重放调用方时会启动新的子运行',
   supersededByRival: '此死信已被键为 {key} 的更新运行取代：请丢弃它；如果参数仍然正确，可重新提交',
 };
 

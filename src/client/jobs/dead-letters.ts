@@ -103,7 +103,8 @@ export class DeadLetters {
    * unfinished run has its idempotency key. Otherwise the new run takes over that key.
    *
    * With `debounce` or `overlap: 'cancel-previous'`, it rejects with CONFLICT and the hint 'superseded' if the key has a
-   * newer run that hasn't ended as CANCELLED. So does the replay of the older run's parts and descendants.
+   * newer run that hasn't ended as CANCELLED. So does the replay of the older run's parts and descendants, and that of
+   * the descendants of a run that has undone its steps, unless it only goes on undoing.
    *
    * The replay of a parent runs its failed parts again, except those that were cancelled or purged. When the replay of
    * a parent's last dead part succeeds, the scheduler replays the parent too, unless that was cancelled or purged. This
@@ -122,8 +123,10 @@ export class DeadLetters {
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
       const letter = dead(await needing('submit', this.#runs.find(id, deadline)));
-      if (letter.hasSupersededCaller)
-        throw new TaskdError(ErrorCode.CONFLICT, inEnglish({ code: 'supersededAbove' }), { hint: 'superseded' });
+      if (letter.hasSupersededCaller) {
+        const code = letter.hasUndoneCaller ? 'callerUndone' : 'supersededAbove';
+        throw new TaskdError(ErrorCode.CONFLICT, inEnglish({ code }), { hint: 'superseded' });
+      }
       const app = await this.#schedulers.app(letter.app, { deadline });
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
       if (given.arguments !== null || given.labels.length > 0) {

@@ -233,8 +233,9 @@ export class AttemptFlow {
 
   /** The processor has asked for something cancellable after it has got the cancel. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
-    if (!this.defaults.strictCancel || this.start.isUndoing || (kind !== 'step' && kind !== 'call')) return;
-    const text = `${kind} "${name}" has not begun, because the run is cancelled and has strictCancel: if it undoes work, give it cancellable: false`;
+    if (!(this.defaults.strictCancel || this.start.isUndoing) || (kind !== 'step' && kind !== 'call')) return;
+    const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled and has strictCancel';
+    const text = `${kind} "${name}" has not begun, because ${cause}: if it undoes work, give it cancellable: false`;
     this.warnOnce('strictCancel', isRepeated ? undefined : text);
   }
 }

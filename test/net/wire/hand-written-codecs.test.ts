@@ -164,7 +164,7 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
     notWritten('RunView', encode('RunView', run), view),
-    ['waitsFor', 'itemsDigest', 'waitReason', 'hasSupersededCaller', 'hasMarks'],
+    ['waitsFor', 'itemsDigest', 'waitReason', 'hasSupersededCaller', 'hasUndoneCaller', 'hasMarks'],
     'a run in the history has none of these',
   );
 
@@ -196,7 +196,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey', 'idempotencyMs', 'progress',
-    'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks',
+    'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'hasUndoneCaller',
   ]);
 });
 

@@ -54,6 +54,31 @@ t.test('such a run is counted, listed and raises an alarm, until it is replayed'
   );
 });
 
+t.test('the dead descendants of an undone run are not replayed, unless they have work left to undo', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const trip = async (_: unknown, { step, call }: FlowContext): Promise<void> => {
+      await step('room', () => 1, { undo: () => {} });
+      await Promise.allSettled([call('half', { processor: 'half' }), call('pay', { app: 'b', processor: 'pay' })]);
+      throw new NonRetryable('no seats');
+    };
+    const half = async (_: unknown, { step }: FlowContext): Promise<void> => {
+      await step('seat', () => 1, { undo: fail, undoRetry: { attemptsMax: 1 } });
+      throw new NonRetryable('no meal');
+    };
+    const pay = (_: unknown, { call }: FlowContext) => call('card', { processor: 'card', parts: 1 });
+    const card = () => Promise.reject(new NonRetryable('declined'));
+    await worker({ trip, half });
+    await worker({ pay, card }, { app: 'b' });
+    await client.runs.submit('a', { processor: 'trip' });
+    await elapse(20_000);
+    const letters = await client.dead.list('b');
+    t.equal(letters.length, 3);
+    for (const { id } of letters)
+      await t.rejects(client.dead.replay(id), { hint: 'superseded', message: /a run that was undone/ });
+    for (const { id } of await client.dead.list('a')) await t.resolves(client.dead.replay(id));
+  }),
+);
+
 t.test('an erasure waits 10 s, and lists the runs and descendants that it has cut off', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
     const parent = (_: unknown, { call }: FlowContext) => call('c', { app: 'b', processor: 'order' });

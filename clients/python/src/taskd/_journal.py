@@ -538,8 +538,8 @@ class Journal:
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
         if not stored and self._is_refused(ask):
-            if not (self._has_refused or self.undoing or ask.undo):
-                cause = "the run is cancelled and has strict_cancel"
+            if not (self._has_refused or ask.undo) and kind in ("step", "call"):
+                cause = "the run is undoing its steps" if self.undoing else "the run is cancelled and has strict_cancel"
                 remedy = "if it undoes work, give it cancellable=False"
                 self._lease.warn(f'{kind} "{name}" has not begun, because {cause}: {remedy}')
                 self._has_refused = True

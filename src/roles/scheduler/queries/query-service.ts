@@ -123,7 +123,8 @@ export class QueryService {
       ]).then(
         ([view, status]) => {
           if (status !== undefined) view.status = statusIn(status) ?? null;
-          if (this.#hasSupersededCaller(view)) view.hasSupersededCaller = true;
+          if (this.#hasUndoneCaller(driver, view)) view.hasUndoneCaller = true;
+          if (view.hasUndoneCaller || this.#hasSupersededCaller(view)) view.hasSupersededCaller = true;
           call.reply({ run: view, applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) });
         },
         (error: unknown) => call.fail(error),
@@ -144,6 +145,16 @@ export class QueryService {
     return callers.some(({ shard, run }) => {
       const driver = this.#drivers[shard ?? -1];
       return driver?.isLoading === false && driver.core.views.isSuperseded(run!);
+    });
+  }
+
+  #hasUndoneCaller(own: ShardDriver, { state, run: id, links: given }: taskd.IRunView): boolean {
+    if (state !== taskd.RunState.DEAD && state !== taskd.RunState.TIMED_OUT) return false;
+    const links = given?.parent == null ? given : own.core.views.run(given.parent)?.links;
+    if (links?.caller == null || own.core.views.isHalfUndone(id!)) return false;
+    return [...(links.ancestors ?? []), { shard: links.callerShard, run: links.caller }].some(({ shard, run }) => {
+      const driver = shard == null ? own : this.#drivers[shard];
+      return driver?.isLoading === false && driver.core.views.undoes(run!);
     });
   }
 

@@ -28,7 +28,7 @@ import { type Work, workOf } from '../steps/dead-letter-waits.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
 import type { Receipt } from '../steps/receipts.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
-import { isCutOffByErasure } from '../steps/undoing.js';
+import { isCutOffByErasure, isHalfUndone } from '../steps/undoing.js';
 import { Backlogs } from './backlogs.js';
 import { demands } from './demand.js';
 import { jobProblem } from './job-problem.js';
@@ -416,6 +416,15 @@ export class Views {
   /** See recencies.ts. */
   isSuperseded(run: number): boolean {
     return this.#state.recencies.conflict(this.#state.runs.find(run)) !== undefined;
+  }
+
+  /** See `StopFact.UNDOES`. */
+  undoes(run: number): boolean {
+    return this.#state.stopFacts.has(this.#state.runs.find(run), StopFact.UNDOES);
+  }
+
+  isHalfUndone(run: number): boolean {
+    return isHalfUndone(this.#state, this.#state.runs.find(run));
   }
 
   /** If the record at `offset` is a recent duplicate of a run that the shard had forgotten: how that run has ended. */

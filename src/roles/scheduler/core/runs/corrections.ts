@@ -5,6 +5,7 @@ import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../mo
 import { replayRulesTasks } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
+import { isHalfUndone } from '../steps/undoing.js';
 import { Trait } from './run-table.js';
 
 export interface Correction {
@@ -23,11 +24,13 @@ export function isCorrecting({ rules }: Tables<'rules'>, given: Given): boolean 
 
 /** Returns the correction of the dead letter in the row `dead`, or why it is refused. Undefined if there is none. */
 export function correctionOf(
-  state: Tables<'runs' | 'relations' | 'rules'>,
+  state: Tables<'runs' | 'relations' | 'rules' | 'journals' | 'stopFacts'>,
   dead: number,
   given: Given,
 ): Correction | string | undefined {
   if (!isCorrecting(state, given)) return undefined;
+  if (given.arguments != null && isHalfUndone(state, dead))
+    return "the dead letter's steps are only partly undone, and their undos need its arguments: first replay it without arguments";
   const inherited = state.runs.terms.labelsOf(dead);
   const problem =
     addedLabelsProblem(inherited, given.labels, 'dead letter') ||

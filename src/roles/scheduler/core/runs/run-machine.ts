@@ -472,6 +472,7 @@ export class RunMachine {
     compensations.add(row);
     const isOverdue = stopFacts.has(row, StopFact.OVERDUE);
     if (!isOverdue && !journals.hasMarks(row)) return;
+    if (journals.hasMarks(row)) stopFacts.add(row, StopFact.UNDOES);
     const error = isOverdue ? overdueError(runs.policyOf(row)) : cancelledError;
     const journal = journals.ensure(row);
     journal.undoing = newUndoing(journal, cause ?? { state: stoppedState(this.#state, row), error }, offset);
@@ -483,13 +484,25 @@ export class RunMachine {
     const { runs, journals } = this.#state;
     this.#beginCompensating(row, offset, cause);
     runs.due.set(row, Math.min(runs.due.get(row), appendMs));
-    if (journals.isSuspended(row) || this.steps.awaitsBudgets(row)) this.steps.wake(row, appendMs);
+    if (this.#undoesBetweenAttempts(row)) {
+      const isTaken = runs.hasPlace(row, Place.TAKEN);
+      if (!isTaken) this.waiting.stopWaiting(row);
+      this.#resumeForUndoing(row);
+      if (!isTaken) this.waiting.startSoon(row, runs.due.get(row));
+    } else if (journals.isSuspended(row) || this.steps.awaitsBudgets(row)) this.steps.wake(row, appendMs);
     else if (runs.state.get(row) !== RunState.READY && !runs.hasFlag(row, Flag.PARKED)) {
       this.waiting.stopWaiting(row);
       this.waiting.due(row);
     }
     this.children.cancelOpen(journals.of(row), offset, appendMs);
     if (runs.isWaiting(row)) this.#awaitChildren(row, journals.isResumed(row));
+  }
+
+  /** Such a run has given its places up. So if it has a job's turn or a concurrency, it waits for them as for a retry. */
+  #undoesBetweenAttempts(row: number): boolean {
+    const { runs, journals } = this.#state;
+    if (!journals.hasMarks(row) || journals.isResumed(row) || runs.attempts.get(row) === 0) return false;
+    return runs.job.get(row) === 0 && !runs.policyOf(row)?.concurrency;
   }
 
   /** Call this after the lease of a cancelled run has ended. Its steps count even if they were stored after the cancel. */
@@ -506,11 +519,18 @@ export class RunMachine {
   #compensateAfterLease(row: number, offset: number, appendMs: number, cause?: UndoCause): void {
     const hasBegun = this.#state.runs.lease.get(row) >= 0 || this.#state.journals.isResumed(row);
     if (hasBegun) this.steps.attemptRests(row);
+    if (hasBegun && this.#state.journals.hasMarks(row)) this.#resumeForUndoing(row);
     this.#beginCompensating(row, offset, cause);
     this.waiting.startSoon(row, appendMs);
     this.children.cancelOpen(this.#state.journals.of(row), offset, appendMs);
     this.#awaitChildren(row, hasBegun);
     this.children.stopped(row, appendMs);
+  }
+
+  /** Undoing is no new start, so the run pays no rate again, and keeps its places. */
+  #resumeForUndoing(row: number): void {
+    this.#state.journals.ensure(row).isResumed = true;
+    this.#state.gates.rest(row);
   }
 
   /** Keeps a cancelled run back if any of its children is still at work. Between two leases of an attempt, it is suspended. */
@@ -840,8 +860,7 @@ export class RunMachine {
 
   #waitForTry(row: number, waitMs: number, appendMs: number): void {
     if (this.#isUndoing(row)) {
-      this.#state.journals.ensure(row).isResumed = true;
-      this.#state.gates.rest(row);
+      this.#resumeForUndoing(row);
       this.waiting.waitFor(row, RunState.SCHEDULED, waitMs, appendMs);
       return;
     }
@@ -1048,6 +1067,7 @@ export class RunMachine {
     for (const part of this.#unfinishedParts(row)) {
       if (isOverdue) this.#stopOverdue(part, offset, appendMs);
       else this.cancelled(part, offset, appendMs);
+      if (this.#state.relations.callers.has(row)) this.children.partCancelled(row, part);
     }
     return true;
   }

@@ -17,6 +17,8 @@ export const StopFact = {
   UNDONE: 8,
   /** The run is a child, and one of its attempts has timed out, perhaps after it had its effect. */
   HAD_TIMEOUT: 16,
+  /** The run has marks, and has begun its `Undoing`. Its replay gets new children, so its dead ones must not be replayed. */
+  UNDOES: 32,
 } as const;
 
 /** Why runs were stopped, and how their undoing has ended, by row. It is filled only from `replayRulesUndo` on. */

@@ -23,6 +23,7 @@ type State = Tables<
   | 'relations'
   | 'calls'
   | 'windDowns'
+  | 'stopFacts'
   | 'rules'
   | 'continueTrace'
 >;

@@ -202,7 +202,8 @@ export class Calls {
     const { runs, journals } = this.#state;
     const journal = journals.of(runs.find(run));
     if (journal === undefined) return undefined;
-    const hash = Buffer.from(digestOf(Buffer.from(`${shard}:${journal.originRun}:${journal.originMs}:${name}`)));
+    const originRun = journal.renewedCalls?.get(name) ?? journal.originRun;
+    const hash = Buffer.from(digestOf(Buffer.from(`${shard}:${originRun}:${journal.originMs}:${name}`)));
     // To a worker, an `originMs` of 0 means that the scheduler has no steps.
     return { originRun: hash.readUIntBE(0, 6), originMs: hash.readUIntBE(6, 6) + 1 };
   }

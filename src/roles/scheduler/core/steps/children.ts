@@ -21,10 +21,10 @@ type State = Tables<
  * Passes a child's end on to its caller, and a caller's end on to its children.
  *
  * A cancelled caller must not undo while its children work. A local child is *at work* until the lease that the cancel
- * found has ended, and none of its own children is at work. Its compensation doesn't count, as it may never get a worker.
+ * found has ended, and none of its own children or parts is at work. Its compensation doesn't count, as it may never get a worker.
  * The runs behind the caller do wait for that: see wind-downs.ts.
  *
- * For a remote child and one with parts, the caller is the *waiter* of the call's wind-down instead. A caller with marks
+ * For a remote child, the caller is the *waiter* of the call's wind-down instead. A caller with marks
  * is that for all its children, and waits until they have undone their own steps, because those began later than its own.
  */
 export class Children {
@@ -133,11 +133,19 @@ export class Children {
   }
 
   /** Returns the wind-down of a call that is being cancelled, if its caller must wait for that. */
-  #awaitedWindDown({ id, shard, child }: Call, caller: number): WindDown | undefined {
+  #awaitedWindDown({ id, shard }: Call, caller: number): WindDown | undefined {
     const { runs, journals, windDowns, rules } = this.#state;
     if (rules < replayRulesUndo || !runs.isLive(caller) || !runs.isCancelled(caller)) return undefined;
-    const waits = shard >= 0 || journals.hasMarks(caller) || runs.hasTrait(runs.find(child), Trait.PARENT);
-    return waits ? windDowns.byId.get(id) : undefined;
+    return shard >= 0 || journals.hasMarks(caller) ? windDowns.byId.get(id) : undefined;
+  }
+
+  /** Call this for each part that the cancel of a child has reached. The child is at work as long as one of them is. */
+  partCancelled(parent: number, partId: number): void {
+    const { runs, journals, rules } = this.#state;
+    const part = runs.find(partId);
+    if (rules < replayRulesUndo || part === 0 || !runs.isLive(part) || !this.#isAtWork(part)) return;
+    journals.ensure(part).heldCaller = runs.id.get(parent);
+    journals.ensure(parent).stoppingChildren++;
   }
 
   /** Lets the wind-down's waiter go on, if it has one. */
@@ -167,7 +175,8 @@ export class Children {
     const { runs, journals, rules } = this.#state;
     const isLast = --journals.ensure(caller).stoppingChildren === 0;
     this.#steps.wake(caller, appendMs);
-    if (isLast && runs.hasPlace(caller, Place.HELD) && rules >= replayRulesUndo) this.#waiting.reconsider(caller);
+    const isHeld = runs.hasPlace(caller, Place.HELD) && !runs.hasTrait(caller, Trait.PARENT);
+    if (isLast && isHeld && rules >= replayRulesUndo) this.#waiting.reconsider(caller);
     this.stopped(caller, appendMs);
   }
 

@@ -1,12 +1,12 @@
 import { MarkState } from '../../../../model/marks.js';
 import { replayRulesUndo } from '../../../../model/replay-rules.js';
-import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Trait } from '../runs/run-table.js';
 import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
 import type { Children } from './children.js';
 import type { Journal, ReadonlyJournal } from './journal.js';
 import { dropSteps, stepsToRedo, stepsWith } from './rewind.js';
+import { isHalfUndone, openCalls } from './undoing.js';
 
 type State = Tables<'runs' | 'journals' | 'compensations' | 'calls' | 'stopFacts' | 'observer' | 'appendMs' | 'rules'>;
 
@@ -17,14 +17,8 @@ interface Rewind {
   readonly isOrigin: boolean;
   /** Work was undone, so the replay also gets a new stable id. */
   readonly wasUndone?: boolean;
-}
-
-/** True for a dead letter whose replay only goes on undoing its marked steps. */
-export function isHalfUndone(
-  { runs, journals, stopFacts }: Tables<'runs' | 'journals' | 'stopFacts'>,
-  dead: number,
-): boolean {
-  return runs.hasTrait(dead, Trait.COMPENSATES) && journals.hasMarks(dead) && !stopFacts.has(dead, StopFact.UNDONE);
+  /** The names of the calls that get new children even if the origin stays. */
+  readonly renewed?: readonly string[];
 }
 
 /** Returns why the dead letter's undoing forbids this replay, or ''. */
@@ -64,7 +58,8 @@ export function handOver(state: State, children: Children, dead: number, row: nu
     journal.stable = keepsStableId ? (journal.stable ?? { run: journal.originRun, ms: journal.originMs }) : undefined;
     journal.originRun = journal.run;
     journal.originMs = runs.created.get(row);
-  }
+    journal.renewedCalls = undefined;
+  } else for (const name of rewind.renewed ?? []) (journal.renewedCalls ??= new Map()).set(name, journal.run);
   // The replay after the undoing needs these lists.
   if (!goesOnUndoing) journal.redoSteps = journal.redoIfFailed = journal.failedCalls = undefined;
   journal.hasFailedLate = false;
@@ -91,17 +86,17 @@ function failedUndos(journal: Journal): Rewind {
 
 /** Drops all from the first undone step on, and what the failure or the cancel has ended before that. */
 function afterUndoing(journal: Journal, fromStep: number | undefined): Rewind {
-  const { since, cancelled, hadCalls, hasWorked } = journal.undoing!;
+  const { since, cancelled, calls, hasWorked } = journal.undoing!;
   const undone = journal.marks?.withState(MarkState.UNDONE) ?? [];
   const from = undone.reduce((first, { id }) => Math.min(first, id), Math.min(since, fromStep ?? since));
-  const calls = [...(journal.waits?.values() ?? [])].filter(({ kind }) => kind === taskd.StepKind.STEP_KIND_CALL);
-  const ended = stepsWith(journal, [...cancelled, ...calls.map(({ id }) => id)]);
+  const open = openCalls(journal);
+  const ended = stepsWith(journal, [...cancelled, ...open.map(({ id }) => id)]);
   const redone = stepsToRedo(journal);
   const wasUndone = undone.length > 0 || hasWorked;
   return {
     isDropped: (step) => step >= from || ended.has(step) || redone.has(step),
-    // A call with the same origin would adopt its cancelled child.
-    isOrigin: wasUndone || hadCalls || fromStep !== undefined,
+    isOrigin: wasUndone || fromStep !== undefined,
     wasUndone,
+    renewed: [...calls, ...open.map(({ name }) => name)],
   };
 }

@@ -61,8 +61,8 @@ export interface Undoing {
   readonly errorCopy: string;
   /** The offset of the record that began it. */
   readonly since: number;
-  /** The run had open calls then. */
-  readonly hadCalls: boolean;
+  /** The names of the calls whose children were cancelled then. */
+  readonly calls: readonly string[];
   /** It is the rest of a failed attempt, which counts when the run ends. */
   readonly endsAttempt: boolean;
   /** For each step and wait that has got the cancel: the id of one of its entries. */
@@ -145,6 +145,8 @@ export class Journal {
   /** Undefined if no step or call declares an undo. */
   marks: Marks | undefined;
   undoing: Undoing | undefined;
+  /** The calls that must not adopt their cancelled children, by name. Each has the id of the replay that is its origin. */
+  renewedCalls: Map<string, number> | undefined;
   /** See `JournalHead.stable_run`. */
   stable: { readonly run: number; readonly ms: number } | undefined;
   /** The fields of all entries, one entry after the other. */

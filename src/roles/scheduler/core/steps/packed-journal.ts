@@ -177,9 +177,13 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     hasReadSignal: journal.hasReadSignal || null,
     leasedEntries: journal.leasedEntries,
     marks: journal.marks === undefined ? null : [...journal.marks.values()],
-    undoing: journal.undoing ?? null,
+    undoing: journal.undoing === undefined ? null : { ...journal.undoing, calls: [...journal.undoing.calls] },
     stableRun: journal.stable?.run ?? null,
     stableMs: journal.stable?.ms ?? null,
+    renewedCalls:
+      journal.renewedCalls === undefined
+        ? null
+        : Array.from(journal.renewedCalls, ([name, run]) => ({ name, ids: [run] })),
     tries: journal.tries === undefined ? null : Array.from(journal.tries, ([name, ids]) => ({ name, ids })),
   };
   taskd.SavedJournal.encode(saved, writer);
@@ -210,6 +214,8 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   if (saved.marks.length > 0) journal.marks = new Marks(saved.marks as taskd.SavedMark[]);
   if (saved.undoing != null) journal.undoing = restoredUndoing(saved.undoing as taskd.SavedUndoing);
   if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
+  for (const { name, ids } of saved.renewedCalls as taskd.SavedTries[])
+    (journal.renewedCalls ??= new Map()).set(name, ids[0]!);
   const { places } = saved;
   for (let i = 0; i < places.length; i += 2) (journal.places ??= new Map()).set(places[i]!, places[i + 1]!);
   if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
@@ -239,13 +245,13 @@ export function decodeJournal(bytes: Uint8Array): Journal {
 }
 
 function restoredUndoing(saved: taskd.SavedUndoing): Undoing {
-  const { state, error, errorCopy, since, hadCalls, endsAttempt, cancelled, hasWorked, undoError, failures } = saved;
+  const { state, error, errorCopy, since, calls, endsAttempt, cancelled, hasWorked, undoError, failures } = saved;
   return {
     state,
     error,
     errorCopy,
     since,
-    hadCalls,
+    calls: [...calls],
     endsAttempt,
     cancelled: [...cancelled],
     hasWorked,

@@ -17,7 +17,7 @@ import { IncompleteUndos } from '../runs/incomplete-undos.js';
 import { Trait } from '../runs/run-table.js';
 import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
-import type { Journal, ReadonlyJournal, Undoing } from './journal.js';
+import type { Journal, ReadonlyJournal, Undoing, Wait } from './journal.js';
 
 const { RunState, StepKind } = taskd;
 
@@ -37,11 +37,14 @@ export interface Ending {
   readonly isInterrupted?: boolean;
 }
 
+export const openCalls = ({ waits }: ReadonlyJournal): Readonly<Wait>[] =>
+  [...(waits?.values() ?? [])].filter(({ kind }) => kind === StepKind.STEP_KIND_CALL);
+
 export function newUndoing(journal: ReadonlyJournal, cause: UndoCause, since: number): Undoing {
   const { state, error, errorCopy = '', endsAttempt = false } = cause;
-  const hadCalls = [...(journal.waits?.values() ?? [])].some(({ kind }) => kind === StepKind.STEP_KIND_CALL);
+  const calls = openCalls(journal).flatMap(({ name, isSpared }) => (isSpared ? [] : name));
   const progress = { cancelled: [], hasWorked: false, undoError: '', failures: 0 };
-  return { state, error, errorCopy, endsAttempt, since, hadCalls, ...progress };
+  return { state, error, errorCopy, endsAttempt, since, calls, ...progress };
 }
 
 /** The error of an encoded RunReport. */
@@ -59,6 +62,14 @@ export function noteUndoingStep(undoing: Undoing, step: taskd.Step, id: number):
       .slice(0, undoErrorLengthMax)
       .replace(/[\ud800-\udbff]$/, '');
   undoing.failures = 0;
+}
+
+/** True for a dead letter whose replay only goes on undoing its marked steps. */
+export function isHalfUndone(
+  { runs, journals, stopFacts }: Tables<'runs' | 'journals' | 'stopFacts'>,
+  dead: number,
+): boolean {
+  return runs.hasTrait(dead, Trait.COMPENSATES) && journals.hasMarks(dead) && !stopFacts.has(dead, StopFact.UNDONE);
 }
 
 /** True if a run that has failed for good has marked work, or children beside its marks. */
@@ -130,9 +141,9 @@ export function hasUnknownOutcome(
   { isInterrupted = false }: Ending = {},
 ): boolean {
   if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return true;
+  // A part that has succeeded keeps its work.
+  if ((relations.groups.get(row)?.created ?? 0) > 0) return true;
   if (journals.hasMarks(row)) return false;
   if (isInterrupted || runs.hasTrait(row, Trait.COMPENSATES)) return true;
-  const group = relations.groups.get(row);
-  if (group?.isCancelled && group.created > 0) return true;
   return stopFacts.has(row, StopFact.HAD_TIMEOUT) || runs.lost.get(row) + runs.stops.get(row) > 0;
 }

@@ -145,7 +145,7 @@ export class WindDowns {
     const { runs, journals } = this.#state;
     const row = this.#liveRow(run);
     if (row === 0) return false;
-    return runs.isCancelledByCaller(row) || runs.hasTrait(row, Trait.PARENT) || journals.hasStoppingChildren(row);
+    return runs.isCancelledByCaller(row) || journals.hasStoppingChildren(row);
   }
 
   /** Returns the rows of the runs that it has held. */

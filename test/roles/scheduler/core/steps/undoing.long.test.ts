@@ -84,6 +84,9 @@ t.test('a failed undo makes a dead letter whose replay goes on undoing, and ends
   ]);
   const { length } = h.entries(first.run);
   t.match(h.core.views.verdict(h.replay(first.run, room))!.message, /only partly undone/);
+  const value = taskd.RunReplay.encode({ run: first.run, arguments: Buffer.from('1') }).finish();
+  const corrected = h.client({ type: RecordType.RUN_REPLAY, value });
+  t.match(h.core.views.verdict(corrected)!.message, /replay it without arguments/);
   const replay = h.replay(first.run);
   const again = h.dispatch();
   t.match(again.journal, { isUndoing: true, length: length - 1, originRun: first.run });
@@ -393,6 +396,60 @@ for (const hasWorked of [false, true]) {
       t.match(h.dispatch().journal, { isCancelled: false, originRun: hasWorked ? replay : first.run });
     },
   );
+}
+
+t.test('the replay of an overdue flow keeps its keys, and only a cancelled call gets a new origin', async (t) => {
+  const h = new Shard();
+  const first = h.start(limited);
+  const closes = h.call(first, 'pay');
+  const child = h.dispatch();
+  const origins = (run: number) => ['pay', 'other'].map((name) => h.core.calls.originOf(run, name, -1));
+  const before = origins(first.run);
+  h.suspend(first);
+  h.pass(5_500, [h.session]);
+  h.end(child, OUTCOME_CANCELLED);
+  const lease = h.dispatch();
+  h.step(lease, 'pay', { kind: StepKind.STEP_KIND_FAILURE, isCancel: true, closes });
+  h.end(lease, OUTCOME_CANCELLED);
+  const replay = h.replay(first.run);
+  t.equal(h.dispatch().journal!.originRun, first.run);
+  t.notSame(origins(replay)[0], before[0]);
+  t.same(origins(replay)[1], before[1]);
+});
+
+t.test('a call is unknown if some parts of its child have failed', async (t) => {
+  const h = new Shard();
+  const caller = h.start();
+  h.call(caller, 'seats', { hasUndo: true, child: { appId, processor: 'p', policy: { parts: 2 } } });
+  const [booked, failed] = h.take('dispatch');
+  h.end(booked!, OUTCOME_SUCCEEDED);
+  h.die(failed!);
+  h.die(caller);
+  t.match(h.shown(caller.run), ['DEAD', /the outcome of "seats" is unknown/]);
+});
+
+t.test('a caller without marks waits for the parts of its child to stop, but not to compensate', async (t) => {
+  const h = new Shard();
+  const caller = h.start();
+  h.call(caller, 'seats', { child: { appId, processor: 'p', policy: { parts: 2 } } });
+  const [resting, working] = h.take('dispatch');
+  h.rest(resting!);
+  h.suspend(caller);
+  h.cancel(caller.run);
+  t.same(h.started, [resting!.run]);
+  h.end(working!, OUTCOME_CANCELLED);
+  t.same(h.started, [caller.run]);
+});
+
+for (const how of ['fails for good', 'is cancelled before its retry']) {
+  t.test(`a run that ${how} doesn’t wait for its rate to undo its steps`, async (t) => {
+    const h = new Shard();
+    const first = h.start({ policy: { key: 'k', rate: { count: 1, perMs: 3_600_000 } } });
+    h.book(first, 'room');
+    h.end(first, OUTCOME_FAILED, { nonRetryable: how === 'fails for good' });
+    h.cancel(first.run);
+    t.same(h.started, [first.run]);
+  });
 }
 
 t.test('an overdue parent stops its parts, and its replay repeats them', async (t) => {
