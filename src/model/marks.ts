@@ -26,7 +26,20 @@ export interface Mark {
   failedUndo: number;
 }
 
-export type ChildEnd = 'succeeded' | 'failed' | 'unknown';
+/** 'unknown': the child may have had its effect. 'incomplete': it has not undone all the steps that it has marked. */
+export type ChildEnd = 'succeeded' | 'failed' | 'unknown' | 'incomplete';
+
+/** How messages describe a child that has not succeeded. */
+interface EndFlags {
+  readonly isUnknown?: boolean | null;
+  readonly isUndoIncomplete?: boolean | null;
+}
+
+export const failedEndOf = ({ isUnknown, isUndoIncomplete }: EndFlags): Exclude<ChildEnd, 'succeeded'> =>
+  isUndoIncomplete ? 'incomplete' : isUnknown ? 'unknown' : 'failed';
+
+export const flagsOf = (end: ChildEnd | undefined): EndFlags =>
+  end === 'incomplete' ? { isUnknown: true, isUndoIncomplete: true } : end === 'unknown' ? { isUnknown: true } : {};
 
 /** How many steps of each kind `Marks.left` names. */
 const namesShownMax = 10;
@@ -79,12 +92,14 @@ export class Marks {
     }
   }
 
-  /** `call` is the id of any call of the run. */
-  childEnded(call: number, end: ChildEnd): void {
+  /** `call` is the id of any call of the run. With its `name`, it gets a mark if the child has left work behind. */
+  childEnded(call: number, end: ChildEnd, name?: string): void {
+    if (end === 'incomplete' && name !== undefined && !this.#byId.has(call) && !this.has(name))
+      this.#add({ id: call, name, state: MarkState.IDLE, isUnknown: true, failedUndo: 0 });
     const mark = this.#byId.get(call);
     if (mark === undefined || mark.state > MarkState.TRYING) return;
     if (end === 'succeeded') this.#succeed(mark);
-    else mark.isUnknown = end === 'unknown';
+    else mark.isUnknown = end !== 'failed';
   }
 
   /** The outcomes of the tries that were under way will never be stored. */

@@ -79,6 +79,31 @@ t.test('the dead descendants of an undone run are not replayed, unless they have
   }),
 );
 
+for (const app of ['a', 'b']) {
+  for (const how of ['fails', 'is cancelled']) {
+    t.test(`a caller names a child in app ${app} that ${how}, and leaves work behind`, (t) =>
+      onStage(async ({ client, worker, elapse }) => {
+        const trip = async (_: unknown, { step, call }: FlowContext): Promise<void> => {
+          await step('room', () => 1, { undo: () => {} });
+          await call('pay', { app, processor: 'pay' });
+        };
+        const pay = async (_: unknown, { step, waitFor }: FlowContext): Promise<void> => {
+          await step('charge', () => 1, { undo: fail, undoRetry: { attemptsMax: 1 } });
+          if (how === 'fails') throw new NonRetryable('no receipt');
+          await waitFor('packed');
+        };
+        await worker({ trip });
+        await worker({ pay }, { app });
+        const { id } = await client.runs.submit('a', { processor: 'trip', retry: { attemptsMax: 1 } });
+        await elapse(10_000);
+        if (how !== 'fails') await client.runs.cancel(id);
+        await elapse(10_000);
+        t.match(await client.runs.get(id), { isUndoIncomplete: true, error: /the outcome of "pay" is unknown/ });
+      }),
+    );
+  }
+}
+
 t.test('an erasure waits 10 s, and lists the runs and descendants that it has cut off', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
     const parent = (_: unknown, { call }: FlowContext) => call('c', { app: 'b', processor: 'order' });

@@ -16,6 +16,7 @@
 
 import { loggedText } from '../../../base/logged-error.js';
 import { isBreak, type Sliced } from '../../../base/sliced.js';
+import { flagsOf } from '../../../model/marks.js';
 import { settingBeyond } from '../../../model/needed-rules.js';
 import {
   replayRulesErasure,
@@ -303,7 +304,7 @@ export class CallRelay {
         : {
             ...(guest.cause === 0 ? erasedChild : childOutcome(state, cause)),
             app: appId === callerAppId ? '' : this.#apps.nameOf(appId),
-            isUnknown: guest.isUnknown ?? null,
+            ...flagsOf(guest.left),
           };
     const windsDown = to.core.windDowns.byId.has(guest.child) || null;
     const answer = { epoch, call: call.id, childShard, child: guest.child, outcome, windsDown, appId };
@@ -367,7 +368,7 @@ function windDownChange(
   const awaited = found ? { shard: found.shard < 0 ? to.shard : found.shard, run: found.run } : null;
   const hasStopped = from.core.windDowns.awaitsOnlyStop(windDown) && !to.core.windDowns.isAtWork(guest.child);
   if (awaited?.shard === remote!.shard && awaited.run === remote!.run && !hasStopped) return undefined;
-  const change = { epoch, id, awaited, hasStopped: hasStopped || null, isUnknown: guest.isUnknown ?? null };
+  const change = { epoch, id, awaited, hasStopped: hasStopped || null, ...flagsOf(guest.left) };
   return { type: RecordType.WIND_DOWN_CHANGED, value: taskd.WindDownChanged.encode(change).finish() };
 }
 

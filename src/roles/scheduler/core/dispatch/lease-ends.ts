@@ -85,7 +85,7 @@ export class LeaseEnds {
   }
 
   #isOverdue(row: number): boolean {
-    return this.#state.stopFacts.has(row, StopFact.OVERDUE) && this.#state.runs.isFirstCancel(row);
+    return this.#state.stopFacts.has(row, StopFact.OVERDUE | StopFact.LATE) && this.#state.runs.isFirstCancel(row);
   }
 
   #hurry(row: number): void {

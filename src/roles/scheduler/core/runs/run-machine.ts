@@ -33,6 +33,7 @@
 
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
+import type { ChildEnd } from '../../../../model/marks.js';
 import {
   replayRulesBudgets,
   replayRulesDetached,
@@ -161,7 +162,7 @@ export class RunMachine {
     return true;
   }
 
-  /** RunOverdue: void if the run was cancelled before. */
+  /** RunOverdue. If the run was cancelled before, this only limits the time that its steps have left. */
   overdue({ run, untilMs }: taskd.RunOverdue, offset: number, appendMs: number): boolean {
     const { runs, finishDeadlines } = this.#state;
     const row = runs.find(run);
@@ -175,9 +176,18 @@ export class RunMachine {
     const row = runs.find(run);
     const isStopped =
       runs.isCancelled(row) || (runs.hasTrait(row, Trait.PARENT) && relations.groups.get(row)?.isCancelled);
-    if (isStopped) return false;
+    if (isStopped) {
+      for (const each of [run, ...this.#unfinishedParts(row)]) this.#hurryCancel(runs.find(each));
+      return runs.isFirstCancel(row);
+    }
     stopFacts.add(row, StopFact.OVERDUE);
     return this.cancelled(run, offset, appendMs);
+  }
+
+  #hurryCancel(row: number): void {
+    if (row === 0 || !this.#state.runs.isFirstCancel(row)) return;
+    this.#state.stopFacts.add(row, StopFact.LATE);
+    this.#state.observer?.leases.cancelling(row);
   }
 
   /** Reads a RunLeased. Returns undefined if it is malformed. The next call overwrites the result. */
@@ -917,8 +927,12 @@ export class RunMachine {
     this.steps.runEnded(row);
     const journal = this.#state.journals.edit(row);
     if (journal !== undefined && !runs.isDeadLetter(row)) this.windDowns.beginOpen(journal);
-    const isUnknown =
-      journal !== undefined && state !== RunState.SUCCEEDED && this.#settleWork(row, journal, cause, how);
+    const end =
+      state === RunState.SUCCEEDED
+        ? 'succeeded'
+        : journal === undefined
+          ? 'failed'
+          : this.#settleWork(row, journal, cause, how);
     if (runs.hasTrait(row, Trait.COMPENSATES)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
     this.#state.stats.ended(row, how?.isExpired ?? false);
@@ -930,7 +944,7 @@ export class RunMachine {
     this.debouncer.ended(row, appendMs);
     observer?.ended(row);
     runs.watches.ended(row);
-    this.children.runEnded(row, cause, appendMs, isUnknown);
+    this.children.runEnded(row, cause, appendMs, end);
     if (journal !== undefined)
       this.#unread.runEnded(
         row,
@@ -947,16 +961,17 @@ export class RunMachine {
     if (oldest !== 0) this.#drop(oldest, cause, appendMs);
   }
 
-  /** Sees to the work that a run without success leaves behind. Returns `hasUnknownOutcome` if it is a child. */
-  #settleWork(row: number, journal: Journal, cause: number, how: Ending | undefined): boolean {
+  /** Sees to the work that a run without success leaves behind. Returns what its caller must know. */
+  #settleWork(row: number, journal: Journal, cause: number, how: Ending | undefined): ChildEnd {
     const { runs, relations, windDowns, stopFacts, rules } = this.#state;
-    if (rules < replayRulesUndo) return false;
+    if (rules < replayRulesUndo) return 'failed';
     stopFacts.remove(row, StopFact.BY_OTHERS);
     settleUndoing(this.#state, row, journal, how);
     if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) noteIncompleteUndo(this.#state, row, cause);
     if (runs.isDeadLetter(row) && runs.policyOf(row)?.ordered && childrenOf(this.#state, row).length > 0)
       windDowns.beginOfDeadLetter(cause, row);
-    return relations.callers.has(row) && hasUnknownOutcome(this.#state, row, how);
+    if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return 'incomplete';
+    return relations.callers.has(row) && hasUnknownOutcome(this.#state, row, how) ? 'unknown' : 'failed';
   }
 
   /** Drops the values in the row of an erased run that has ended. `offset` is the record that is being replayed. */

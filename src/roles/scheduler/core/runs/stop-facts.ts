@@ -19,6 +19,8 @@ export const StopFact = {
   HAD_TIMEOUT: 16,
   /** The run has marks, and has begun its `Undoing`. Its replay gets new children, so its dead ones must not be replayed. */
   UNDOES: 32,
+  /** The run ends as CANCELLED, but its deadline or that of a caller has passed, so its steps get little time to end. */
+  LATE: 64,
 } as const;
 
 /** Why runs were stopped, and how their undoing has ended, by row. It is filled only from `replayRulesUndo` on. */

@@ -1,3 +1,4 @@
+import { failedEndOf } from '../../../../model/marks.js';
 import { replayRulesBudgets, replayRulesTiming, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { callDepthMax, childCancelled } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -143,7 +144,7 @@ export class CallMachine {
     if (windsDown) this.#runs.windDowns.leftBehind(call);
     if (outcome.app && outcome.valueArtifact) journals.addLoan(runs.find(call.run), { appId: call.appId, at });
     const hasFailed = outcome.kind === taskd.StepKind.STEP_KIND_FAILURE && outcome.errorName !== childCancelled;
-    const end = isResult ? 'succeeded' : outcome.isUnknown ? 'unknown' : 'failed';
+    const end = isResult ? 'succeeded' : failedEndOf(outcome);
     this.#runs.steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, end);
     return true;
   }
@@ -175,7 +176,7 @@ export class CallMachine {
     if (guest === undefined) calls.addGuest({ call, appId: 0, child: offset, state, cause: 0 });
     else if (guest.state !== 0) return false;
     else {
-      calls.endGuest(guest, state, 0, true);
+      calls.endGuest(guest, state, 0, 'unknown');
       this.#runs.cancelled(guest.child, offset, appendMs);
     }
     return true;

@@ -8,6 +8,7 @@ import { digestOf } from '../../../../base/digest.js';
 import { NumberList } from '../../../../base/number-list.js';
 import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { type ChildEnd, failedEndOf, flagsOf } from '../../../../model/marks.js';
 import { replayRulesBudgets, replayRulesTogether, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
@@ -50,8 +51,8 @@ export interface Guest {
   /** The child's final state, and the offset of the record that ended it. Both are 0 until then. See also `erase`. */
   state: taskd.RunState | 0;
   cause: number;
-  /** See `SavedGuest.is_unknown`. */
-  isUnknown?: true;
+  /** Set if the child has not succeeded, and may have left work behind. */
+  left?: 'unknown' | 'incomplete';
 }
 
 /** What a call has in common with the same call of a replay. See calls.proto. */
@@ -118,10 +119,10 @@ export class Calls {
     else this.#endedGuests.add(guest.child, guest);
   }
 
-  endGuest(guest: Guest, state: taskd.RunState, cause: number, isUnknown: boolean): void {
+  endGuest(guest: Guest, state: taskd.RunState, cause: number, end: ChildEnd): void {
     guest.state = state;
     guest.cause = cause;
-    this.#setUnknown(guest, isUnknown);
+    this.#setLeft(guest, end);
     this.liveGuests.delete(guest.child);
     this.#endedGuests.add(guest.child, guest);
     this.#state.windDowns.beginLocal(guest.child);
@@ -129,11 +130,11 @@ export class Calls {
   }
 
   /** Call this when a child ends. If a cancel has ended its guest, the caller can still learn of its outcome. */
-  endedLate(child: number, state: taskd.RunState, cause: number, isUnknown: boolean): void {
+  endedLate(child: number, state: taskd.RunState, cause: number, end: ChildEnd): void {
     for (const guest of this.#state.rules < replayRulesUndo ? [] : this.#endedGuests.get(child)) {
       if (guest.cause !== 0) continue;
       if (state === taskd.RunState.SUCCEEDED) Object.assign(guest, { state, cause });
-      this.#setUnknown(guest, isUnknown);
+      this.#setLeft(guest, end);
       this.#changed(guest);
     }
   }
@@ -143,9 +144,9 @@ export class Calls {
     for (const guest of this.#endedGuests.get(child)) this.#changed(guest);
   }
 
-  #setUnknown(guest: Guest, isUnknown: boolean): void {
-    if (isUnknown && this.#state.rules >= replayRulesUndo) guest.isUnknown = true;
-    else delete guest.isUnknown;
+  #setLeft(guest: Guest, end: ChildEnd): void {
+    if ((end === 'unknown' || end === 'incomplete') && this.#state.rules >= replayRulesUndo) guest.left = end;
+    else delete guest.left;
   }
 
   /** Returns the guest, or undefined if the call has none. */
@@ -167,7 +168,7 @@ export class Calls {
   /** Ends the app's chosen guests as CANCELLED with the cause 0, also those that have ended in another way. */
   erase(appId: number, isChosen: (run: number) => boolean): Sliced {
     return eachOf(this.guests.values(), (guest) => {
-      if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0, true);
+      if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0, 'unknown');
     });
   }
 
@@ -262,7 +263,8 @@ export class Calls {
         })),
       };
     }
-    for (const guests of inParts(this.guests.values(), partEntriesMax)) yield { guests };
+    for (const guests of inParts(this.guests.values(), partEntriesMax))
+      yield { guests: guests.map(({ left, ...guest }) => ({ ...guest, ...flagsOf(left) })) };
     for (const some of inParts(relations.callers.size === 0 ? [] : rows, partEntriesMax)) {
       const children = some
         .filter((row) => relations.callers.has(row))
@@ -278,8 +280,10 @@ export class Calls {
     for (const { id, appendMs, run, appId, shard, child } of saved.open as taskd.SavedCall[]) {
       this.addCall({ id, appendMs, run, appId, shard: shard ?? -1, child: child ?? -1 });
     }
-    for (const { call, appId, child, state, cause, isUnknown } of saved.guests as taskd.SavedGuest[]) {
-      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...(isUnknown && { isUnknown }) });
+    for (const each of saved.guests as taskd.SavedGuest[]) {
+      const { call, appId, child, state, cause } = each;
+      const left = failedEndOf(each);
+      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...(left !== 'failed' && { left }) });
     }
     for (const { run, caller } of saved.children as taskd.SavedChild[]) {
       relations.setCaller(runs, runs.find(run), caller as taskd.Caller);

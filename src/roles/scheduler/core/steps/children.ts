@@ -3,6 +3,7 @@ import { replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
+import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
 import type { Call } from './calls.js';
 import type { ReadonlyJournal } from './journal.js';
@@ -14,7 +15,7 @@ import type { Holder, WindDown } from './wind-downs.js';
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
 
 type State = Tables<
-  'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 'hasResumptions' | 'rules' | 'appendMs'
+  'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 'stopFacts' | 'hasResumptions' | 'rules' | 'appendMs'
 >;
 
 /**
@@ -44,17 +45,16 @@ export class Children {
 
   /**
    * Call this when any run has ended. If it is a child, its call is closed for good: only a new call can adopt the
-   * child's replay. A dead letter's children go on, because its replay may still use their outcomes. For
-   * `isUnknown`, see `hasUnknownOutcome`.
+   * child's replay. A dead letter's children go on, because its replay may still use their outcomes.
    */
-  runEnded(row: number, cause: number, appendMs: number, isUnknown: boolean): void {
+  runEnded(row: number, cause: number, appendMs: number, end: ChildEnd): void {
     const { runs, calls, journals, windDowns } = this.#state;
     const journal = journals.edit(row);
     if (journal !== undefined) {
       const id = runs.id.get(row);
       const caller = journal.heldCaller ?? windDowns.byId.get(id)?.waiter;
-      if (caller !== undefined) this.#passLateEnd(row, caller, cause, appendMs, isUnknown);
-      if (calls.guests.size > 0) calls.endedLate(id, runs.state.get(row), cause, isUnknown);
+      if (caller !== undefined) this.#passLateEnd(row, caller, cause, appendMs, end);
+      if (calls.guests.size > 0) calls.endedLate(id, runs.state.get(row), cause, end);
       journal.stoppingChildren = 0;
       this.stopped(row, appendMs);
     }
@@ -63,14 +63,14 @@ export class Children {
     const id = runs.id.get(row);
     const state = runs.state.get(row);
     const guest = calls.liveGuests.get(id);
-    if (guest !== undefined) calls.endGuest(guest, state, cause, isUnknown);
+    if (guest !== undefined) calls.endGuest(guest, state, cause, end);
     const call = calls.removeCall(id);
     if (call !== undefined) {
       if (!this.#state.windDowns.isOver(id)) this.#windDowns.leftBehind(call);
       // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
       const at = state === taskd.RunState.CANCELLED ? id : cause;
       const hasFailed = state !== taskd.RunState.CANCELLED && state !== taskd.RunState.SUCCEEDED;
-      this.#steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, childEndOf(state, isUnknown));
+      this.#steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, end);
     }
     if (!runs.isDeadLetter(row)) this.cancelOpen(journal, cause, appendMs);
   }
@@ -122,6 +122,7 @@ export class Children {
       // One more for a moment, so that a child that ends at once doesn't wake a caller whose other children still work.
       journals.ensure(caller).stoppingChildren += 2;
     }
+    if (call.shard < 0) this.#passLateness(caller, runs.find(call.child));
     // The owner of a remote child's shard sees that the call is gone.
     if (call.shard < 0) this.#cancelRun(call.child, offset, appendMs);
     if (windDown !== undefined) journals.ensure(caller).stoppingChildren--;
@@ -130,6 +131,11 @@ export class Children {
     if (!hasResumptions || !this.#isAtWork(child) || !runs.isLive(caller) || !runs.isCancelled(caller)) return;
     journals.ensure(child).heldCaller = call.run;
     journals.ensure(caller).stoppingChildren++;
+  }
+
+  #passLateness(caller: number, child: number): void {
+    const { stopFacts } = this.#state;
+    if (child !== 0 && stopFacts.has(caller, StopFact.OVERDUE | StopFact.LATE)) stopFacts.add(child, StopFact.LATE);
   }
 
   /** Returns the wind-down of a call that is being cancelled, if its caller must wait for that. */
@@ -155,7 +161,7 @@ export class Children {
     const caller = runs.find(windDown.waiter);
     windDown.waiter = undefined;
     if (caller === 0 || !runs.isLive(caller)) return;
-    if (end !== undefined) journals.ensure(caller).marks?.childEnded(windDown.id, end);
+    if (end !== undefined) journals.ensure(caller).childEnded(windDown.id, end);
     this.#childStopped(caller, appendMs);
   }
 
@@ -181,13 +187,12 @@ export class Children {
   }
 
   /** A child that has succeeded in spite of the cancel undoes nothing, so its caller must get the result, and undo it. */
-  #passLateEnd(row: number, callerId: number, cause: number, appendMs: number, isUnknown: boolean): void {
+  #passLateEnd(row: number, callerId: number, cause: number, appendMs: number, end: ChildEnd): void {
     const { runs, journals } = this.#state;
     const [id, caller] = [runs.id.get(row), runs.find(callerId)];
     if (caller === 0 || !runs.isLive(caller) || journals.of(caller)?.waits?.get(id) === undefined) return;
-    const end = childEndOf(runs.state.get(row), isUnknown);
     if (end === 'succeeded') this.#steps.closeCall(callerId, { at: cause, closes: id, appendMs }, false, end);
-    else journals.ensure(caller).marks?.childEnded(id, end);
+    else journals.ensure(caller).childEnded(id, end);
   }
 
   #isAtWork(row: number): boolean {
@@ -195,6 +200,3 @@ export class Children {
     return runs.isCancelledByCaller(row) || (journals.of(row)?.stoppingChildren ?? 0) > 0;
   }
 }
-
-const childEndOf = (state: taskd.RunState, isUnknown: boolean): ChildEnd =>
-  state === taskd.RunState.SUCCEEDED ? 'succeeded' : isUnknown ? 'unknown' : 'failed';

@@ -2,7 +2,7 @@
  * The *journal* of a run lists its stored steps in the order of the log. It holds only offsets: names and values are read
  * from the log when someone asks for them. An entry may *open* a wait, which a later entry *closes*. See steps.proto.
  */
-import type { Marks } from '../../../../model/marks.js';
+import type { ChildEnd, Marks } from '../../../../model/marks.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { LateFailures } from './late-failures.js';
 import type { SmallMap } from './small-map.js';
@@ -160,6 +160,11 @@ export class Journal {
 
   get length(): number {
     return this.#numbers.length / entryNumbers;
+  }
+
+  /** Call this before the call's wait is closed. */
+  childEnded(call: number, end: ChildEnd): void {
+    this.marks?.childEnded(call, end, this.waits?.get(call)?.name);
   }
 
   /** About how much memory this object takes. */

@@ -250,7 +250,7 @@ export class StepMachine {
   closeCall(caller: number, entry: Entry, hasFailed: boolean, end: ChildEnd): void {
     const row = this.#state.runs.find(caller);
     const journal = this.#state.journals.ensure(row);
-    journal.marks?.childEnded(entry.closes, end);
+    journal.childEnded(entry.closes, end);
     if (hasFailed && this.#state.rules >= replayRulesTogether) (journal.failedCalls ??= []).push(entry.closes);
     this.add(row, entry);
   }

@@ -140,7 +140,6 @@ export function hasUnknownOutcome(
   row: number,
   { isInterrupted = false }: Ending = {},
 ): boolean {
-  if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return true;
   // A part that has succeeded keeps its work.
   if ((relations.groups.get(row)?.created ?? 0) > 0) return true;
   if (journals.hasMarks(row)) return false;

@@ -1,4 +1,4 @@
-import type { ChildEnd } from '../../../../model/marks.js';
+import { type ChildEnd, failedEndOf } from '../../../../model/marks.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Place } from '../runs/run-table.js';
@@ -76,11 +76,12 @@ export class WindDownMachine {
   }
 
   /** WindDownChanged. */
-  changed({ id, awaited, hasStopped, isUnknown }: taskd.WindDownChanged): boolean {
+  changed(message: taskd.WindDownChanged): boolean {
+    const { id, awaited, hasStopped } = message;
     const windDown = this.#state.windDowns.byId.get(id);
     if (windDown === undefined) return false;
     if (awaited == null) {
-      if (windDown.shard >= 0) this.#release(windDown, isUnknown ? 'unknown' : 'failed');
+      if (windDown.shard >= 0) this.#release(windDown, failedEndOf(message));
       this.#end(windDown);
     } else {
       if (hasStopped && this.#state.windDowns.awaitsOnlyStop(windDown)) this.#release(windDown);

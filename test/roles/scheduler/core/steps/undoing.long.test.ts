@@ -376,6 +376,28 @@ t.test('a step that hangs at the deadline is given up, and the others are undone
   t.match(h.shown(first.run), ['TIMED_OUT', /"charge" is unknown\. The run's own error: overdue/]);
 });
 
+for (const who of ['a cancelled run', 'the child of an overdue run']) {
+  t.test(`the deadline also gives up the hanging step of ${who}`, async (t) => {
+    const h = new Shard();
+    let lease = h.start(limited);
+    const { run } = lease;
+    h.book(lease, 'room');
+    if (who !== 'a cancelled run') {
+      h.call(lease, 'pay');
+      h.suspend(lease);
+      lease = h.dispatch();
+    }
+    h.mark(lease, 'charge');
+    if (who === 'a cancelled run') h.cancel(run);
+    h.pass(5_500, [h.session]);
+    h.pass(9_000, [h.session]);
+    t.match(h.take('cancel').at(-1), { token: lease.token, isFinal: true });
+    h.end(lease, OUTCOME_CANCELLED);
+    h.undone(h.dispatch());
+    t.equal(h.state(lease.run), RunState.CANCELLED);
+  });
+}
+
 for (const hasWorked of [false, true]) {
   t.test(
     `the replay of an overdue flow ${hasWorked ? 'needs a step if its catch has worked' : 'goes on'}`,
