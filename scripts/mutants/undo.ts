@@ -31,8 +31,8 @@ export const undoMutants: readonly MutantList[] = [
   among(['undo'], 'the last step is undone first', ['worker/steps/undoing.js', 'findLastIndex', 'findIndex']),
   among(['undo'], 'an undoing waits for the end of the children', [
     `${core}/steps/children.js`,
-    'shard >= 0 || journals.hasMarks(caller) || ',
-    'shard >= 0 || ',
+    'shard >= 0 || journals.hasMarks(caller) ?',
+    'shard >= 0 ?',
   ]),
   among(['undo'], 'a child in another shard that succeeds after its cancel is undone', [
     'roles/scheduler/shard/call-relay.js',
@@ -40,13 +40,13 @@ export const undoMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['undo'], 'a caller names a child that has left work behind', [
-    `${core}/steps/undoing.js`,
-    'stopFacts.has(row, StopFact.UNDO_INCOMPLETE)',
-    'false',
+    `${core}/runs/run-machine.js`,
+    "return 'incomplete';",
+    "return 'failed';",
   ]),
   among(['undo'], 'the replay of an undone run has new keys', [
     `${core}/steps/handover.js`,
-    'isOrigin: wasUndone || hadCalls || fromStep !== undefined',
+    'isOrigin: wasUndone || fromStep !== undefined',
     'isOrigin: false',
   ]),
   among(['undo'], 'a replay tries the failed undos again', [
