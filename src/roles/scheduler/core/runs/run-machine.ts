@@ -965,7 +965,7 @@ export class RunMachine {
   #settleWork(row: number, journal: Journal, cause: number, how: Ending | undefined): ChildEnd {
     const { runs, relations, windDowns, stopFacts, rules } = this.#state;
     if (rules < replayRulesUndo) return 'failed';
-    stopFacts.remove(row, StopFact.BY_OTHERS);
+    if (!runs.isDeadLetter(row)) stopFacts.remove(row, StopFact.BY_OTHERS);
     settleUndoing(this.#state, row, journal, how);
     if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) noteIncompleteUndo(this.#state, row, cause);
     if (runs.isDeadLetter(row) && runs.policyOf(row)?.ordered && childrenOf(this.#state, row).length > 0)

@@ -67,7 +67,7 @@ export function handOver(state: State, children: Children, dead: number, row: nu
   if (beginsAgain) journal.undoing = undefined;
   else if (runs.hasTrait(dead, Trait.COMPENSATES)) {
     compensations.add(row);
-    if (stopFacts.has(dead, StopFact.OVERDUE)) stopFacts.add(row, StopFact.OVERDUE);
+    for (const fact of [StopFact.OVERDUE, StopFact.BY_OTHERS]) if (stopFacts.has(dead, fact)) stopFacts.add(row, fact);
     journal.undoing &&= { ...journal.undoing, endsAttempt: false, undoError: '', failures: 0 };
   }
   observer?.waitTimers.armAll(row);

@@ -474,6 +474,22 @@ for (const how of ['fails for good', 'is cancelled before its retry']) {
   });
 }
 
+t.test('the replay of a compensation remembers that no client has cancelled it', async (t) => {
+  const h = new Shard();
+  const first = h.start(limited);
+  h.step(first, 'book');
+  h.rest(first);
+  h.pass(5_500, [h.session]);
+  h.die(h.dispatch());
+  const run = h.replay(first.run);
+  h.rest(h.dispatch());
+  const again = { type: RecordType.RUN_CANCEL, value: taskd.RunCancel.encode({ run, isSecond: true }).finish() };
+  h.client(again);
+  t.equal(h.shown(run)[0], 'CANCELLING');
+  h.client(again);
+  t.equal(h.shown(run)[0], 'CANCELLED');
+});
+
 t.test('an overdue parent stops its parts, and its replay repeats them', async (t) => {
   const h = new Shard();
   const parent = h.client(encode.submit({ policy: { ...limited.policy, parts: 2 } }));
