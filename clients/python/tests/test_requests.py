@@ -265,6 +265,7 @@ def test_the_headers(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
             "POST /behind/proxy/api/v1/runs/r/cancel HTTP/1.1",
             "Host: [::1]:1",
             "Content-Type: application/json",
+            "Prefer: return=representation",
             f"Authorization: Bearer {token}",
             f"traceparent: 00-{10:032x}-{11:016x}-00",
             "Content-Length: 0",
