@@ -29,7 +29,15 @@ t.test('requests have their documented defaults', async (t) => {
     listParts: { from: 0, limit: 100 },
     listSteps: { from: 0, limit: 1_000 },
     revokeToken: { afterMs: 0 },
-    openWorker: { slots: 1, name: 'http', steps: false, announcesSteps: false, prefetch: 0, resumable: false },
+    openWorker: {
+      slots: 1,
+      name: 'http',
+      steps: false,
+      announcesSteps: false,
+      undoesSteps: false,
+      prefetch: 0,
+      resumable: false,
+    },
     exchangeRuns: { reports: [], returned: [], givenUp: [], ahead: 0, drain: false, waitMs: 30_000 },
   };
   for (const [ids, fields] of Object.entries(defaults)) {

@@ -160,7 +160,7 @@ const cancels: readonly Story[] = [
       state: 'CANCELLED',
       did: ['room', 'undo room'],
       got: { mail: 'throws the cancel', charge: 'throws the cancel' },
-      warnings: 0,
+      warnings: 1,
     },
   },
   {

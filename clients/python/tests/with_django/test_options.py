@@ -118,7 +118,7 @@ def test_the_defaults_of_the_client_and_the_worker(monkeypatch: pytest.MonkeyPat
                 assert decline.get_backend().client
     assert create.call_args_list == [call("the variable", retry_for=30), call("the url", retry_for=0)]
     with backend():
-        assert worker_of() == ["django", None, ["default", "mail"], 10, 25, "thread"]
+        assert worker_of() == ["django", None, ["default", "mail"], 10, None, "thread"]
 
 
 def test_using_takes_zero_and_ignores_none() -> None:

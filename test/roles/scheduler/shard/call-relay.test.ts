@@ -135,7 +135,7 @@ for (const ending of ['is cancelled', 'has succeeded']) {
     const child = to.dispatch();
     to.call(child, {}, 0);
     await turns();
-    const grandchild = from.dispatch();
+    let grandchild = from.dispatch();
     if (ending === 'has succeeded') to.end(child);
     await turns();
     from.end(parent);
@@ -143,6 +143,12 @@ for (const ending of ['is cancelled', 'has succeeded']) {
     if (ending === 'is cancelled') {
       t.match((await from.view(next)).waitsFor, `run 1:${child.run} to end`);
       to.end(child, cancelled);
+      await turns();
+      t.same(to.take('dispatch'), [], 'the child waits for the attempt of the grandchild');
+      from.step(grandchild, { kind: taskd.StepKind.STEP_KIND_RESULT });
+      from.end(grandchild, cancelled);
+      grandchild = from.dispatch();
+      await turns();
       to.end(to.dispatch(), cancelled);
       await turns();
     }
