@@ -195,8 +195,8 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
-    'hasSupersededCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey', 'idempotencyMs', 'progress',
-    'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'hasUndoneCaller',
+    'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey',
+    'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks',
   ]);
 });
 
