@@ -44,7 +44,8 @@ import type { Step } from '../steps/journal-link.js';
 import { type BatchTask, inlineFormOf, type TaskRunOptions } from '../task.js';
 import type { MemoryJournal } from './memory-journal.js';
 import { memoryBatchPayment, type TestPayment } from './memory-payments.js';
-import { type AttemptOptions, type Ending, TestRun, type TestSignal, testJson } from './test-run.js';
+import { type AttemptOptions, TestRun, type TestSignal, testJson } from './test-run.js';
+import type { Ending } from './undone-ending.js';
 
 /** What a run has done with its mailbox. A field is absent if there is nothing to show. */
 export interface MailboxOutcome {

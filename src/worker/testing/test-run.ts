@@ -30,7 +30,7 @@ import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js
 import { inlineFormOf } from '../task.js';
 import { type ChildEnd, type Family, MemoryJournal, type StuckChild } from './memory-journal.js';
 import { MemoryOutput } from './memory-output.js';
-import { undoneEnding } from './undone-ending.js';
+import { type Ending, undoneEnding } from './undone-ending.js';
 
 const { Outcome, StepKind } = taskd;
 
@@ -109,13 +109,6 @@ type Phase = 'working' | 'compensating' | 'undoing';
 
 /** A run that restarts for ever must not hang its test. */
 const restartsMax = 10_000;
-
-/** How an execution has ended. `error` is what the processor threw. @internal */
-export interface Ending {
-  readonly report: Report;
-  readonly error?: unknown;
-  readonly isUndoIncomplete?: boolean;
-}
 
 /** @internal */
 export class TestRun {

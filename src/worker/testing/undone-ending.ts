@@ -2,8 +2,15 @@
 import { errorLine } from '../../base/error-text.js';
 import { incompleteUndoError } from '../../model/marks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import type { Report } from '../attempts/report.js';
 import type { MemoryJournal } from './memory-journal.js';
-import type { Ending } from './test-run.js';
+
+/** How an execution has ended. `error` is what the processor threw. @internal */
+export interface Ending {
+  readonly report: Report;
+  readonly error?: unknown;
+  readonly isUndoIncomplete?: boolean;
+}
 
 /** `cause` is why the undoing has begun. `hasTried` is as in `Marks.left`. @internal */
 export function undoneEnding(cause: Ending, { marks, entries }: MemoryJournal, hasTried: boolean): Ending {

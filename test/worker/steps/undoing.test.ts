@@ -171,7 +171,7 @@ t.test("without marks, another branch's steps don't store the failure that has e
       };
       return Promise.all([waitFor('a').catch(slow), waitFor('b').catch(() => step('free', decline, spared))]);
     })
-    .then(async (executed) => (await journal.clock.advance(5), executed));
+    .then((executed) => journal.clock.advance(5).then(() => executed));
   t.strictSame(journal.listed, ['FAILURE a', 'FAILURE b', 'RESULT release', 'RESULT refund']);
   t.match(report, { outcome: Outcome.OUTCOME_FAILED, error: /declined/, nonRetryable: false });
 });

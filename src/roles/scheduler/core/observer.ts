@@ -3,7 +3,6 @@ import type { Control } from './dispatch/control.js';
 import type { Throttle } from './dispatch/throttle.js';
 import type { Job } from './jobs/job-table.js';
 import type { WaitTimes } from './steps/journal.js';
-import type { WindDown } from './steps/wind-downs.js';
 import type { NamedTimers } from './timers/timer-sets.js';
 
 /**
@@ -36,7 +35,7 @@ export interface Observer {
   readonly gateTimers: NamedTimers<string, string>;
   readonly lateStarts: { added(row: number): void; removed(row: number): void; leaseEnded(row: number): void };
   readonly lateEnds: { added(row: number): void; removed(row: number): void };
-  readonly deadLetterWaits: { began(windDown: WindDown): void };
+  readonly deadLetterWaits: { began(windDown: number): void };
   readonly undoLimits: {
     compensates(row: number): void;
     windsDown(child: number, sinceMs: number): void;

@@ -43,7 +43,7 @@ import { noteTrouble } from './notices.js';
 import type { Observer } from './observer.js';
 import type { Owner } from './owner.js';
 import type { Replayer } from './replayer.js';
-import { LateEnds } from './runs/finish-deadlines.js';
+import { LateEnds } from './runs/late-ends.js';
 import { LateStarts } from './runs/late-starts.js';
 import { RunTimers } from './runs/run-timers.js';
 import type { RunWaiting } from './runs/run-waiting.js';

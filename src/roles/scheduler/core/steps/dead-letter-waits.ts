@@ -58,11 +58,11 @@ export class DeadLetterWaits {
   }
 
   activate(): Sliced {
-    return eachOf(this.#state.windDowns.byId.values(), (each) => each.isOfDeadLetter && this.began(each));
+    return eachOf(this.#state.windDowns.byId.values(), (each) => each.isOfDeadLetter && this.began(each.id));
   }
 
-  began(windDown: WindDown): void {
-    this.#timers.set(windDown.id, windDown, this.#state.logClock.elapsedMs);
+  began(id: number): void {
+    this.#timers.set(id, this.#state.windDowns.byId.get(id)!, this.#state.logClock.elapsedMs);
   }
 
   decide(): void {

@@ -4,7 +4,6 @@
  */
 import type { ChildEnd, Marks } from '../../../../model/marks.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { LateFailures } from './late-failures.js';
 import type { SmallMap } from './small-map.js';
 
 export interface Entry {
@@ -51,6 +50,17 @@ export interface Signal {
   readonly bytes?: number;
   /** Its `RunSignal.start` without arguments, encoded. Signals with the same settings share the array. */
   readonly start?: Uint8Array | undefined;
+}
+
+/** The late failures of an attempt since the last entry of its journal. See late-failures.ts. */
+export interface LateFailures {
+  readonly count: number;
+  /** The lease of the execution that has failed last. */
+  readonly token: number;
+  /** Offset of the RunWoken whose error the run shows. */
+  readonly errorAt: number | undefined;
+  /** The delay before the next execution, while it lasts. It has a timer like a wait, and its id is that of its RunWoken. */
+  readonly delay: WaitTimes | undefined;
 }
 
 /** What a run with marks, or one that is overdue, keeps while it compensates. Its replay needs that too. See undoing.ts. */

@@ -13,17 +13,6 @@ export const lateDelayMsMax: number = 6 * 3_600_000;
 /** A wait that ends at most this long after a delay replaces it. An execution lingers for such a wait, so a timer could fail it. */
 const soonMs = 2_000;
 
-/** The late failures of an attempt since the last entry of its journal. */
-export interface LateFailures {
-  readonly count: number;
-  /** The lease of the execution that has failed last. */
-  readonly token: number;
-  /** Offset of the RunWoken whose error the run shows. */
-  readonly errorAt: number | undefined;
-  /** The delay before the next execution, while it lasts. It has a timer like a wait, and its id is that of its RunWoken. */
-  readonly delay: WaitTimes | undefined;
-}
-
 type State = Tables<'runs' | 'observer'>;
 
 /** Applies a RunWoken with a `busy_ms` of 0. Returns false if it repeats an earlier one. */
@@ -67,11 +56,4 @@ export function forgetLateFailures(state: State, row: number, journal: Journal):
   if (journal.late === undefined) return;
   cutLateDelay(state, row, journal);
   journal.late = undefined;
-}
-
-export function restoredLateFailures(saved: taskd.SavedJournal): LateFailures | undefined {
-  if (saved.lateFailures === 0) return undefined;
-  const wait = saved.lateDelay as taskd.SavedWait | null;
-  const delay = wait == null ? undefined : { id: wait.id, sinceMs: wait.sinceMs, dueMs: wait.dueMs! };
-  return { count: saved.lateFailures, token: saved.lateToken, errorAt: saved.lateErrorAt ?? undefined, delay };
 }

@@ -4,8 +4,7 @@ import { FieldReader, range } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Writer } from '../../../../net/wire/protobuf.js';
 import { packNumbers, unpackNumbersInto } from '../checkpoints/packed-numbers.js';
-import { Journal, type Signal, type Undoing, type Wait, type WaitTimes } from './journal.js';
-import { restoredLateFailures } from './late-failures.js';
+import { Journal, type LateFailures, type Signal, type Undoing, type Wait, type WaitTimes } from './journal.js';
 import { SmallMap } from './small-map.js';
 
 export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8, MARKS: 16 } as const;
@@ -242,6 +241,13 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.heldCaller = saved.heldCaller ?? null;
   journal.awaitedStep = saved.awaitedStep ?? undefined;
   return journal;
+}
+
+function restoredLateFailures(saved: taskd.SavedJournal): LateFailures | undefined {
+  if (saved.lateFailures === 0) return undefined;
+  const wait = saved.lateDelay as taskd.SavedWait | null;
+  const delay = wait == null ? undefined : { id: wait.id, sinceMs: wait.sinceMs, dueMs: wait.dueMs! };
+  return { count: saved.lateFailures, token: saved.lateToken, errorAt: saved.lateErrorAt ?? undefined, delay };
 }
 
 function restoredUndoing(saved: taskd.SavedUndoing): Undoing {

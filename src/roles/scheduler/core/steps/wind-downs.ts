@@ -116,7 +116,7 @@ export class WindDowns {
     const places = [lines.orderedPlace(row)];
     const windDown = { id, appendMs, shard: -1, caller: runs.id.get(row), places, isOfDeadLetter: true };
     this.#add(windDown);
-    observer?.deadLetterWaits.began(windDown);
+    observer?.deadLetterWaits.began(id);
   }
 
   get keepGates(): boolean {
