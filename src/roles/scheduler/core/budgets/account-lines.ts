@@ -84,7 +84,7 @@ export class AccountLines {
   }
 
   #add(account: Budget): Entry {
-    const entry = { id: ++this.#lastId, account, line: new TurnLine(this.#clock, account) };
+    const entry = { id: ++this.#lastId, account, line: new TurnLine(this.#clock, account, this) };
     this.#entries.set(account, entry);
     account.onRoom = () => this.#wakes.bringForward(entry.id, entry, 0);
     return entry;

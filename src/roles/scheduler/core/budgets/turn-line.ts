@@ -12,6 +12,9 @@
  * its worker has none, the cost stays kept for a while: briefly at first, and for as long as the turn has waited there
  * if it is sent back to where it has waited before. That time grows with each round, so the run starts eventually. And
  * no budget is idle for longer than the run has waited for it.
+ *
+ * A lane that waits at several accounts has the same ticket in all their lines, so the lines agree on who comes first.
+ * Otherwise two lanes could each keep the account that the other waits for, and both accounts would be idle.
  */
 
 import type { LogClock } from '../timers/log-clock.js';
@@ -37,6 +40,10 @@ export interface Lane {
 
 /** Identifies a lane within a line. */
 export type LaneKey = object | number;
+
+interface Accounts {
+  lineAt(account: Budget): TurnLine | undefined;
+}
 
 class Turn {
   readonly key: LaneKey;
@@ -68,19 +75,25 @@ class Turn {
   }
 }
 
+/** Two accounts can give out the same ticket, so the ids decide last. */
+const inOrder = (a: Turn, b: Turn): number => a.rank - b.rank || a.ticket - b.ticket || a.id - b.id;
+
 export class TurnLine {
   /** When a rate may have room again, or a keep ends. */
   dueMs: number = Number.POSITIVE_INFINITY;
   readonly #clock: LogClock;
   readonly #account: Budget | undefined;
+  readonly #accounts: Accounts | undefined;
   readonly #turns = new Map<LaneKey, Turn>();
   readonly #kept = new Map<Budget, Kept>();
   #tickets = 0;
   #lastRank = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: LogClock, account?: Budget) {
+  /** An app's line has neither `account` nor `accounts`. */
+  constructor(clock: LogClock, account?: Budget, accounts?: Accounts) {
     this.#clock = clock;
     this.#account = account;
+    this.#accounts = accounts;
   }
 
   /** The number of turns. */
@@ -110,7 +123,7 @@ export class TurnLine {
     if (fits(charges, this.#clock.nowMs, turn?.keeps.length ? undefined : this)) return true;
     const lane = laneOf();
     if (lane === undefined) return false;
-    if (turn === undefined) this.#turns.set(key, (turn = new Turn(key, lane, this.#tickets++)));
+    if (turn === undefined) this.#turns.set(key, (turn = new Turn(key, lane, this.#ticketFor(key, candidate))));
     this.#rank(turn, candidate);
     if (turn.rank > this.#lastRank) this.#weigh(turn);
     else this.review();
@@ -148,7 +161,16 @@ export class TurnLine {
     this.#kept.clear();
     this.dueMs = Number.POSITIVE_INFINITY;
     this.#lastRank = Number.NEGATIVE_INFINITY;
-    for (const turn of [...this.#turns.values()].sort((a, b) => a.rank - b.rank)) this.#weigh(turn);
+    for (const turn of [...this.#turns.values()].sort(inOrder)) this.#weigh(turn);
+  }
+
+  /** Returns the lane's ticket at another of its accounts, or else one that is behind all tickets at all of them. */
+  #ticketFor(key: LaneKey, { charges }: Candidate): number {
+    const lines = charges.flatMap(({ budget }) => this.#accounts?.lineAt(budget) ?? []);
+    const turn = lines.map((line) => line.#turns.get(key)).find(Boolean);
+    const ticket = turn?.ticket ?? Math.max(this.#tickets, ...lines.map((line) => line.#tickets));
+    this.#tickets = Math.max(this.#tickets, ticket + 1);
+    return ticket;
   }
 
   /** Finds the turn's blocker, and keeps its costs. All earlier turns must have been weighed, and no later one. */

@@ -75,6 +75,36 @@ t.test('an account saves up for an expensive run of another processor, unless th
   t.same(shard.started(), [last]);
 });
 
+t.test('runs that wait at two accounts never keep them idle for each other', async (t) => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const random = new SeededRandom(seed);
+    const processors = ['p', 'q', 'r', 's'];
+    const shard = new Shard({ calls: { per, ...perSecond(5) }, seats: { per, concurrency: 3 } }, { processors });
+    let open = 40;
+    for (let i = 0; i < open; i++) {
+      const [calls, seats] = [1 + random.below(4), 2];
+      const costs = [{ calls }, { seats }, { calls, seats }, { calls, seats }][random.below(4)]!;
+      shard.submitFor('a', costs, { processor: processors[random.below(4)]! });
+    }
+    const endsMs = new Map<number, number>();
+    let [busyMs, idleMsMax] = [0, 0];
+    for (let nowMs = 0; open > 0 && nowMs < 200_000; nowMs += 100) {
+      for (const run of shard.started()) endsMs.set(run, nowMs + 100 * random.below(15));
+      if (endsMs.size > 0) busyMs = nowMs;
+      idleMsMax = Math.max(idleMsMax, nowMs - busyMs);
+      for (const [run] of [...endsMs].filter(([, endMs]) => endMs <= nowMs)) {
+        endsMs.delete(run);
+        shard.end(run);
+        open--;
+      }
+      shard.wait(100);
+    }
+    t.equal(open, 0);
+    // A second after the last run, both accounts are empty.
+    t.ok(idleMsMax <= 1_100, `seed ${seed}: no run executed for ${idleMsMax} ms`);
+  }
+});
+
 t.test('a throttle holds only the value of its run, also after a checkpoint', async (t) => {
   const shard = new Shard({ plan: { per, concurrency: 1 } });
   const [thrower, next] = times(2, () => shard.submitFor('a', plan)) as [number, number];
