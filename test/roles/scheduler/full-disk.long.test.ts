@@ -140,3 +140,20 @@ t.test('the history and the logs of runs give way to new runs, oldest first', (t
     t.ok(stage.logged().some((line) => line.includes('deleted the oldest run logs')));
   }),
 );
+
+t.test('succeeded runs give way if there is no room to copy them out of a log that is mostly garbage', (t) =>
+  onSmallDisk(async (stage) => {
+    const { runs } = stage.client;
+    await stage.worker({ measure: (text: string) => text.length });
+    const submit = async (processor: string) =>
+      (await runs.submit('a', { processor, arguments: 'x'.repeat(30_000) })).id;
+    // Submits that are made together share a batch, and a batch is copied in one step.
+    const done = await Promise.all(range(30).map(() => submit('measure')));
+    for (const id of done) await runs.result(id);
+    for (const _ of range(100)) await runs.cancel(await submit('absent'));
+    await stage.elapse(5_000);
+    await leave(stage, 0.2 * MIB);
+    await stage.elapse(30_000);
+    t.equal((await runs.result(await submit('measure'))).value, 30_000);
+  }),
+);

@@ -5,8 +5,8 @@
  *
  * 1. Measure the *garbage*: the bytes of the log that the state doesn't refer to.
  * 2. Write a RunsForgotten record, which turns the records of ended runs into garbage. It forgets the runs that users have
- *    cancelled, purged or deleted. If that isn't enough, it also forgets the older half of the other ended runs. Dead
- *    letters and unfinished runs always stay.
+ *    cancelled, purged or deleted. If that isn't enough, or if the last sweep had no room for its copies, it also forgets
+ *    the older half of the other ended runs. Dead letters and unfinished runs always stay.
  * 3. If there is enough garbage, *sweep* the log: move its start up to a new checkpoint, in steps. Each step copies only
  *    as many records as fit into a part of the free space, and trims the log before the next step begins. So a sweep
  *    needs room for one checkpoint and one step, however much the log holds.
@@ -55,6 +55,8 @@ export class Reclaimer {
   #oldEnd = 0;
   /** What the last pass that found nothing to do was based on. */
   #idleAt = '';
+  /** True if the last sweep has lacked room. Its garbage then frees nothing until there is less to copy. */
+  #isStuck = false;
   /** The last known state of the disk while it was short. */
   #room: DiskPressure | undefined;
 
@@ -81,7 +83,8 @@ export class Reclaimer {
     // A low disk takes no history, so waiting for the history would never end.
     if (!pressure.wasLow && !this.#host.hasHistory()) return;
     const endedBefore = pressure.wasLow ? this.#oldEnd : Math.min(this.#oldEnd, this.#host.historyEnd());
-    const basis = [core.nextOffset, endedBefore, pressure.wasLow, Math.round(pressure.roomBytes / unitBytes)].join();
+    const roomUnits = Math.round(pressure.roomBytes / unitBytes);
+    const basis = [core.nextOffset, endedBefore, pressure.wasLow, roomUnits, this.#isStuck].join();
     if (space.keptBytes < unitBytes || basis === this.#idleAt) return;
 
     const needed = await this.#rewrite.needed();
@@ -96,7 +99,9 @@ export class Reclaimer {
     const isEarly = async (): Promise<boolean> =>
       (await this.#sizes.sum((await this.#forgettable(Number.POSITIVE_INFINITY)).deleted.offsets)) >
       Math.max(copiedBytes / 2, garbageBytes());
-    if (garbageBytes() < worthBytes || (await isEarly()) || !(await this.sweep(pressure))) this.#idleAt = basis;
+    const isWorthwhile = garbageBytes() >= worthBytes && !(await isEarly());
+    this.#isStuck = isWorthwhile && !(await this.sweep(pressure));
+    if (!isWorthwhile || this.#isStuck) this.#idleAt = basis;
   }
 
   #forgettable(endedBefore: number): Promise<Forgettable> {
@@ -124,7 +129,8 @@ export class Reclaimer {
     const isLarge = wasLow
       ? otherBytes >= 2 * unitBytes && this.#host.logBytes() >= 2 * sparedBytes
       : otherBytes >= sparedBytes;
-    const before = isLarge && garbageBytes + deletedBytes < missingBytes ? halfAt : 0;
+    const isEnough = garbageBytes + deletedBytes >= missingBytes && !(this.#isStuck && pressure.isLow);
+    const before = isLarge && !isEnough ? halfAt : 0;
     if (before === 0 && deletedBytes < unitBytes) return false;
     const value = taskd.RunsForgotten.encode({
       epoch: this.#rewrite.epoch,
