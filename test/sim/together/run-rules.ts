@@ -62,13 +62,14 @@ function replaces(newer: Known, run: Known): boolean {
   return newer.has('cancel-previous') && areRivals(newer, run);
 }
 
-/** A cancelled flow undoes its stored step. A second cancel or an erasure may cut that short. */
+/** A cancelled flow undoes its stored step. A second cancel, an erasure or `timeoutMs` may cut that short. */
 export function* checkUndoing(ledger: Ledger): Generator<string> {
   for (const run of ledger.runs) {
     const isCutOff = run.whole.mayBeCancelledTwice || run.mayBeCancelledTwice || ledger.mayBeErased(run);
     if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead) yield `undoing: nothing has cut off that of ${run}`;
     if (!run.isStopped || !run.did.has('write') || run.did.has('undo')) continue;
-    if (!isCutOff) yield `undoing: ${run} did none`;
+    const hasTried = ledger.works.some(({ call, what }) => call.run === run && what === 'undo');
+    if (!isCutOff && !(hasTried && run.isDead && run.has('timeoutMs'))) yield `undoing: ${run} did none`;
     else if (!run.view!.isUndoIncomplete) yield `undoing: ${run} did none, and doesn't say so`;
   }
 }

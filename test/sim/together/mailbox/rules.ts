@@ -101,8 +101,8 @@ function* checkPassedOn({ room, read, unread, flows, cutShort }: Story, ledger: 
     if (letter !== undefined && letter.toMs < (view?.createdMs ?? 0) - worldEpochMs) ledger.count('next runs');
   }
   const dropped = unread.filter(({ canStart }) => canStart);
-  // Each run of a race may end with one signal that has lost.
-  if (cutShort === 0 && dropped.length > (room.kind === 'race' ? flows.length : 0))
+  // A signal that has lost a race starts no run. If the timer wins a run's last race, both signals lose.
+  if (cutShort === 0 && dropped.length > (room.kind === 'race' ? 2 * flows.length : 0))
     yield `next runs: none has got ${idsOf(dropped)}`;
 }
 
