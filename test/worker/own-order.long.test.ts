@@ -1,4 +1,4 @@
-/** In a thread, as in line (slot-deadlock.test.ts), only a wait that the processor awaits is refused as a deadlock. */
+/** In a thread, as inline (slot-deadlock.long.test.ts), only a wait that the processor awaits is refused as a deadlock. */
 import { TaskdClient } from '../../src/client/client.js';
 import { startTestServer } from '../../src/worker/testing.js';
 import { Worker } from '../../src/worker/worker.js';

@@ -1,4 +1,4 @@
-/** Labels, search and erasure over HTTP. description.test.ts covers the form of the answers. */
+/** Labels, search and erasure over HTTP. description.long.test.ts covers the form of the answers. */
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import t from '../../support/tap.js';
 
