@@ -1,6 +1,7 @@
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { JobTable } from '../../../../src/roles/scheduler/core/jobs/job-table.js';
-import { chunkRows, OptionalColumn } from '../../../../src/roles/scheduler/core/runs/columns.js';
+import { chunkRows } from '../../../../src/roles/scheduler/core/runs/chunk-list.js';
+import { OptionalColumn } from '../../../../src/roles/scheduler/core/runs/columns.js';
 import { OffsetIndex } from '../../../../src/roles/scheduler/core/runs/offset-index.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';

@@ -1,6 +1,7 @@
 import { Heap } from '../../../../base/heap.js';
 import { SetMap } from '../../../../base/set-map.js';
-import { chunkRows, WordColumn } from '../runs/columns.js';
+import { chunkRows } from '../runs/chunk-list.js';
+import { WordColumn } from '../runs/columns.js';
 import type { Tables } from '../shard-state.js';
 import { BlockedWorkers } from './blocked-workers.js';
 import { leaseMs } from './lease-times.js';

@@ -1,5 +1,10 @@
 import type { Freeze } from '../checkpoints/freeze.js';
 
+// The bundler inlines constants only if their module imports no values. Each access to a column uses these.
+export const chunkShift = 13;
+export const chunkRows: number = 1 << chunkShift;
+export const rowMask: number = chunkRows - 1;
+
 /** The chunks of a column or a shelf. A chunk may be shared, with a frozen list or as a blank, so ask before changing one. */
 export class ChunkList<Chunk extends ArrayBufferView> {
   readonly all: Chunk[] = [];

@@ -7,11 +7,8 @@
  */
 import type { Sliced } from '../../../../base/sliced.js';
 import type { Freeze } from '../checkpoints/freeze.js';
-import { ChunkList } from './chunk-list.js';
+import { ChunkList, chunkRows, chunkShift, rowMask } from './chunk-list.js';
 
-const chunkShift = 13;
-export const chunkRows: number = 1 << chunkShift;
-const rowMask = chunkRows - 1;
 /**
  * A shared, read-only placeholder for all-zero chunks of a `DoubleColumn`. It saves memory, because several columns are
  * 0 for all runs that are still waiting.

@@ -1,7 +1,8 @@
 import { shortText } from '../../../../base/short-text.js';
 import type { Sliced } from '../../../../base/sliced.js';
 import type { Freeze } from '../checkpoints/freeze.js';
-import { chunkRows, WordColumn } from './columns.js';
+import { chunkRows } from './chunk-list.js';
+import { WordColumn } from './columns.js';
 
 /** A cell is the position of the next cell, followed by this many words of a key. A UUID and its scope fill two. */
 const cellWords = 5;

@@ -1,4 +1,5 @@
-import { chunkRows, WordColumn } from './columns.js';
+import { chunkRows } from './chunk-list.js';
+import { WordColumn } from './columns.js';
 import { KeyTable } from './key-table.js';
 
 /**

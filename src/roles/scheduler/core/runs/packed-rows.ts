@@ -11,7 +11,8 @@ import { eachOf, isBreak, type Sliced } from '../../../../base/sliced.js';
 import type { Range } from '../../../../net/wire/fields.js';
 import protobuf, { type Writer } from '../../../../net/wire/protobuf.js';
 import type { Freeze } from '../checkpoints/freeze.js';
-import { ByteColumn, chunkRows } from './columns.js';
+import { chunkRows } from './chunk-list.js';
+import { ByteColumn } from './columns.js';
 import { RowBytes } from './row-bytes.js';
 
 export interface Packing<T> {

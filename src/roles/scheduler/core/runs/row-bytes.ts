@@ -6,8 +6,8 @@
 import type { Sliced } from '../../../../base/sliced.js';
 import { type Range, range } from '../../../../net/wire/fields.js';
 import type { Freeze } from '../checkpoints/freeze.js';
-import { ChunkList } from './chunk-list.js';
-import { ByteColumn, chunkRows, WordColumn } from './columns.js';
+import { ChunkList, chunkRows } from './chunk-list.js';
+import { ByteColumn, WordColumn } from './columns.js';
 
 /** A cell begins with its row and the length of its string. */
 const headBytes = 8;

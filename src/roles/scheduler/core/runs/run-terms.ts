@@ -15,7 +15,8 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Freeze } from '../checkpoints/freeze.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import type { FrozenContent, Restorable } from '../checkpoints/section.js';
-import { ByteColumn, chunkRows, WordColumn } from './columns.js';
+import { chunkRows } from './chunk-list.js';
+import { ByteColumn, WordColumn } from './columns.js';
 import { type FrozenKeys, KeyTable } from './key-table.js';
 import { comparePositions, OrderedRows, type Position, type PositionColumns, positionOf } from './run-order.js';
 

@@ -9,7 +9,8 @@ import {
   Freeze,
   thawed,
 } from '../../../../../src/roles/scheduler/core/checkpoints/freeze.js';
-import { chunkRows, DoubleColumn } from '../../../../../src/roles/scheduler/core/runs/columns.js';
+import { chunkRows } from '../../../../../src/roles/scheduler/core/runs/chunk-list.js';
+import { DoubleColumn } from '../../../../../src/roles/scheduler/core/runs/columns.js';
 import { RowBytes } from '../../../../../src/roles/scheduler/core/runs/row-bytes.js';
 import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';

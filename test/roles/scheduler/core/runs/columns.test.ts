@@ -1,4 +1,5 @@
-import { chunkRows, DoubleColumn, WordColumn } from '../../../../../src/roles/scheduler/core/runs/columns.js';
+import { chunkRows } from '../../../../../src/roles/scheduler/core/runs/chunk-list.js';
+import { DoubleColumn, WordColumn } from '../../../../../src/roles/scheduler/core/runs/columns.js';
 import t from '../../../../support/tap.js';
 
 for (const Column of [DoubleColumn, WordColumn]) {
