@@ -55,7 +55,7 @@ export class Reclaimer {
   #oldEnd = 0;
   /** What the last pass that found nothing to do was based on. */
   #idleAt = '';
-  /** True if the last sweep has lacked room. Its garbage then frees nothing until there is less to copy. */
+  /** True if the last sweep had no room for its copies. The garbage can't be freed until there is less to copy. */
   #isStuck = false;
   /** The last known state of the disk while it was short. */
   #room: DiskPressure | undefined;

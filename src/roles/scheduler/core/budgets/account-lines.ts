@@ -84,7 +84,8 @@ export class AccountLines {
   }
 
   #add(account: Budget): Entry {
-    const entry = { id: ++this.#lastId, account, line: new TurnLine(this.#clock, account, this) };
+    const line = new TurnLine(this.#clock, account, (other) => this.lineAt(other));
+    const entry = { id: ++this.#lastId, account, line };
     this.#entries.set(account, entry);
     account.onRoom = () => this.#wakes.bringForward(entry.id, entry, 0);
     return entry;

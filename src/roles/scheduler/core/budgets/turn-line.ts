@@ -41,9 +41,7 @@ export interface Lane {
 /** Identifies a lane within a line. */
 export type LaneKey = object | number;
 
-interface Accounts {
-  lineAt(account: Budget): TurnLine | undefined;
-}
+type LineAt = (account: Budget) => TurnLine | undefined;
 
 class Turn {
   readonly key: LaneKey;
@@ -83,17 +81,17 @@ export class TurnLine {
   dueMs: number = Number.POSITIVE_INFINITY;
   readonly #clock: LogClock;
   readonly #account: Budget | undefined;
-  readonly #accounts: Accounts | undefined;
+  readonly #lineAt: LineAt | undefined;
   readonly #turns = new Map<LaneKey, Turn>();
   readonly #kept = new Map<Budget, Kept>();
   #tickets = 0;
   #lastRank = Number.NEGATIVE_INFINITY;
 
-  /** An app's line has neither `account` nor `accounts`. */
-  constructor(clock: LogClock, account?: Budget, accounts?: Accounts) {
+  /** `lineAt` finds the lines of other accounts. An app's line needs only `clock`. */
+  constructor(clock: LogClock, account?: Budget, lineAt?: LineAt) {
     this.#clock = clock;
     this.#account = account;
-    this.#accounts = accounts;
+    this.#lineAt = lineAt;
   }
 
   /** The number of turns. */
@@ -164,9 +162,9 @@ export class TurnLine {
     for (const turn of [...this.#turns.values()].sort(inOrder)) this.#weigh(turn);
   }
 
-  /** Returns the lane's ticket at another of its accounts, or else one that is behind all tickets at all of them. */
+  /** If the lane already waits at another account, returns its ticket there. Otherwise it goes last at all its accounts. */
   #ticketFor(key: LaneKey, { charges }: Candidate): number {
-    const lines = charges.flatMap(({ budget }) => this.#accounts?.lineAt(budget) ?? []);
+    const lines = charges.flatMap(({ budget }) => this.#lineAt?.(budget) ?? []);
     const turn = lines.map((line) => line.#turns.get(key)).find(Boolean);
     const ticket = turn?.ticket ?? Math.max(this.#tickets, ...lines.map((line) => line.#tickets));
     this.#tickets = Math.max(this.#tickets, ticket + 1);
