@@ -7,7 +7,7 @@ import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
 import { thrownMessage } from '../../src/base/thrown.js';
-import { version } from '../../src/text/version.js';
+import { version } from '../../src/base/version.js';
 import { root } from '../support/programs.js';
 import { chart, client, make, server, taskd, wheel } from './products.js';
 
@@ -28,7 +28,7 @@ for (const name of names) {
   try {
     const { file, seen } = await make(products.get(name)!, folder);
     // Python spells the suffix of a prerelease differently, so compare only the three numbers.
-    const [built, wanted] = [basename(file), version()].map((text) => /\d+\.\d+\.\d+/.exec(text)?.[0]);
+    const [built, wanted] = [basename(file), version].map((text) => /\d+\.\d+\.\d+/.exec(text)?.[0]);
     if (built !== wanted) throw new Error(`its version is ${built}, but package.json has ${wanted}: make them equal`);
     const target = join(out, basename(file));
     mkdirSync(out, { recursive: true });

@@ -5,7 +5,7 @@
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { settingName } from '../base/setting-names.js';
-import { replayRulesBudgets, replayRulesNewest, replayRulesTasks } from './replay-rules.js';
+import { replayRulesBudgets, replayRulesFloor, replayRulesNewest, replayRulesTasks } from './replay-rules.js';
 
 export interface Release {
   /** Such as `0.3.0`. Empty if the data doesn't name its release. */
@@ -16,10 +16,17 @@ export interface Release {
 
 /** The last release that doesn't check the rules of its data. Data and servers that name no rules count as this one. */
 export const uncheckedRelease: Release = { name: '0.3.0', rules: replayRulesBudgets };
+/** The oldest release whose servers may run beside this one's. */
+export const floorRelease: Release = { name: '0.5.0', rules: replayRulesFloor };
 /** The release that this code is, or will become. */
-export const ownRelease: Release = { name: '0.5.0', rules: replayRulesNewest };
+export const ownRelease: Release = { name: '0.6.0', rules: replayRulesNewest };
 /** The releases with which a server can stay compatible, oldest first. */
-const releases: readonly Release[] = [uncheckedRelease, { name: '0.4.0', rules: replayRulesTasks }, ownRelease];
+const releases: readonly Release[] = [
+  uncheckedRelease,
+  { name: '0.4.0', rules: replayRulesTasks },
+  floorRelease,
+  ownRelease,
+];
 
 /** Reads the value of `--compatible-with`. Returns what is wrong with it if it names no such release. */
 export function parseRelease(text: string): Release | string {

@@ -3,8 +3,8 @@
  * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
  * does, add a number here. Describe the change in the comment on `Acquire.rules` in scheduler-records.proto.
  *
- * Clients and workers compare these numbers with a shard's `App.rules` before they use a feature. The files that are
- * named here are in roles/scheduler/.
+ * Below `replayRulesFloor`, the numbers matter only to the replay of old records. The files that are named here are in
+ * roles/scheduler/.
  */
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
@@ -76,6 +76,10 @@ export const replayRulesDeclarations = 28;
 export const replayRulesShares = 29;
 /** Adds the pause of a worker, runs for one worker, the dialect `spring`, and the working days of a calendar. */
 export const replayRulesCentre = 30;
+/** A run may name the oldest library that can execute it. */
+export const replayRulesLibraries = 31;
 
+/** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
+export const replayRulesFloor: number = replayRulesCentre;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesCentre;
+export const replayRulesNewest: number = replayRulesLibraries;

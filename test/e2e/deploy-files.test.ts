@@ -6,8 +6,8 @@ import { manifests, withHeader } from '../../scripts/e2e/deploy/manifests.js';
 import { root } from '../../scripts/support/programs.js';
 import { AdminServer } from '../../src/admin/admin-server.js';
 import { MetricSet } from '../../src/base/counters.js';
+import { version } from '../../src/base/version.js';
 import { settings } from '../../src/programs/hosting/settings.js';
-import { version } from '../../src/text/version.js';
 import t from '../support/tap.js';
 
 const folder = join(root, 'examples', 'deploy');
@@ -56,7 +56,7 @@ t.test('the manifests for Kubernetes fit together', async (t) => {
 });
 
 t.test('the manifests are made from the present chart', async (t) => {
-  t.match(parse('chart/Chart.yaml')[0], { version: version(), appVersion: version() });
+  t.match(parse('chart/Chart.yaml')[0], { version: version, appVersion: version });
   for (const name of Object.keys(manifests)) {
     const text = read(`kubernetes/${name}`);
     const output = text.split('\n').slice(2).join('\n');

@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -29,9 +29,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
   annotations:
     {}
 ---
@@ -45,9 +45,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -59,9 +59,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -73,9 +73,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/scripts.yaml
 apiVersion: v1
@@ -86,9 +86,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 data:
   release.json: |
     {
@@ -347,9 +347,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/scripts.yaml
 # Kubernetes refuses another number of replicas here, also where Helm can't look at the installed release. Argo CD then
@@ -362,9 +362,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
   annotations:
     argocd.argoproj.io/sync-wave: "-1"
 immutable: true
@@ -382,9 +382,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -404,9 +404,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -427,9 +427,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
     app.kubernetes.io/component: servers
     app.kubernetes.io/part-of: taskd
     app: taskd
@@ -452,9 +452,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
   annotations:
     {}
 spec:
@@ -476,9 +476,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -498,9 +498,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -520,9 +520,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -542,9 +542,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   serviceName: taskd
   replicas: 3

@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
   annotations:
     {}
 ---
@@ -26,9 +26,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -40,9 +40,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/scripts.yaml
 apiVersion: v1
@@ -67,9 +67,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 data:
   release.json: |
     {
@@ -328,9 +328,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 ---
 # Source: taskd/templates/scripts.yaml
 # Kubernetes refuses another number of replicas here, also where Helm can't look at the installed release. Argo CD then
@@ -343,9 +343,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
   annotations:
     argocd.argoproj.io/sync-wave: "-1"
 immutable: true
@@ -362,9 +362,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -384,9 +384,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -407,9 +407,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
     app.kubernetes.io/component: servers
     app.kubernetes.io/part-of: taskd
     app: taskd
@@ -432,9 +432,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
   annotations:
     {}
 spec:
@@ -456,9 +456,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -478,9 +478,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   serviceName: taskd
   replicas: 1

@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.5.0
+    helm.sh/chart: taskd-0.6.0-dev
 spec:
   replicas: 2
   selector:

@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { createTransport } from 'nodemailer';
+import { version } from '../../base/version.js';
 import { isLoopback } from '../../runtime/net.js';
 import { addressAttempts } from '../../runtime/node/address-attempts.js';
 import { sendRequest } from '../../runtime/node/http-request.js';
 import type { Proxies } from '../../runtime/node/proxies.js';
-import { version } from '../../text/version.js';
 import type { LinkedMessage } from './alarm-links.js';
 import { linesOf, titleOf } from './alarm-text.js';
 import { greetingName } from './greeting-name.js';
@@ -54,7 +54,7 @@ async function post(
   { url, headers: own, body }: HttpMessage,
   proxies: Proxies,
 ): Promise<{ status: number; text: string }> {
-  const headers = { 'user-agent': `taskd/${version()}`, ...own };
+  const headers = { 'user-agent': `taskd/${version}`, ...own };
   const signal = AbortSignal.timeout(timeoutMs);
   try {
     const response = await sendRequest({ url, method: 'POST', headers, body, signal }, proxies);

@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import { version } from '../../text/version.js';
+import { version } from '../../base/version.js';
 import { namedObject } from './named-shapes.js';
 import { type JsonSchema, OpenApiSchemas } from './openapi-schemas.js';
 import type { Route } from './route.js';
@@ -24,7 +24,7 @@ export function openApi(routesByTag: Readonly<Record<string, readonly Route[]>>)
   };
   return {
     openapi: '3.1.0',
-    info: { title: 'taskd', version: version(), description: 'Jobs, runs and the servers of a taskd cluster.' },
+    info: { title: 'taskd', version: version, description: 'Jobs, runs and the servers of a taskd cluster.' },
     servers: [{ url: '/api/v1' }],
     security: [{}, { token: [] }],
     tags: Object.keys(routesByTag).map((name) => ({ name })),

@@ -11,6 +11,7 @@
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { inFlightCallsMax } from '../../base/limits.js';
+import { version } from '../../base/version.js';
 import { NetError } from '../../runtime/net.js';
 import { Handler, type Inbound, type UserEvent } from '../transport/channel.js';
 import type { FrameCodec } from '../transport/frame-codec.js';
@@ -23,7 +24,7 @@ import { protocolMinor } from '../wire/preface.js';
 import { fromErrorInfo } from './error-info.js';
 
 /** The software name and version sent to the peer. */
-export const software = 'taskd-node/0.1';
+export const software: string = `taskd-node/${version}`;
 
 /** The heartbeat interval in the server's answer is clamped to `heartbeatMsMin`..`heartbeatMsMax`. */
 const heartbeatMsMin = 100;

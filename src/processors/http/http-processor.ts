@@ -4,12 +4,12 @@ import { STATUS_CODES } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
+import { version } from '../../base/version.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { payloadText } from '../../model/payload.js';
 import { httpDateMs, retryAfterMs } from '../../runtime/node/retry-after.js';
 import { jsonText } from '../../text/json.js';
 import { fieldText } from '../../text/json-numbers.js';
-import { version } from '../../text/version.js';
 import { AttemptContext } from '../../worker/attempts/attempt.js';
 import { detached, ReportedFailure, throttleReport } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
@@ -91,7 +91,7 @@ const isIn = (list: readonly string[], status: number): boolean =>
  */
 export function httpProcessor(reach: Reach, callbacks: Callbacks | undefined): BytesProcessor {
   const { hosts, proxies } = reach;
-  const userAgent = `taskd/${version()}`;
+  const userAgent = `taskd/${version}`;
   const run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
     const json = payloadText(bytes);
     const example = '{"url":"https://shop.example.com/health"}';

@@ -4,6 +4,7 @@ import type { NameServers } from '../../admin/operations/name-servers.js';
 import { isTaskdError } from '../../base/errors.js';
 import { withoutTokens } from '../../base/secrets.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { version } from '../../base/version.js';
 import {
   type ClusterEntry,
   copyAll,
@@ -16,7 +17,6 @@ import { parseAddress } from '../../runtime/net.js';
 import { InputError } from '../../text/input-error.js';
 import { Output, printable, type Sink } from '../../text/output.js';
 import { emptyProblem, plainText } from '../../text/typed-text.js';
-import { version } from '../../text/version.js';
 import { ExitCode, exitCodeOf } from '../exit-codes.js';
 import { checkFlags, isGathering } from '../flag-rules.js';
 import { addAlarms } from './commands/alarms.js';
@@ -119,7 +119,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   const { sink } = world;
   const program = new Command('taskctl')
     .description('Manages a taskd cluster: jobs, runs, dead letters, topics, consumer groups, name servers and tokens.')
-    .version(version())
+    .version(version)
     .exitOverride()
     .configureOutput({
       writeOut: (text) => sink.out(text),

@@ -1,6 +1,6 @@
 import { Command, Option } from 'commander';
+import { version } from '../../base/version.js';
 import { allRoleNames } from '../../server/role-names.js';
-import { version } from '../../text/version.js';
 import { checkFlags } from '../flag-rules.js';
 import type { Flags } from '../hosting/given-settings.js';
 import { type Command as CommandName, isReadBy, readersText, settings } from '../hosting/settings.js';
@@ -79,7 +79,7 @@ export function parseCommandLine(
   };
   const program = prepare(new Command('taskd'), 'roles')
     .description('The taskd server: name server, broker and scheduler, in one process or in several.')
-    .version(version())
+    .version(version)
     .enablePositionalOptions()
     .addHelpText('after', epilogue);
   program.addCommand(
