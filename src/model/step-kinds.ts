@@ -2,11 +2,6 @@ import { taskd } from '../net/wire/generated/messages.js';
 
 const { STEP_KIND_SLEEP, STEP_KIND_WAIT, STEP_KIND_CALL, STEP_KIND_MARK, STEP_KIND_UNMARK } = taskd.StepKind;
 
-/** True for a step with a field that schedulers ignore, or don't order, before `replayRulesMailbox`. */
-export function usesMailbox({ kind, signalNames, untilMs, isStatus, repliesTo }: taskd.Step.$Properties): boolean {
-  return kind === STEP_KIND_WAIT ? !!signalNames?.length || untilMs != null : isStatus === true || repliesTo != null;
-}
-
 /** True for a sleep, a wait or a call. It has no outcome of any work, so a later execution can store it instead. */
 export function beginsWait({ kind }: taskd.Step.$Properties): boolean {
   return kind === STEP_KIND_SLEEP || kind === STEP_KIND_WAIT || kind === STEP_KIND_CALL;

@@ -1,8 +1,7 @@
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { replayRulesTasks } from '../../src/model/replay-rules.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { type FlowContext, type Middleware, Worker } from '../../src/worker/worker.js';
+import { type Middleware, Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { inThread, summing } from '../support/restarting-task.js';
 import { startStandalone } from '../support/standalone.js';
@@ -51,22 +50,3 @@ for (const [where, sum] of Object.entries({ inline: summing(), 'in a thread': in
     t.match(await client.runs.result(wrong), { state: 'DEAD', error: /signal "add" don't match the schema/ });
   });
 }
-
-t.test('under the rules of 0.4.0, only the new calls are refused', async (t) => {
-  const calls: Record<string, (context: FlowContext) => Promise<unknown>> = {
-    list: ({ waitFor }) => waitFor(['go']),
-    until: ({ waitFor }) => waitFor('go', { until: new Date() }),
-    status: async ({ setStatus }) => void setStatus(1),
-    restart: ({ restart }) => restart('released'),
-    released: ({ waitFor }) => waitFor('go', { timeoutMs: 0 }),
-  };
-  const processors = { p: (name: string, context: FlowContext) => calls[name]!(context) };
-  const { client, worker } = await start(t, { processors }, { release: { name: '0.4.0', rules: replayRulesTasks } });
-  await worker.start();
-  for (const name of Object.keys(calls)) {
-    const { id } = await client.runs.submit('shop', { processor: 'p', arguments: name, retry: { attemptsMax: 1 } });
-    const expected =
-      name === 'released' ? { state: 'SUCCEEDED' } : { state: 'DEAD', error: /older release doesn't know/ };
-    t.match(await client.runs.result(id), expected, name);
-  }
-});

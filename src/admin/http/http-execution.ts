@@ -5,7 +5,6 @@ import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { RunContext } from '../../worker/processors/processor.js';
-import { schedulerTooOld } from '../../worker/steps/execution.js';
 import type { Step, Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpSteps, type MarkedTry, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
@@ -87,7 +86,6 @@ export class HttpExecution {
   /** Resolves with true or with a mark if the step may begin, and has paid its cost. */
   async announce(name: string, start: StepStart = {}): Promise<StartAnswer> {
     if (!this.#announces) throw invalid('this worker announces no steps: create it with "announcesSteps": true');
-    if (this.#attempt.flow.start.originMs === 0) throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, schedulerTooOld);
     const { cost, enclosing, hasUndo = false } = start;
     if (hasUndo) this.#checkUndoes();
     const isNested = enclosing !== undefined;

@@ -8,7 +8,6 @@
  * After a first cancel, these 10 s are repeated while a step executes, so that the run undoes no work that is under way.
  */
 
-import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
@@ -19,7 +18,6 @@ import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js'
 import type { Runtime } from '../../runtime/runtime.js';
 import { Timers } from '../../timer/timers.js';
 import { type LeaseCore, LeasePhase } from '../lease-core.js';
-import { mailboxTooOld } from '../steps/execution.js';
 import type { PayingStep } from '../steps/journal-link.js';
 import type { WorkerEmitter } from '../worker-events.js';
 import type { Attempt } from './attempt.js';
@@ -265,9 +263,6 @@ export class AttemptRunner {
     }
     let report: Report;
     try {
-      if (value instanceof Restart && attempt.stepHost!.lacksMailbox) {
-        throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, mailboxTooOld('restart'));
-      }
       report = attempt.reportOf(value, this.#codec);
     } catch (error) {
       this.#failed(attempt, error);

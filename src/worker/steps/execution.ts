@@ -11,7 +11,6 @@
 import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { completeUpgrade } from '../../model/releases.js';
 import { stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { Span } from '../../runtime/node/tracing.js';
@@ -38,12 +37,6 @@ const strandedMs = 10_000;
 const limitCodes = [ErrorCode.QUOTA, ErrorCode.TOO_LARGE];
 /** The refusals that concern one step, so that the processor may handle them. */
 const stepCodes: readonly ErrorCode[] = [...limitCodes, ErrorCode.INVALID, ErrorCode.FORBIDDEN, ErrorCode.NOT_FOUND];
-
-export const schedulerTooOld =
-  "steps can't be stored, because a scheduler of an older release owns this app's shard: update all schedulers";
-
-export const mailboxTooOld = (what: string): string =>
-  `a server of an older release doesn't know ${what}: ${completeUpgrade}`;
 
 export class Execution {
   readonly tries: StepTries;
@@ -78,8 +71,17 @@ export class Execution {
     core.isStrict = defaults.strictCancel === true;
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
     const spans = (core.observer = span && new StepSpans(attempt, span, start, clock));
-    const broken = start.originMs === 0 ? new TaskdError(ErrorCode.NOT_READY, schedulerTooOld) : undefined;
-    this.#shared = { attempt, core, link, clock, codec, spans, broken, unsettled: new Set(), plan: () => this.#plan() };
+    this.#shared = {
+      attempt,
+      core,
+      link,
+      clock,
+      codec,
+      spans,
+      broken: undefined,
+      unsettled: new Set(),
+      plan: () => this.#plan(),
+    };
     this.tries = new StepTries(this.#shared);
     this.suspension = new Suspension(this.#shared);
     this.#awaits = new StepAwaits(this.#shared, this.tries, (error) => this.#break(error));

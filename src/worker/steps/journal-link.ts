@@ -27,7 +27,6 @@ export interface JournalStart {
   readonly length: number;
   readonly shard: number;
   readonly originRun: number;
-  /** 0 if the scheduler is too old for steps. */
   readonly originMs: number;
   readonly isCancelled: boolean;
   readonly isUndoing?: boolean;
@@ -163,8 +162,6 @@ export interface JournalLink {
 export interface StepHost<A> {
   readonly clock: Clock;
   readonly codec: PayloadCodec | undefined;
-  /** True if the shard's rules are older than `replayRulesMailbox`. */
-  readonly lacksMailbox?: boolean;
   /** Called at most once by an attempt, when its processor first uses a step, or is throttled. */
   linkOf(attempt: A): JournalLink;
   /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed with the error `warning`. */

@@ -6,20 +6,10 @@
  * artifacts before the step that names them.
  */
 
-import { ErrorCode, invalid, isTaskdError, mayRepeat } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
-import { isMarking } from '../../model/marks.js';
-import { settingBeyond } from '../../model/needed-rules.js';
 import { checkedJsonOf, type PayloadCodec } from '../../model/payload.js';
-import {
-  replayRulesMailbox,
-  replayRulesNewest,
-  replayRulesResumptions,
-  replayRulesTogether,
-  replayRulesUndo,
-} from '../../model/replay-rules.js';
-import { usesMailbox } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -31,7 +21,6 @@ import { isRunning, type LeaseCore } from '../lease-core.js';
 import type { OwnerSession } from '../owner-session.js';
 import { AttemptPayments } from '../payments/attempt-payments.js';
 import type { PaymentChannel } from '../payments/payment-channel.js';
-import { mailboxTooOld, schedulerTooOld } from './execution.js';
 import type {
   JournalEntry,
   JournalLink,
@@ -160,14 +149,6 @@ export class SessionSteps implements StepHost<Attempt> {
     });
   }
 
-  get lacksMailbox(): boolean {
-    return this.#rules < replayRulesMailbox;
-  }
-
-  get #rules(): number {
-    return this.#session().location?.rules ?? replayRulesNewest;
-  }
-
   linkOf(attempt: Attempt): JournalLink {
     const lease: Lease = {
       attempt,
@@ -241,7 +222,7 @@ export class SessionSteps implements StepHost<Attempt> {
 
   #notWoken({ runId: run, processorName: processor }: Suspended): void {
     const cause = 'a run was suspended while it did work outside steps, and goes on only when one of its waits ends';
-    this.#warn({ run, processor }, `${cause}: put that work into a step, or update all schedulers`);
+    this.#warn({ run, processor }, `${cause}: put that work into a step`);
   }
 
   warn({ runId: run, processorName: processor }: Attempt, message: string): void {
@@ -273,9 +254,7 @@ export class SessionSteps implements StepHost<Attempt> {
     { known, isReady }: { known: number; isReady: boolean },
     awaited?: PayingStep,
   ): void {
-    // Under older rules, a run is ready at once only if its report knows fewer entries than there are.
-    const isOlder = (this.#session().location?.rules ?? 0) < replayRulesResumptions;
-    this.#events.suspended(attempt, isReady && isOlder ? Math.max(0, known - 1) : known, isReady, awaited);
+    this.#events.suspended(attempt, known, isReady, awaited);
     // A worker outside this process wakes its runs itself.
     const hasCodeHere = attempt.flow.execution !== undefined || attempt.isHosted;
     if (!hasCodeHere || isReady || attempt.report?.outcome !== taskd.Outcome.OUTCOME_SUSPENDED) return;
@@ -330,27 +309,7 @@ export class SessionSteps implements StepHost<Attempt> {
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
     const steps: Step[] = [];
     let bytes = 0;
-    // The session may have begun before its shard took up the present rules.
-    if (this.#rules < replayRulesNewest && given.some((step) => isTooNew(step, this.#rules)))
-      await this.#session().renewRules();
-    const rules = this.#rules;
     for (let step of given) {
-      // The entry must not claim a protection that the child lacks. A refusal would leave its work undone for sure.
-      if (step.isSpared && rules < replayRulesTogether) step = { ...step, isSpared: null };
-      // An older scheduler would ignore the option.
-      const newer = step.child && settingBeyond(step.child.policy, rules);
-      if (newer) {
-        if (steps.length > 0) break;
-        const problem = invalid(`${newer.name} needs newer schedulers: update the scheduler of an older release first`);
-        return { indexes: [], ids: [], length: 0, refusal: refusalOf(problem, `the call "${step.name}" is refused`) };
-      }
-      if (isTooNew(step, rules)) {
-        if (steps.length > 0) break;
-        const message = mailboxTooOld(
-          isMarking(step) ? 'steps and calls with undo' : 'setStatus, reply, and waitFor with a list or until',
-        );
-        return { indexes: [], ids: [], length: 0, refusal: { code: ErrorCode.UNSUPPORTED_VERSION, message } };
-      }
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {
         // Store the earlier steps first, so that a refusal is that of the first step.
         if (steps.length > 0) break;
@@ -577,7 +536,6 @@ export function isPassing(error: unknown): boolean {
 }
 
 function refusalOf(error: unknown, what: string): Refusal {
-  if (isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) return { code: ErrorCode.NOT_READY, message: schedulerTooOld };
   const code = isTaskdError(error) ? error.code : ErrorCode.INTERNAL;
   return { code, message: `${what}: ${thrownMessage(error)}` };
 }
@@ -593,13 +551,7 @@ function bytesOf({ name, value, error, errorCopy, child, traceparent }: Step): n
 function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalEntry {
   const { kind, value } = step!;
   const plain = { ...step, child: null, value: value?.length ? Buffer.from(value) : null };
-  // Older schedulers don't say when a signal arrived.
+  // An entry has its own `sentMs` only if the signal was stored under rules that order signals.
   if (kind === taskd.StepKind.STEP_KIND_SIGNAL) plain.sentMs ||= appendMs;
   return { id, childRun, appendMs, step: plain };
-}
-
-/** True if a shard with these rules would refuse the step, or drop some of its fields. */
-function isTooNew(step: Step, rules: number): boolean {
-  if (step.child && settingBeyond(step.child.policy, rules)) return true;
-  return (rules < replayRulesUndo && isMarking(step)) || (rules < replayRulesMailbox && usesMailbox(step));
 }

@@ -64,7 +64,7 @@ export class StepCallers {
   async #check(): Promise<void> {
     this.#timer = undefined;
     this.#isAsking = true;
-    // An older scheduler doesn't know the method. After other errors, the next check asks again.
+    // After an error, the next check asks again.
     const stuck = await this.#ask().catch(() => []);
     this.#isAsking = false;
     const nowMs = this.#clock.monotonicMs();

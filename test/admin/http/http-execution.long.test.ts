@@ -3,7 +3,6 @@ import { HttpWorker } from '../../../src/admin/http/http-worker.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { AttemptContext } from '../../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../../src/worker/cluster-link.js';
 import { StandInDriver } from '../../../src/worker/stand-in-driver.js';
 import { address, onStage, type Stage } from '../../roles/scheduler/policy-world.js';
@@ -130,14 +129,5 @@ t.test('a draining worker goes on with its steps', (t) =>
     for (const name of ['a', 'b']) await run.store(name);
     await worker.succeeded(run.token, new Uint8Array(0));
     t.equal(await state(), 'SUCCEEDED');
-  }),
-);
-
-t.test('no step may begin if the shard cannot store it', (t) =>
-  onStage(async (stage) => {
-    const { run } = await begin(stage, true);
-    const attempt = AttemptContext.attemptOf(run.context);
-    attempt.flow.start = { ...attempt.flow.start, originMs: 0 };
-    await t.rejects(run.announce('charge'), { code: ErrorCode.UNSUPPORTED_VERSION });
   }),
 );

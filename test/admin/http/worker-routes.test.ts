@@ -1,7 +1,6 @@
 /** The handlers for HTTP workers and their steps. */
 import { retryDelayMsMax } from '../../../src/model/job-definition.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { schedulerTooOld } from '../../../src/worker/steps/execution.js';
 import { stableId } from '../../../src/worker/steps/step-keys.js';
 import type { Values } from '../../support/options/row.js';
 import t from '../../support/tap.js';
@@ -100,9 +99,8 @@ testRows('a taken run has its links and the state of its journal, if it has any'
       ],
     },
   },
-  { fakes: journal({ seenEntries: 1 }), has: { runs: [{ steps: [], isResumed: true, stepsError: undefined }] } },
+  { fakes: journal({ seenEntries: 1 }), has: { runs: [{ steps: [], isResumed: true }] } },
   { fakes: journal({ seenEntries: 1, isNewAttempt: true }), has: { runs: [{ isResumed: false }] } },
-  { fakes: journal({ originMs: 0 }), has: { runs: [{ isResumed: false, stepsError: schedulerTooOld }] } },
 ]);
 
 const reported = (body: object, failure: object): Row => ({

@@ -413,7 +413,7 @@ t.test('bad input is refused with cause and remedy', async (t) => {
   }
 });
 
-t.test('a limit ends the run, and an old scheduler only the attempt', async (t) => {
+t.test('a limit ends the run', async (t) => {
   const full = new FakeJournal();
   full.refuses = () => ({ code: ErrorCode.QUOTA, message: 'too many' });
   let calls = 0;
@@ -422,8 +422,5 @@ t.test('a limit ends the run, and an old scheduler only the attempt', async (t) 
     await step('b', () => ++calls).catch(() => {});
   };
   t.match((await full.run(flow)).report, { error: /too many/, nonRetryable: true });
-  const old = new FakeJournal();
-  old.originMs = 0;
-  t.match((await old.run(flow)).report, { error: /update all schedulers/, nonRetryable: false });
   t.equal(calls, 1);
 });

@@ -1,6 +1,5 @@
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { type Logger, silentLogger } from '../../../src/base/logger.js';
-import { replayRulesUndo } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { Processor } from '../../../src/worker/processors/processor.js';
 import t from '../../support/tap.js';
@@ -103,7 +102,7 @@ t.test('large values and arguments travel as artifacts', async (t) => {
   );
 });
 
-t.test('a full disk delays a step, a lost lease stops the attempt, and an old server fails it', async (t) => {
+t.test('a full disk delays a step, a lost lease stops the attempt, and a refused request fails it', async (t) => {
   const made = await stepRig(twoSteps);
   const refusing = (code: ErrorCode) => () => ({ leases: [taskd.StoredSteps.create({ code, message: 'no' })] });
   made.answers['worker.storeSteps'] = refusing(ErrorCode.STORAGE_FULL);
@@ -111,11 +110,10 @@ t.test('a full disk delays a step, a lost lease stops the attempt, and an old se
   t.same(outcomes(made), []);
   made.answers['worker.storeSteps'] = refusing(ErrorCode.CONFLICT);
   await made.clock.advance(200);
-  made.answers['worker.storeSteps'] = () => new TaskdError(ErrorCode.UNKNOWN_METHOD, 'unknown');
+  made.answers['worker.storeSteps'] = () => new TaskdError(ErrorCode.FORBIDDEN, 'no right');
   await start(made, [21]);
-  await start(made, [31], { createdMs: 0 });
-  const old = { outcome: Outcome.OUTCOME_FAILED, nonRetryable: false, error: /update all schedulers/ };
-  t.match(made.owner.session.reports(), [{ outcome: Outcome.OUTCOME_ABANDONED }, old, old]);
+  const refused = { outcome: Outcome.OUTCOME_FAILED, nonRetryable: false, error: /can't be stored: no right/ };
+  t.match(made.owner.session.reports(), [{ outcome: Outcome.OUTCOME_ABANDONED }, refused]);
 });
 
 t.test('a drain ends although no server stores the step', async (t) => {
@@ -143,33 +141,6 @@ t.test('work outside steps that outlasts a suspension is logged with the remedy'
   await made.clock.settle();
   t.same(outcomes(made), [Outcome.OUTCOME_SUSPENDED]);
   t.match(warnings, [/put that work into a step/]);
-});
-
-t.test("no step's function is called until the shard's rules can store steps", async (t) => {
-  let calls = 0;
-  const made = await stepRig((_, { step }) => step('a', () => ++calls));
-  const place = { ...(await made.owner.locate()), rules: 14 };
-  made.owner.locate = () => Promise.resolve({ ...place });
-  made.owner.session.lose();
-  await made.clock.advance(300);
-  await start(made, [11]);
-  t.equal(calls, 0);
-  place.rules = 15;
-  await made.clock.advance(2_000);
-  await start(made, [21]);
-  t.same(outcomes(made), [Outcome.OUTCOME_FAILED, Outcome.OUTCOME_SUCCEEDED]);
-});
-
-t.test('a worker asks for the rules again before it refuses a step with an undo', async (t) => {
-  const made = await stepRig((_, { step }) => step('a', () => 1, { undo: () => {} }));
-  const place = { ...(await made.owner.locate()), rules: replayRulesUndo - 1 };
-  made.owner.locate = () => Promise.resolve({ ...place });
-  made.owner.session.lose();
-  await made.clock.advance(300);
-  await start(made, [11]);
-  place.rules = replayRulesUndo;
-  await start(made, [21]);
-  t.same(outcomes(made), [Outcome.OUTCOME_FAILED, Outcome.OUTCOME_SUCCEEDED]);
 });
 
 t.test('after the process was paused, no step begins until the owner has confirmed the lease', async (t) => {

@@ -11,7 +11,6 @@ import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { Restart } from '../../../worker/attempts/restart.js';
 import { placementOf } from '../../../worker/placement.js';
-import { schedulerTooOld } from '../../../worker/steps/execution.js';
 import { idempotencyBase, stableId } from '../../../worker/steps/step-keys.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
 import { shapeOf } from '../answer-shapes.js';
@@ -124,10 +123,6 @@ const takenRun = namedObject('TakenRun', {
     )
     .optional()
     .describe('With "isUndoing": the undos that have not ended, in the order in which to execute them'),
-  stepsError: z
-    .string()
-    .optional()
-    .describe("Set while an older scheduler can't store steps. Instead of beginning a step, report this error"),
   isResumed: z
     .boolean()
     .optional()
@@ -181,7 +176,6 @@ function takenJson({
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, after: afterJson(context) }),
     ...budgetsJson(context),
-    ...(stored && flow.start.originMs === 0 && { stepsError: schedulerTooOld }),
     ...(stored && {
       steps: stored.steps.map(storedStepJson),
       entries: stored.entries,
