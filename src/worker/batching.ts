@@ -5,8 +5,7 @@
 import type { BatchSettings } from '../model/batches.js';
 import { checkedUses } from '../model/budgets.js';
 import type { taskd } from '../net/wire/generated/messages.js';
-import type { Timer } from '../runtime/clock.js';
-import type { Runtime } from '../runtime/runtime.js';
+import type { Clock, Timer } from '../runtime/clock.js';
 import type { Attempt } from './attempts/attempt.js';
 import type { BatchTerms } from './batch-queue.js';
 import { BatchPayer, type BatchPayers } from './payments/batch-payer.js';
@@ -25,7 +24,7 @@ const payingMsMax = 10_000;
 const testQuietMs = 100;
 
 export class Batching {
-  readonly #runtime: Runtime;
+  readonly #clock: Clock;
   readonly #settings: ReadonlyMap<string, BatchSettings>;
   readonly #wake: () => void;
   /** What a call costs, for each processor that pays. */
@@ -33,18 +32,17 @@ export class Batching {
   readonly #payers: BatchPayers;
   #timer: Timer | undefined;
   #timerMs = Number.POSITIVE_INFINITY;
-  #hasWarned = false;
 
   constructor(
-    runtime: Runtime,
+    clock: Clock,
     settings: ReadonlyMap<string, BatchSettings>,
     channel: BatchPayers['channel'],
     wake: () => void,
   ) {
-    this.#runtime = runtime;
+    this.#clock = clock;
     this.#settings = settings;
     this.#wake = wake;
-    this.#payers = { clock: runtime.clock, channel, unasked: new Set(), wake };
+    this.#payers = { clock, channel, unasked: new Set(), wake };
     for (const [name, { uses = {} }] of settings) {
       if (Object.keys(uses).length > 0) this.#costs.set(name, { name, uses: checkedUses(uses) });
     }
@@ -52,14 +50,12 @@ export class Batching {
 
   /** Undefined for the dispatch of an ordinary processor. */
   termsOf(dispatch: taskd.Dispatch, nowMs: number, skipsTime: boolean): BatchTerms | undefined {
-    const { processor, startByMs, alone, attempt } = dispatch;
+    const { processor, startByMs, alone } = dispatch;
     const settings = this.#settings.get(processor);
     if (settings === undefined) return undefined;
-    if (alone == null) this.#warnOfOldScheduler();
     return {
       processor,
-      // An older scheduler doesn't say which attempt is the last, so each retry may be it.
-      size: (alone ?? attempt > 1) ? 1 : settings.size,
+      size: alone ? 1 : settings.size,
       latestMs: Math.min(nowMs + settings.waitMs, (startByMs ?? Number.POSITIVE_INFINITY) - deadlineMarginMs),
       quietMs: skipsTime ? testQuietMs : Number.POSITIVE_INFINITY,
     };
@@ -92,7 +88,7 @@ export class Batching {
   /** Replaces the timer. An infinite `dueMs` only cancels it. */
   wakeAt(dueMs: number): void {
     if (dueMs === this.#timerMs) return;
-    const { clock } = this.#runtime;
+    const clock = this.#clock;
     this.#timer?.cancel();
     this.#timerMs = dueMs;
     if (dueMs === Number.POSITIVE_INFINITY) return;
@@ -100,12 +96,5 @@ export class Batching {
       this.#timerMs = Number.POSITIVE_INFINITY;
       this.#wake();
     });
-  }
-
-  #warnOfOldScheduler(): void {
-    if (this.#hasWarned) return;
-    this.#hasWarned = true;
-    const problem = 'the scheduler is too old for batches: it sends about one run for each slot, so batches stay small';
-    this.#runtime.logger.warn({ processors: [...this.#settings.keys()] }, `${problem}; update all schedulers`);
   }
 }

@@ -1,8 +1,7 @@
-import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import { Schedulers } from '../link/schedulers.js';
-import { replayRulesDetached } from '../model/replay-rules.js';
 import { isFinal } from '../model/run.js';
 import { getRun } from '../net/wire/methods.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -38,18 +37,10 @@ export class DetachedReports {
     this.#schedulers = new Schedulers(this.#network);
   }
 
-  /**
-   * Looks up the `LeaseId` fields that the worker lacks. Rejects with NOT_READY if the shard's replay rules are too old
-   * for detached leases.
-   */
+  /** Looks up the `LeaseId` fields that the worker lacks. */
   async prepare(shard: number, run: number): Promise<Pick<LeaseId, 'jobsTopicId' | 'createdMs'>> {
-    const { app } = await this.#schedulers.locateIn(this.#app, shard, { verb: 'work', needsRules: true });
-    const { jobsTopicId, rules } = app;
-    if (rules < replayRulesDetached) {
-      const message =
-        'callbacks are unavailable while a scheduler of an older release is still running: update it first';
-      throw new TaskdError(ErrorCode.NOT_READY, message);
-    }
+    const { app } = await this.#schedulers.locateIn(this.#app, shard, { verb: 'work' });
+    const { jobsTopicId } = app;
     const answer = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });
     return { jobsTopicId, createdMs: answer.run!.createdMs! };
   }

@@ -134,7 +134,6 @@ export class LeaseDriver {
   #isClosed = false;
   #tick: Timer | undefined;
   #isPumpPlanned = false;
-  #ownerLimitsPrefetch = false;
   /** Attempts that have a slot and can start now: guarded ones whose start is confirmed, and those of a batch. */
   #begun: Attempt[] = [];
   #returned: Attempt[] = [];
@@ -181,7 +180,7 @@ export class LeaseDriver {
       wakesEnded: checkWaits,
     });
     this.#batching = options.batches?.size
-      ? new Batching(runtime, options.batches, payments, () => this.wake())
+      ? new Batching(runtime.clock, options.batches, payments, () => this.wake())
       : undefined;
     this.#output = new SessionOutput(runtime, this.core, () => this.session, {
       leaseLost: (attempt) => this.#runner.stop(attempt, 'lease-lost'),
@@ -201,8 +200,7 @@ export class LeaseDriver {
     };
     this.session = new OwnerSession(runtime, link, this.core, profile, {
       pushed: (push, location) => this.#pushed(push, location),
-      claimed: (gone, takesArtifacts) => {
-        artifacts.mayStore = takesArtifacts;
+      claimed: (gone) => {
         this.isClaimed = true;
         this.adopter?.claimed();
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
@@ -375,14 +373,13 @@ export class LeaseDriver {
       if (this.#isStopped) return;
       this.#checkOffline(now);
       if (this.core.isDraining && now - this.core.ownerHeardMs >= drainGraceMs) this.#channel?.refuseAll(unreachable);
-      // Return leases that have waited too long for a slot. Don't do this if the scheduler is of taskd's first release,
-      // because it would immediately dispatch the same runs to this worker again.
-      if (this.#ownerLimitsPrefetch) this.#returnStuck(now);
+      this.#returnStuck(now);
       this.#planTick();
       this.wake();
     });
   }
 
+  /** Returns the leases that have waited too long for a slot. */
   #returnStuck(now: number): void {
     for (const stuck of this.core.takeStuck(now)) this.#returnLease(stuck);
     // A throttled run would be returned only when its batch starts, and would then have to wait for another.
@@ -425,13 +422,10 @@ export class LeaseDriver {
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor =
         this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
-      // An owner of release 0.2 sends no journal, even if it can't store steps.
-      if (this.session.lacksSteps) dispatch.journal ??= { originMs: 0 };
       const attempt = new Attempt(dispatch, shard, processor, this.logs, this.#steps.codec);
       attempt.stepHost = this.#steps;
       attempt.outputHost = this.#output;
       attempt.app = this.#options.app ?? '';
-      this.#ownerLimitsPrefetch = dispatch.number !== 0;
       for (const driver of this.#shards.all) if (driver.#throttles.covers(attempt)) void attempt.flow.hold();
       const terms = this.#batching?.termsOf(dispatch, now, this.session.skipsTime);
       if (dispatch.adopted != null) this.#adopt(attempt, dispatch.adopted as taskd.AdoptedLease, now);

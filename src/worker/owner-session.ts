@@ -10,20 +10,12 @@
  * restored from a backup.
  */
 
-import { ErrorCode, errorCodeName, isTaskdError, mayRepeat, notReady } from '../base/errors.js';
+import { ErrorCode, errorCodeName, isTaskdError, mayRepeat } from '../base/errors.js';
 import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
 import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
 import { LoopSignals } from '../link/watchdog/loop-signals.js';
-import { adoptionRulesMissing } from '../model/adoption.js';
 import type { BatchSettings } from '../model/batches.js';
-import { completeUpgrade } from '../model/releases.js';
-import {
-  replayRulesGateway,
-  replayRulesResumptions,
-  replayRulesSteps,
-  replayRulesTasks,
-} from '../model/replay-rules.js';
 import { withFittingSchemas } from '../model/task-declaration.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { ClientStream } from '../net/rpc/caller.js';
@@ -108,9 +100,9 @@ export interface SessionEvents {
   pushed(push: taskd.SessionPush, location: AppLocation): void;
   /**
    * The owner has answered the claim, so the session can get runs. `gone` lists the running attempts whose leases this
-   * worker has lost. `takesArtifacts` is true if the owner accepts reports whose result is stored as an artifact.
+   * worker has lost.
    */
-  claimed(gone: readonly Attempt[], takesArtifacts: boolean): void;
+  claimed(gone: readonly Attempt[]): void;
   /** The broker was restored from an older copy of its data, and the leases of `attempts` no longer exist. */
   replaced(attempts: readonly Attempt[]): void;
   /**
@@ -152,7 +144,7 @@ interface OpenSession {
   ownerCheckDueMs: number | undefined;
   readonly signals: LoopSignals;
   /** Undefined until the owner has answered the claim. */
-  logTarget: LogTarget | 'none' | undefined;
+  logTarget: LogTarget | undefined;
 }
 
 export class OwnerSession {
@@ -166,8 +158,6 @@ export class OwnerSession {
   #session: OpenSession | undefined;
   /** True if the last claim was answered by a test server. See `ClaimResponse.skips_time`. */
   skipsTime = false;
-  /** See `ClaimResponse.takes_job_sets`. */
-  takesJobSets = false;
   /** The watchdog of the last claimed session. It outlasts that session, because a processor can block at any time. */
   #watch: { readonly signals: LoopSignals; readonly end: () => void } | undefined;
   #location: AppLocation | undefined;
@@ -179,7 +169,6 @@ export class OwnerSession {
   #reportDueMs = 0;
   #hasReported = false;
   #hasHadSession = false;
-  #incarnation: number | undefined;
   #retry: Timer | undefined;
 
   constructor(
@@ -201,22 +190,13 @@ export class OwnerSession {
     return this.#location;
   }
 
-  /** True if the shard's replay rules are older than steps. Rules 1 say nothing: a shard has them until it is acquired. */
-  get lacksSteps(): boolean {
-    const rules = this.#location?.rules ?? 0;
-    return rules > 1 && rules < replayRulesSteps;
-  }
-
   /** The connection for messages to the owner, or undefined if there is no session. */
   get connection(): SessionConnection | undefined {
     return this.#session?.connection;
   }
 
-  /**
-   * Where `RunLogs` sends the log lines of runs. 'none' if the scheduler doesn't store them. Undefined until there is a
-   * session whose claim has been answered.
-   */
-  get logTarget(): LogTarget | 'none' | undefined {
+  /** Where `RunLogs` sends the log lines of runs. Undefined until there is a session whose claim has been answered. */
+  get logTarget(): LogTarget | undefined {
     return this.#session?.logTarget;
   }
 
@@ -274,9 +254,6 @@ export class OwnerSession {
   announce(attempts: readonly Attempt[]): boolean {
     const { connection, location, signals } = this.#session!;
     if (!signals.announce(attempts)) return false;
-    // An announcement lists dispatch numbers. Schedulers of taskd's first release don't number their dispatches, so
-    // they get no announcement.
-    if (attempts[0]!.number === 0) return true;
     // `sendNow` writes the announcement before any processor runs. Unlike `send`, it also schedules no later write on
     // this connection. The reports of these attempts would join such a write. So if a processor submitted a new run,
     // the processor's report would be sent before that submit.
@@ -401,9 +378,6 @@ export class OwnerSession {
     const location = await this.#link.locate();
     if (this.#isClosed) return;
     const { adopter, succession, lookahead } = this.#profile;
-    // An older scheduler would take an adopter for an ordinary worker.
-    if (adopter !== undefined && (location.rules ?? 0) < replayRulesGateway)
-      throw notReady(adoptionRulesMissing, 1_000);
     this.#location = location;
     this.#core.follow(location.jobsTopicId);
     if (lookahead !== undefined) await lookahead.settled();
@@ -431,10 +405,7 @@ export class OwnerSession {
     connection.onDrain(() => this.#lost(session, new Error('the scheduler is shutting down')));
     connection.onClose((error) => this.#lost(session, error ?? new Error('connection closed')));
     const inherited = this.#hasHadSession ? [] : this.#events.inherited(location.shard);
-    // An older scheduler would start inherited attempts again. With another incarnation, it lets their leases expire.
-    const isRefused = inherited.length > 0 && (location.rules ?? 0) < replayRulesResumptions;
-    const incarnation = (this.#incarnation ??= isRefused ? succession!.generation : this.#profile.incarnation);
-    const { workerId, processors, processorSlots, slots, prefetch } = this.#profile;
+    const { workerId, incarnation, processors, processorSlots, slots, prefetch } = this.#profile;
     const { tags = [], zone = '', weight = slots, takesSteps = true, takesMarks = true } = this.#profile;
     session.stream = connection.open(
       attach,
@@ -502,36 +473,27 @@ export class OwnerSession {
       const fields = { worker: this.#profile.workerId, scheduler: formatAddress(location.owner) };
       this.#runtime.logger.warn(fields, 'reconnected to a scheduler');
     }
-    if (!this.#hasHadSession) this.#warnOfDefaults(location);
     this.#noteMark(location, message);
     this.#failures = 0;
     this.#hasReported = false;
     this.#hasHadSession = true;
     const { shard } = location;
-    session.logTarget = message.takesLogs
-      ? { shard, folder: this.#core.folder, store: (request) => connection.call(storeRunLogs, request) }
-      : 'none';
+    session.logTarget = {
+      shard,
+      folder: this.#core.folder,
+      store: (request) => connection.call(storeRunLogs, request),
+    };
     this.skipsTime = message.skipsTime;
-    this.takesJobSets = message.takesJobSets;
     this.#unwatch();
     // An adopter whose event loop is blocked must lose its session to a standby.
-    if (message.sessionKey !== 0 && adopter === undefined) {
+    if (adopter === undefined) {
       signals.heartbeat(this.#runtime.clock.monotonicMs());
       const { processors, tags = [] } = this.#profile;
       const watched = { key: message.sessionKey, incarnation, processors: [...processors], tags: [...tags] };
       this.#watch = { signals, end: this.#link.watch(location, watched, signals.memory) };
     }
     if (message.held.length > 0) void this.#hold(session, message.held);
-    this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
-  }
-
-  /** Doesn't warn at replay rules 1, because every shard has those until it is acquired. */
-  #warnOfDefaults({ rules = 0 }: AppLocation): void {
-    const tasks = this.#profile.defaults?.map(({ processor }) => processor) ?? [];
-    if (tasks.length === 0 || rules <= 1 || rules >= replayRulesTasks) return;
-    const problem =
-      'runs that are started by name lack the retry and timeoutMs of their task while the cluster keeps to an older release';
-    this.#runtime.logger.warn({ tasks }, `${problem}: ${completeUpgrade}`);
+    this.#events.claimed(this.#core.claimed(message.epoch, message.kept));
   }
 
   /** Keeps these attempts from beginning further steps, and then tells the owner. Doesn't wait for running steps. */
@@ -596,7 +558,7 @@ export class OwnerSession {
     const session = this.#session;
     if (session === undefined) return;
     const { rules = 0 } = await this.#link.locate().catch(() => session.location);
-    if (this.#session === session && rules >= replayRulesSteps) this.#location = { ...session.location, rules };
+    if (this.#session === session) this.#location = { ...session.location, rules };
   }
 
   #ping(session: OpenSession, now: number): void {
@@ -615,7 +577,6 @@ export class OwnerSession {
         if (this.#session !== session) return;
         session.ownerCheckDueMs = undefined;
         this.#core.pingAnswered(message.sentMonotonicMs, this.#runtime.clock.monotonicMs());
-        if (this.lacksSteps) void this.renewRules();
         this.#events.extraShards(message.extraShards);
         this.#events.changed();
       },

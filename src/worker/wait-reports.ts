@@ -33,7 +33,7 @@ export class WaitReports {
       const [calls = [], timedCalls = []] = lists.map((waiting) =>
         [...waiting].flatMap(([waits, leases]) => callOf([...waits], leases, location.jobsTopicId) ?? []),
       );
-      // An older scheduler doesn't know the method. After other errors, the next report has the same calls.
+      // After an error, the next report has the same calls.
       connection.call(reportWaits, { shard: location.shard, calls, timedCalls }).catch(() => {});
     }
   }

@@ -62,8 +62,6 @@ export class WorkerDriver {
   readonly #waits: Waits;
   readonly #managed: ManagedProcessors | undefined;
   readonly #ownJobs: OwnJobs | undefined;
-  /** See `OwnJobs.store`. */
-  #jobsStored: Promise<void> | undefined;
   /** Settles the promise of `start`. Undefined once that is done. */
   #starting: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
   readonly #servers: string | undefined;
@@ -84,12 +82,7 @@ export class WorkerDriver {
     );
     const home: HomeEvents = {
       claimed: () => {
-        const ready = (): void => {
-          if (this.#endStart() && this.state === 'working') events.ready();
-        };
-        const isStarting = this.#starting !== undefined && options.isResuming !== true;
-        if (this.#ownJobs === undefined || this.shards.home.session.takesJobSets || !isStarting) ready();
-        else this.#jobsStored ??= this.#ownJobs.store().then(ready, (error: Error) => this.#failStart(error));
+        if (this.#endStart() && this.state === 'working') events.ready();
       },
       refused: (error) => this.#failStart(error),
       startDelayed: options.servers === undefined ? undefined : (error) => events.error(error),
@@ -149,16 +142,14 @@ export class WorkerDriver {
       if (this.state === 'working') outsideScope(() => this.shards.home.start());
       connecting?.();
     };
-    const cause = (): string => {
-      if (!isPrepared) return "a processor's start() or the codec has not returned";
-      return this.#jobsStored === undefined ? this.shards.home.session.delayCause : 'its schedules are being stored';
-    };
+    const cause = (): string =>
+      isPrepared ? this.shards.home.session.delayCause : "a processor's start() or the codec has not returned";
     if (this.#servers !== undefined) {
       const { runtime, options } = this.#parts;
       const fields = { worker: options.workerId, servers: this.#servers };
       this.#notices = outsideScope(() => new StartNotices(runtime, fields, cause));
     }
-    const declared = this.#ownJobs?.declared().then((jobSet) => this.shards.home.session.bring(jobSet));
+    const declared = this.#ownJobs?.().then((jobSet) => this.shards.home.session.bring(jobSet));
     if (this.#managed === undefined && declared === undefined) connect();
     else Promise.all([declared, this.#managed?.start()]).then(connect, (error: Error) => this.#failStart(error));
     return new Promise((resolve, reject) => (this.#starting = { resolve, reject }));

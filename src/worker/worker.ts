@@ -263,12 +263,6 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     if (discoveryCache !== undefined) checkCachePath(discoveryCache);
     const link = new ClusterLink(runtime, cluster, app, this.workerId, discoveryCache);
     const listed = [...tasks];
-    const ofClient = {
-      runtime,
-      clientId: this.workerId,
-      ...(options.servers && { servers: options.servers }),
-      ...(codec && { codec }),
-    };
     this.#driver = new WorkerDriver(runtime, link, {
       app,
       workerId: this.workerId,
@@ -276,9 +270,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
       servers: cluster.servers.map(formatAddress).join(','),
       ...table,
       ownJobs:
-        jobSet === undefined
-          ? undefined
-          : ownJobs(app, jobSet, () => jobsOfTasks(listed, codec), ofClient, runtime.logger),
+        jobSet === undefined ? undefined : ownJobs(jobSet, () => jobsOfTasks(listed, codec), runtime.logger, codec),
       codec,
       retryRule,
       slots,

@@ -102,17 +102,3 @@ t.test('a standby takes over, with the position in the log and the pending cance
   await aborted(adopted);
   t.equal(adopted.stopCause, 'cancelled');
 });
-
-t.test('an adopter names the remedy while the replay rules are too old', async (t) => {
-  const rig = new Rig();
-  rig.replayRules = 17;
-  await rig.startScheduler();
-  const { driver } = adopter(rig, 1);
-  t.teardown(async () => {
-    await driver.stop();
-    await rig.close();
-  });
-  void driver.start();
-  const error = await new Promise((resolve) => driver.events.on('error', resolve));
-  t.match(String(error), /older release is still running: update it first/);
-});

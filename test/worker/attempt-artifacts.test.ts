@@ -15,7 +15,6 @@ function failingWith(error: TaskdError) {
   const answer = <T>(value: T): Promise<T> => (broker.error ? Promise.reject(broker.error) : Promise.resolve(value));
   const store = { load: () => answer(new Uint8Array(1)), store: () => answer('digest') };
   const artifacts = new AttemptArtifacts({ clock, logger } as unknown as Runtime, store, () => {});
-  artifacts.mayStore = true;
   const runLog: string[] = [];
   const attempt = { phase: LeasePhase.RUNNING, runId: '3:7', write: ({ text }: { text: string }) => runLog.push(text) };
   return { clock, logger, broker, artifacts, runLog, attempt: attempt as unknown as Attempt };

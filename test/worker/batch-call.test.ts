@@ -82,18 +82,20 @@ async function rig(run: (items: unknown[]) => unknown, { size = 3, skipsTime = f
   const owner = new FakeOwner();
   const answer = owner.answer.bind(owner);
   owner.answer = (...request) => ({ ...(answer(...request) as object), skipsTime });
-  const warnings: string[] = [];
-  const logger = { ...silentLogger, warn: (_: object, text: string) => warnings.push(text) };
   const calls: unknown[][] = [];
   const work = batched('work', (items) => {
     calls.push(items);
     return run(items);
   });
-  const worker = new StandInDriver({ clock, random: new SeededRandom(1), logger } as unknown as Runtime, owner, {
-    ...{ workerId: 'w', incarnation: 1, slots: 1, prefetch: 256 },
-    processors: new Map([['work', work]]),
-    batches: new Map([['work', { ...batch, size }]]),
-  });
+  const worker = new StandInDriver(
+    { clock, random: new SeededRandom(1), logger: silentLogger } as unknown as Runtime,
+    owner,
+    {
+      ...{ workerId: 'w', incarnation: 1, slots: 1, prefetch: 256 },
+      processors: new Map([['work', work]]),
+      batches: new Map([['work', { ...batch, size }]]),
+    },
+  );
   const started = worker.start();
   await clock.settle();
   await started;
@@ -102,17 +104,8 @@ async function rig(run: (items: unknown[]) => unknown, { size = 3, skipsTime = f
     owner.session.push({ dispatches: items.map((item) => ({ ...of(item), ...fields })) });
     return clock.settle();
   };
-  return { clock, owner, worker, calls, warnings, send };
+  return { clock, owner, worker, calls, send };
 }
-
-t.test('with a scheduler that knows no batches, each retry is alone, and the worker warns once', async (t) => {
-  const { calls, warnings, send, worker } = await rig((items) => items);
-  await send([0, 1], { alone: null, attempt: 2 });
-  await send([2, 3, 4], { alone: null });
-  t.same(calls, [[0], [1], [2, 3, 4]]);
-  t.equal(warnings.filter((text) => /too old for batches/.test(text)).length, 1);
-  await worker.stop();
-});
 
 t.test('a throttle takes its run out of a batch that collects', async (t) => {
   const { clock, owner, calls, send, worker } = await rig((items) => items);

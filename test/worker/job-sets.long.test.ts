@@ -1,7 +1,6 @@
 import { z } from 'zod';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
-import { parseRelease, type Release } from '../../src/model/releases.js';
 import { absenceMs } from '../../src/roles/scheduler/core/tasks/ranks.js';
 import { type DeclaredTask, task, Worker } from '../../src/worker/worker.js';
 import { address, onStage, type Stage } from '../roles/scheduler/policy-world.js';
@@ -142,30 +141,6 @@ t.test('a start of the current release undoes changes by hand, and a reconnectio
   }),
 );
 
-t.test('a cluster that keeps to an older release gets the jobs, with a warning', async (t) => {
-  for (const [name, set] of [
-    ['0.4.0', 'web'],
-    ['0.3.0', undefined],
-  ] as const) {
-    await onStage(
-      async (stage) => {
-        await start(stage, [daily('old')]);
-        await start(stage, [daily('new')]);
-        t.same(
-          (await stage.client.jobs.list(app)).map((job) => [job.name, job.set]),
-          [
-            ['new', set],
-            ['old', set],
-          ],
-        );
-        t.match(stage.logged().join('\n'), /the worker that starts last decides about the schedules/);
-        await t.rejects(start(stage, [daily('x', { cron: '0 25 * * *' })]), { message: /^job x: / });
-      },
-      { release: parseRelease(name) as Release },
-    );
-  }
-});
-
 t.test('a job set needs the right to manage its app, and the audit trail names the token', async (t) => {
   const server = await openHttpServer(t, { isProtected: true });
   const startWith = async (...rights: string[]): Promise<void> => {
@@ -193,13 +168,11 @@ t.test('a job set needs the right to manage its app, and the audit trail names t
   await Promise.all([client, submitter, admin].map((each) => each.close()));
 });
 
-t.test('an HTTP worker brings its jobs, also to a cluster that keeps to an older release', async (t) => {
-  for (const name of ['0.5.0', '0.4.0']) {
-    const server = await openHttpServer(t, { release: parseRelease(name) as Release });
-    const body = { processors: ['p'], jobSet: 'web', jobs: { j: { processor: 'p', cron: '0 9 * * *' } } };
-    await server.ask('POST', '/apps/a/workers', { body });
-    t.match((await server.ask('GET', '/apps/a/jobs/j')).text, /"set": ?"web"/, name);
-  }
+t.test('an HTTP worker brings its jobs', async (t) => {
+  const server = await openHttpServer(t);
+  const body = { processors: ['p'], jobSet: 'web', jobs: { j: { processor: 'p', cron: '0 9 * * *' } } };
+  await server.ask('POST', '/apps/a/workers', { body });
+  t.match((await server.ask('GET', '/apps/a/jobs/j')).text, /"set": ?"web"/);
 });
 
 t.test('a job that has left its set can be erased like a removed one', (t) =>

@@ -1,4 +1,3 @@
-import { ErrorCode } from '../../src/base/errors.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { Attempt } from '../../src/worker/attempts/attempt.js';
 import { OwnThrottles } from '../../src/worker/attempts/throttles.js';
@@ -15,17 +14,14 @@ import t from '../support/tap.js';
 const payer = { shard: 1, run: 5, token: 6, folder: undefined };
 const uses = [{ name: 'ai', cost: 1 }];
 
-/** A channel whose owner has these rules at first, and `renewed` when it is asked again. */
-function rig(rules: number, renewed = rules) {
+function rig() {
   const clock = new ManualClock();
   const sent: string[] = [];
   const answers: PayAnswer[] = [];
   const send = (_: unknown, { requests }: taskd.PaymentRequests): void => {
     for (const { number, action } of requests) sent.push(`${taskd.PaymentAction[action!].slice(15)} ${number}`);
   };
-  const location = { shard: 0, rules };
-  const renewRules = async () => void (location.rules = renewed);
-  const session = { connection: { send }, location, logTarget: 'none', renewRules } as unknown as OwnerSession;
+  const session = { connection: { send }, location: { shard: 0 }, logTarget: {} } as unknown as OwnerSession;
   const channel = new PaymentChannel(clock, session, () => true);
   return {
     channel,
@@ -37,7 +33,7 @@ function rig(rules: number, renewed = rules) {
 }
 
 t.test('a new session gets the unanswered requests in order, and a PAY waits for the END before it', async (t) => {
-  const { channel, answers, pay, answer, taken } = rig(24);
+  const { channel, answers, pay, answer, taken } = rig();
   pay();
   t.same(await taken(), ['PAY 1']);
   answer({ number: 1, isWaiting: true });
@@ -56,14 +52,6 @@ t.test('a new session gets the unanswered requests in order, and a PAY waits for
   channel.end(payer, 'ask', false);
   answer({ number: 5 });
   t.same([await taken(), answers], [['WITHDRAW 6'], [{ isWaiting: true }, {}]]);
-});
-
-t.test('nothing is sent to a scheduler of an older release', async (t) => {
-  const [old, updated] = [rig(23), rig(23, 24)];
-  old.pay();
-  updated.pay();
-  t.same([await old.taken(), await updated.taken()], [[], ['PAY 1']]);
-  t.match(old.answers, [{ refusal: { code: ErrorCode.UNSUPPORTED_VERSION, message: /older release/ } }]);
 });
 
 t.test('runProcessor lists what was paid', async (t) => {

@@ -40,14 +40,6 @@ t.test('lines are sent before the report of their attempt, and none after it', a
   t.equal(sentLines(owner).length, lines.length);
 });
 
-t.test('a scheduler of an older release gets no lines', async (t) => {
-  const { clock, owner } = await rig({ work: (_: unknown, { log }) => log('x') }, 8, undefined, false);
-  owner.session.push({ dispatches: [dispatch(101)] });
-  await clock.settle();
-  t.match(owner.session.reports(), [{ token: 101, outcome: 1 }]);
-  t.same(sentLines(owner), []);
-});
-
 t.test('a flood is sent slowly, and lines that were not stored are counted', async (t) => {
   let finish = (): void => {};
   const { clock, owner } = await rig({

@@ -2,7 +2,6 @@
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
 import { ErrorCode, RunFailed } from '../../src/client/client.js';
-import { uncheckedRelease } from '../../src/model/releases.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type DeclaredTask, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import { onStage, Peak, range, type Stage } from '../roles/scheduler/policy-world.js';
@@ -203,23 +202,6 @@ t.test('a task with one attempt is not repeated after its worker dies, and a tim
     t.match([await runs.result(id), calls], [{ state: 'DEAD', lost: 1 }, 1]);
     t.match(await runs.result((await runs.submit(app, { processor: 'slow' })).id), { state: 'TIMED_OUT' });
   }),
-);
-
-t.test('under older rules, a worker warns that only a submit of the task has its settings', (t) =>
-  onStage(
-    async (stage) => {
-      const { client } = stage;
-      const logger = new MemoryLogger();
-      const pay = task({ app, name: 'pay', retry: { attemptsMax: 2, delaysMs: [1] }, run: fail });
-      const { id } = await client.runs.submit(app, { processor: 'pay' });
-      await stage.elapse(1_000);
-      await work(stage, [pay], { logger });
-      t.match(await client.run(pay).catch((error) => error.run), { attempt: 2 });
-      t.match(await client.runs.get(id), { attemptsMax: 14 });
-      t.equal(logger.lines.filter((line) => /started by name lack the retry/.test(line.message)).length, 1);
-    },
-    { release: uncheckedRelease },
-  ),
 );
 
 t.test('a call of a task is checked once, may go to another app, and fails by name', (t) =>

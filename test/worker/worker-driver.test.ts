@@ -78,7 +78,6 @@ t.test('whatever a processor throws, the worker sends a report', async (t) => {
     far: async () => {
       throw new RetryAfter(1e300, 'much later');
     },
-    big: () => 'x'.repeat(70_000),
     cyclic: () => {
       const value: unknown[] = [];
       value.push(value);
@@ -89,7 +88,7 @@ t.test('whatever a processor throws, the worker sends a report', async (t) => {
       throw new Error('y'.repeat(10_000));
     },
   });
-  const names = ['plain', 'never', 'later', 'odd', 'trap', 'big', 'cyclic', 'long', 'unknown', 'revoked', 'far'];
+  const names = ['plain', 'never', 'later', 'odd', 'trap', 'cyclic', 'long', 'unknown', 'revoked', 'far'];
   owner.session.push({
     dispatches: [...names.map((name, i) => dispatch(200 + i, name)), dispatch(300, 'json', Buffer.from('{not json'))],
   });
@@ -103,8 +102,6 @@ t.test('whatever a processor throws, the worker sends a report', async (t) => {
   t.equal(of('later').retryAfterMs, 1_500);
   t.equal(of('odd').error, 'text');
   t.match(of('trap').error, /trapped/);
-  t.match(of('big').error, /70002 bytes, but a scheduler of an older release allows only 64 KiB/);
-  t.ok(of('big').nonRetryable);
   t.match(of('cyclic').error, /can't be written as JSON/);
   t.equal(of('long').error.length, 4_096);
   t.ok(of('revoked').error);
@@ -372,22 +369,20 @@ t.test('stop abandons running attempts', async (t) => {
 });
 
 t.test('runs that wait for a slot for a second go back to the scheduler', async (t) => {
-  for (const isFirstRelease of [false, true]) {
-    const started: number[] = [];
-    const work: Processor = (_, { leaseToken }) => new Promise(() => started.push(leaseToken));
-    const { clock, owner, worker } = await rig({ work }, 1);
-    const dispatches = [101, 102, 103].map((token, i) => ({ ...dispatch(token), number: isFirstRelease ? 0 : i + 1 }));
-    owner.session.push({ dispatches });
-    await clock.advance(900);
-    t.same(owner.session.named('worker.returnLeases'), []);
-    await clock.advance(600);
-    t.same(
-      owner.session.named('worker.returnLeases').flatMap((each) => (each as { tokens: number[] }).tokens),
-      isFirstRelease ? [] : [102, 103],
-    );
-    t.same(started, [101]);
-    await worker.stop();
-  }
+  const started: number[] = [];
+  const work: Processor = (_, { leaseToken }) => new Promise(() => started.push(leaseToken));
+  const { clock, owner, worker } = await rig({ work }, 1);
+  const dispatches = [101, 102, 103].map((token, i) => ({ ...dispatch(token), number: i + 1 }));
+  owner.session.push({ dispatches });
+  await clock.advance(900);
+  t.same(owner.session.named('worker.returnLeases'), []);
+  await clock.advance(600);
+  t.same(
+    owner.session.named('worker.returnLeases').flatMap((each) => (each as { tokens: number[] }).tokens),
+    [102, 103],
+  );
+  t.same(started, [101]);
+  await worker.stop();
 });
 
 t.test('a run whose arguments are a missing artifact fails without a retry', async (t) => {
@@ -410,7 +405,6 @@ t.test('drain waits for the transfers of large arguments and results', async (t)
   owner.payloads.load = () => transfer(Buffer.from('70000'));
   owner.payloads.store = () => transfer(digest);
   // The next session may report results that are artifacts.
-  owner.takesArtifacts = true;
   owner.session.leave();
   await clock.advance(100);
   owner.session.push({ dispatches: [{ ...dispatch(100), argumentsArtifact: digest }] });
@@ -441,7 +435,6 @@ t.test('drain stops waiting for a transfer that never ends', async (t) => {
 
 t.test('the time to load arguments and to store a result does not count against the timeout', async (t) => {
   const { clock, owner, worker } = newRig({ large: () => Buffer.alloc(70_000) });
-  owner.takesArtifacts = true;
   const slowly = <T>(value: T) => new Promise<T>((resolve) => clock.timer(1_500, () => resolve(value)));
   Object.assign(owner.payloads, { load: () => slowly(Buffer.from('1')), store: () => slowly(digest) });
   const signals: AbortSignal[] = [];

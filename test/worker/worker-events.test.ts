@@ -1,5 +1,5 @@
 import type { Logger } from '../../src/base/logger.js';
-import { AttemptStopped, NonRetryable } from '../../src/worker/attempts/run-error.js';
+import { AttemptStopped } from '../../src/worker/attempts/run-error.js';
 import t from '../support/tap.js';
 import { dispatch, rig } from './worker-rig.js';
 
@@ -20,7 +20,7 @@ t.test('each started event is followed by one end event, with the thrown error i
     odd: async () => {
       throw 'text';
     },
-    big: () => 'x'.repeat(70_000),
+    unwritable: () => 1n,
     deaf: () => new Promise(() => {}),
   });
   const told: unknown[][] = [];
@@ -35,12 +35,12 @@ t.test('each started event is followed by one end event, with the thrown error i
     ['started', '3:100', 0],
     ['completed', '3:100', { n: 1 }],
   ]);
-  owner.session.push({ dispatches: [dispatch(103, 'bad'), dispatch(105, 'odd'), dispatch(107, 'big')] });
+  owner.session.push({ dispatches: [dispatch(103, 'bad'), dispatch(105, 'odd'), dispatch(107, 'unwritable')] });
   await clock.settle();
   const failures = new Map(take().map(([event, id, error]) => [id, { event, error: error as Error }]));
   t.equal(failures.get('3:102')!.error, thrown, 'the same object, not a copy');
   t.match(failures.get('3:104'), { event: 'failed', error: { message: 'text', cause: 'text' } });
-  t.ok(failures.get('3:106')!.error instanceof NonRetryable);
+  t.match(failures.get('3:106')!.error.message, /can't be written as JSON/);
   owner.session.push({ dispatches: [{ ...dispatch(109, 'deaf'), timeoutMs: 100 }, dispatch(111, 'deaf')] });
   await clock.settle();
   owner.session.push({ cancels: [111] });

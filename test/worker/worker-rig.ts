@@ -97,8 +97,6 @@ export class FakeOwner implements OwnerLink {
   kept: number[] = [];
   answersPings = true;
   claimError: Error | undefined;
-  takesLogs = true;
-  takesArtifacts = false;
   storeError: Error | undefined;
   isReachable = true;
   isLogUp = true;
@@ -138,8 +136,8 @@ export class FakeOwner implements OwnerLink {
   answer(name: string, request: Record<string, number>): unknown {
     if (name === 'worker.storeRunLogs') return this.storeError ?? {};
     if (name === 'worker.claim') {
-      const { epoch, kept, takesLogs, takesArtifacts } = this;
-      return this.claimError ?? { epoch, kept, held: [], sessionKey: 1, takesLogs, takesArtifacts };
+      const { epoch, kept } = this;
+      return this.claimError ?? { epoch, kept, held: [], sessionKey: 1 };
     }
     if (!this.answersPings) return undefined;
     return { epoch: this.epoch, sentMonotonicMs: request.sentMonotonicMs, extraShards: [] };
@@ -157,15 +155,9 @@ export interface Rig {
 }
 
 /** A worker that was not started, and a scheduler that the test controls. */
-export function newRig(
-  processors: Record<string, Processor>,
-  slots = 8,
-  logger: Logger = silentLogger,
-  takesLogs = true,
-): Rig {
+export function newRig(processors: Record<string, Processor>, slots = 8, logger: Logger = silentLogger): Rig {
   const clock = new ManualClock();
   const owner = new FakeOwner();
-  owner.takesLogs = takesLogs;
   const runtime = { clock, random: new SeededRandom(1), logger } as unknown as Runtime;
   const worker = new StandInDriver(runtime, owner, {
     workerId: 'w1',

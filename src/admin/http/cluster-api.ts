@@ -84,7 +84,7 @@ export function clusterApi(
         codec: quietJson,
         defaults,
         declarations: profile.declarations ?? [],
-        ownJobs: jobSet && ownJobs(app, jobSet.name, async () => jobSet.jobs, { servers, runtime }, runtime.logger),
+        ownJobs: jobSet && ownJobs(jobSet.name, async () => jobSet.jobs, runtime.logger),
         isResuming: profile.resumes !== undefined,
         prepare: worker.preparations.prepare,
         slots,

@@ -21,10 +21,6 @@ export interface PayloadStore {
 }
 
 export class AttemptArtifacts {
-  /**
-   * True if the shard accepts an artifact as the result in a report. Schedulers of older releases don't.
-   */
-  mayStore = false;
   readonly #store: PayloadStore;
   readonly #changed: () => void;
   readonly #runtime: Runtime;
@@ -61,9 +57,7 @@ export class AttemptArtifacts {
   }
 
   store(attempt: Attempt, result: Uint8Array): Promise<string> {
-    if (this.mayStore) return this.#transfer(attempt, 'storing', () => this.#store.store(result));
-    const what = `the result has ${result.length} bytes, but a scheduler of an older release allows only 64 KiB`;
-    return Promise.reject(new NonRetryable(`${what}: update all schedulers`));
+    return this.#transfer(attempt, 'storing', () => this.#store.store(result));
   }
 
   /** Call this once an attempt's report has been created. */

@@ -132,7 +132,7 @@ export class Attempt extends DispatchedLease {
   }
 
   openOutput(): Emitter {
-    return (this.output ??= new Emitter(this.outputHost!.linkOf(this), this.outputHost!.isSupported));
+    return (this.output ??= new Emitter(this.outputHost!.linkOf(this)));
   }
 
   /** See `ProcessorContext.emit`, and with `from`, `StepInfo.emit`. */
@@ -416,11 +416,10 @@ export class AttemptContext extends SignalContext implements FlowContext {
     this.job = source.job;
     this.attempt = source.attempt;
     this.attemptsMax = source.attemptsMax;
-    this.isLastAttempt = source.attemptsMax > 0 && source.attempt >= source.attemptsMax;
+    this.isLastAttempt = source.attempt >= source.attemptsMax;
     this.leaseToken = source.token;
     this.dueMs = source.dueMs;
-    // Schedulers of the first release don't send `createdMs`.
-    this.createdMs = source.createdMs || source.dueMs;
+    this.createdMs = source.createdMs;
     this.processor = source.processorName;
     this.app = source.app;
     this.deadline = source.deadline;

@@ -30,10 +30,7 @@ export class DispatchedLease extends HeldLease {
   /** The app's name. Must be set before the processor is called. */
   app = '';
   readonly traceparent: string;
-  /**
-   * The dispatch's number. The worker sends it back to tell the scheduler that the attempt has started. 0 if the
-   * scheduler doesn't expect that message.
-   */
+  /** The dispatch's number. The worker sends it back to tell the scheduler that the attempt has started. */
   readonly number: number;
   /** 0 means no timeout. */
   readonly timeoutMs: number;

@@ -39,7 +39,7 @@ interface Sent {
  */
 export class RunLogs implements LogSink {
   readonly #clock: Clock;
-  readonly #target: () => LogTarget | 'none' | undefined;
+  readonly #target: () => LogTarget | undefined;
   readonly #emptied: () => void;
   /** Logs with unsent lines, longest-waiting first. */
   readonly #waiting = new Set<AttemptLog>();
@@ -51,11 +51,8 @@ export class RunLogs implements LogSink {
   #hasEnded = false;
   #isClosed = false;
 
-  /**
-   * `target` returns undefined while there is no session, and 'none' if the scheduler doesn't store log lines.
-   * `emptied` is called after each flush that leaves no lines waiting.
-   */
-  constructor(clock: Clock, target: () => LogTarget | 'none' | undefined, emptied: () => void) {
+  /** `target` returns undefined while there is no session. `emptied` is called after each flush that leaves no lines waiting. */
+  constructor(clock: Clock, target: () => LogTarget | undefined, emptied: () => void) {
     this.#clock = clock;
     this.#target = target;
     this.#emptied = emptied;
@@ -84,8 +81,7 @@ export class RunLogs implements LogSink {
   }
 
   #add(attempt: LoggedAttempt, line: LogLine): void {
-    if (this.#isClosed || this.#target() === 'none') return;
-    if (attempt.folder?.isReplaced) return;
+    if (this.#isClosed || attempt.folder?.isReplaced) return;
     attempt.lines ??= new AttemptLog(attempt.run, attempt.attempt, attempt.folder);
     const log = attempt.lines;
     line.timeMs ||= this.#clock.wallMs();
@@ -143,8 +139,7 @@ export class RunLogs implements LogSink {
   #flush(): void {
     this.#hasEnded = false;
     const target = this.#target();
-    if (target === 'none') this.discard();
-    else if (target !== undefined) this.#send(target);
+    if (target !== undefined) this.#send(target);
     if (this.isEmpty) this.#emptied();
     else this.#plan();
   }

@@ -21,11 +21,6 @@ import type { Attempt } from './attempt.js';
 /** Maximum number of throttles in one request. */
 const requestCountMax = 512;
 
-const tooOld: Refusal = {
-  code: ErrorCode.UNSUPPORTED_VERSION,
-  message: "throttles can't be stored while a scheduler of an older release is running: update all schedulers",
-};
-
 interface Thrown {
   readonly attempt: Attempt;
   readonly budget: string;
@@ -102,7 +97,7 @@ export class OwnThrottles {
     connection.call(storeSteps, { shard, leases: [], throttles }).then(
       ({ message }) => {
         for (const [i, each] of part.entries()) {
-          const { code, message: text } = (message.throttles[i] as taskd.StoredThrottle | undefined) ?? tooOld;
+          const { code, message: text } = message.throttles[i] as taskd.StoredThrottle;
           this.#settle(each, code === 0 ? undefined : { code: code as ErrorCode, message: text });
         }
       },

@@ -48,8 +48,6 @@ class Rejection extends Promise<never> {
 
 export class Emitter {
   readonly link: OutputLink;
-  /** False until the scheduler is known to store output. Until then, each call waits for its answer. */
-  #isSupported: boolean;
   /** How much the run may emit after the values that were added. Too high until the first answer. */
   #roomBytes = outputRunBytesMax;
   #addedBytes = 0;
@@ -62,9 +60,8 @@ export class Emitter {
   /** The errors of the calls that were refused at once. */
   #refusals: WeakSet<object> | undefined;
 
-  constructor(link: OutputLink, isSupported: boolean) {
+  constructor(link: OutputLink) {
     this.link = link;
-    this.#isSupported = isSupported;
   }
 
   /** Never throws. `encode` may throw. `mayWait`: a full buffer makes the caller wait. */
@@ -80,8 +77,8 @@ export class Emitter {
       this.link.add(value);
       const isFull = this.#addedBytes - this.#storedBytes >= outputPageBytes;
       // The first answer says how much room earlier executions have left.
-      if (isFirst || isFull || !this.#isSupported) void this.#flushOnce();
-      if (!this.#isSupported || (isFull && mayWait())) return this.#whenStored();
+      if (isFirst || isFull) void this.#flushOnce();
+      if (isFull && mayWait()) return this.#whenStored();
       return accepted;
     } catch (error) {
       if (error instanceof Error) (this.#refusals ??= new WeakSet()).add(error);
@@ -124,7 +121,6 @@ export class Emitter {
         this.#broken ??= neverUnhandled(errorOf(refusal));
         return;
       }
-      this.#isSupported = true;
       this.#storedBytes = bytes;
       // Later values may be stored already, or be repeats that take no room. So this is exact only if there are none.
       this.#roomBytes = bytes === this.#addedBytes ? roomBytes : Math.min(this.#roomBytes, roomBytes);

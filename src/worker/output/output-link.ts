@@ -26,8 +26,6 @@ export interface OutputLink {
 
 /** What `emit` needs from the worker, thread, process or test in which it runs. `A` is the attempt. */
 export interface OutputHost<A> {
-  /** False if the scheduler may be too old for output. */
-  readonly isSupported: boolean;
   /** Called at most once by an attempt. */
   linkOf(attempt: A): OutputLink;
 }

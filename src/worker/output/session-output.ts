@@ -7,7 +7,6 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { isJson } from '../../model/payload.js';
-import { replayRulesBudgets } from '../../model/replay-rules.js';
 import { type OutputValue, outputBytes, outputPartBytes, outputRunBytesMax } from '../../model/run-output.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { storeOutput } from '../../net/wire/methods.js';
@@ -26,10 +25,6 @@ const warningMs = 10_000;
 const requestBytesMax = 512 * 1_024;
 
 const leaseEnded: Refusal = { code: ErrorCode.CONFLICT, message: "the output can't be stored: the attempt has ended" };
-const schedulerTooOld: Refusal = {
-  code: ErrorCode.NOT_READY,
-  message: "output can't be stored while a scheduler of an older release is running: update all schedulers",
-};
 
 export interface OutputEvents {
   leaseLost(attempt: Attempt): void;
@@ -118,10 +113,6 @@ export class SessionOutput implements OutputHost<Attempt> {
     this.#events = events;
   }
 
-  get isSupported(): boolean {
-    return (this.#session().location?.rules ?? 0) >= replayRulesBudgets;
-  }
-
   linkOf(attempt: Attempt): OutputLink {
     const lease: LeaseOutput = new LeaseOutput(attempt, (delayMs) => this.#plan(lease, delayMs));
     return lease;
@@ -179,7 +170,6 @@ export class SessionOutput implements OutputHost<Attempt> {
     for (const [i, lease] of sent.entries()) {
       lease.isSending = false;
       if ('message' in outcome) this.#answered(lease, outcome.message.leases[i] as taskd.StoredOutput);
-      else if (isTaskdError(outcome.error, ErrorCode.UNKNOWN_METHOD)) lease.refused(schedulerTooOld);
       else if (isPassing(outcome.error)) this.#failed(lease, outcome.error);
       else {
         const message = `the output can't be stored: ${thrownMessage(outcome.error)}`;

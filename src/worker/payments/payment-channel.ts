@@ -5,8 +5,6 @@
  * The requests of one turn are sent together. Those without a final answer are sent again on each new session.
  */
 import { ErrorCode } from '../../base/errors.js';
-import { completeUpgrade } from '../../model/releases.js';
-import { replayRulesPayments } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { payments } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -21,14 +19,10 @@ const requestsMax = 32;
 const numberMax = 0xffff_ffff;
 
 export const leaseEnded: Refusal = { code: ErrorCode.CONFLICT, message: 'the lease has ended' };
-const tooOld: Refusal = {
-  code: ErrorCode.UNSUPPORTED_VERSION,
-  message: `steps and batches can't pay, and costs can't be corrected, while a scheduler of an older release is running: ${completeUpgrade}`,
-};
 
 export type Payer = Pick<DispatchedLease, 'shard' | 'run' | 'token' | 'folder'>;
 type Fields = Pick<taskd.PaymentRequest.$Properties, 'name' | 'uses' | 'isBatch' | 'enclosing'>;
-type HomeSession = Pick<OwnerSession, 'connection' | 'location' | 'logTarget' | 'renewRules'>;
+type HomeSession = Pick<OwnerSession, 'connection' | 'location' | 'logTarget'>;
 
 interface Request {
   readonly number: number;
@@ -50,7 +44,6 @@ export class PaymentChannel {
   /** The payments whose END or WITHDRAW has no answer. */
   readonly #ending = new Set<string>();
   #lastNumber = 0;
-  #isCheckingRules = false;
 
   /** `isCurrent` is false for a lease from another data folder, whose token means nothing to the owner. */
   constructor(clock: Clock, session: HomeSession, isCurrent: (payer: Payer) => boolean) {
@@ -123,10 +116,6 @@ export class PaymentChannel {
     if (this.#unsent.length === 0) return;
     const { connection, location, logTarget } = this.#session;
     if (logTarget === undefined) return;
-    if (this.#isTooOld) {
-      void this.#checkRules();
-      return;
-    }
     const requests: taskd.PaymentRequest.$Properties[] = [];
     for (const request of this.#unsent.splice(0)) {
       const { number, action, payers, fields, answered } = request;
@@ -141,20 +130,6 @@ export class PaymentChannel {
     const { shard } = location!;
     while (requests.length > 0) connection!.send(payments, { shard, requests: requests.splice(0, requestsMax) });
   };
-
-  get #isTooOld(): boolean {
-    return (this.#session.location?.rules ?? 0) < replayRulesPayments;
-  }
-
-  /** The schedulers may have been updated since the session began. */
-  async #checkRules(): Promise<void> {
-    if (this.#isCheckingRules) return;
-    this.#isCheckingRules = true;
-    await this.#session.renewRules();
-    this.#isCheckingRules = false;
-    if (this.#isTooOld && this.#session.logTarget !== undefined) this.refuseAll(tooOld);
-    else this.flush();
-  }
 
   #request(
     action: Request['action'],

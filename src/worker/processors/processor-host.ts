@@ -113,7 +113,6 @@ async function run({
   span,
   journal,
   stepDefaults,
-  takesOutput,
   attemptsMax,
 }: HostRun): Promise<Pick<HostReport, 'report' | 'thrown' | 'throttle'>> {
   let attempt: Attempt | undefined;
@@ -142,7 +141,7 @@ async function run({
     attempt.flow.start = journal;
     attempt.flow.defaults = stepDefaults;
     const ownOutput = new RemoteOutput(token, answer);
-    attempt.outputHost = { isSupported: takesOutput, linkOf: () => ownOutput };
+    attempt.outputHost = { linkOf: () => ownOutput };
     output = ownOutput;
     present = attempt;
     log.begin(attempt);

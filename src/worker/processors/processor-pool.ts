@@ -51,8 +51,6 @@ export interface HostRun {
   readonly span: string;
   readonly journal: JournalStart;
   readonly stepDefaults: StepDefaults;
-  /** See `OutputHost.isSupported`. */
-  readonly takesOutput: boolean;
 }
 
 /**
@@ -260,7 +258,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
           span,
           journal,
           stepDefaults: this.#stepDefaults,
-          takesOutput: source.outputHost?.isSupported ?? false,
         } satisfies HostMessage);
       });
       // If the run was stopped, kill its process. This also ends any child processes that the processor has started.

@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.js';
 import { shown } from '../../base/options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
-import { checkName, checkRetry, type Work } from '../../model/job-definition.js';
+import { checkName, type Work } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { declarationOf } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -43,7 +43,6 @@ export class ProcessorTable {
   readonly processors: Map<string, Processor> = new Map();
   readonly managed: Map<Lifecycle, string> = new Map();
   readonly batches: Map<string, BatchSettings> = new Map();
-  readonly defaults: taskd.ProcessorDefaults.$Properties[] = [];
   readonly declarations: taskd.TaskDeclaration.$Properties[] = [];
   readonly prepare: Prepare;
   readonly #clock: Clock;
@@ -111,7 +110,7 @@ export class ProcessorTable {
   #addTask(task: DeclaredTask): void {
     const { name } = task;
     if (this.processors.has(name)) throw invalid(`"${name}" is both a task and a processor: remove one of them`);
-    const { processor, submission } = partsOf(task);
+    const { processor } = partsOf(task);
     const { file, runIn = 'inline', slots, start, close, stepRetry, strictCancel } = processor as TaskRunOptions;
     const inline = inlineFormOf(task);
     this.#add(name, runIn === 'inline' ? inline : { file, runIn, slots, stepRetry, strictCancel });
@@ -119,9 +118,6 @@ export class ProcessorTable {
       this.processors.set(name, limited(this.processors.get(name)!, slots));
     if (start || close) this.managed.set({ ...(start && { start }), ...(close && { close }) }, name);
     this.declarations.push(declarationOf(task));
-    const { retry, timeoutMs = 0 } = submission as Partial<Work>;
-    if (retry !== undefined || timeoutMs > 0)
-      this.defaults.push({ processor: name, retry: checkRetry(retry), timeoutMs });
   }
 }
 

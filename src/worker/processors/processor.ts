@@ -103,11 +103,11 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
 /** A `ProcessorContext` with further members. `FlowContext` adds those for a flow's mailbox. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
 export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends ProcessorContext<T, V> {
-  /** How many attempts the run may use. 0 if the scheduler is 0.3.0 or older. */
+  /** How many attempts the run may use. */
   readonly attemptsMax: number;
   /**
    * True if the run becomes a dead letter when this attempt fails. `NonRetryable`, a retry rule and `startWithinMs` can
-   * end a run earlier. Always false if the scheduler is 0.3.0 or older.
+   * end a run earlier.
    */
   readonly isLastAttempt: boolean;
   /** As in `Steps`. It also takes a task with its arguments. */

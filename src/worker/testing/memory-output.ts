@@ -13,7 +13,6 @@ interface MemoryOutputOptions {
 
 /** @internal */
 export class MemoryOutput extends OutputLedger implements OutputHost<{ readonly token: number }> {
-  readonly isSupported = true;
   readonly #take: (value: OutputValue) => void;
   readonly #hasCodec: boolean;
 

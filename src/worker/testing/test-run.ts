@@ -318,7 +318,8 @@ export class TestRun {
 
   #newAttempt(phase: Phase): Attempt {
     const options = this.#options;
-    const { timeoutMs = 0, createdMs = 0, processor = 'runProcessor', onLog, onProgress } = options;
+    const { createdMs = options.dueMs ?? this.#createdMs } = options;
+    const { timeoutMs = 0, processor = 'runProcessor', onLog, onProgress } = options;
     const { shard, run } = parseRunId(options.runId ?? '0:1');
     const dispatch = taskd.Dispatch.create({
       ...{ run, token: ++this.#token, processor, createdMs, arguments: this.#arguments, timeoutMs },
