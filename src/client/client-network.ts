@@ -114,6 +114,7 @@ export interface ClientNetwork extends SchedulerNetwork {
 /** Connections to a real cluster, opened when they are first needed. @internal */
 export class ClusterNetwork implements ClientNetwork {
   readonly clock: Runtime['clock'];
+  readonly logger: Runtime['logger'];
   readonly pageSizeMax: number | undefined;
   readonly topics: TopicDirectory;
   readonly artifacts: TopicDirectory;
@@ -144,6 +145,7 @@ export class ClusterNetwork implements ClientNetwork {
     this.#self = self;
     this.#discoveryCache = discoveryCache;
     this.clock = runtime.clock;
+    this.logger = runtime.logger;
     this.pageSizeMax = runtime.pageSizeMax;
     this.dialer = new ClusterDialer(runtime, self, () => servers);
     this.#connections = new Connections(runtime, self, this.dialer);

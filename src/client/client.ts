@@ -443,6 +443,12 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     return consumer;
   }
 
+  /** See `Schedulers.workDuringUpgrade`. @internal */
+  workDuringUpgrade(): this {
+    this.#schedulers.workDuringUpgrade();
+    return this;
+  }
+
   /** Returns all instances that are registered with the name servers, for every service. */
   nodes(): Promise<readonly NodeInfo[]> {
     return this.#network.nodes();

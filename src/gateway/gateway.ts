@@ -80,7 +80,7 @@ export class Gateway {
     const { servers, credentials } = options.cluster;
     const connect = (): ClusterNetwork =>
       new ClusterNetwork(runtime, servers, { clientId: 'xxl-gateway', kind: 'worker', credentials });
-    this.#client = new TaskdClient({ codec: quietJson }, connect());
+    this.#client = new TaskdClient({ codec: quietJson }, connect()).workDuringUpgrade();
     this.#leases = new AdoptedLeases(connect());
     this.#reports = new KeptReports(runtime.clock, this.#waits.probeMs);
     this.#server = new GatewayServer(
@@ -237,7 +237,7 @@ export class Gateway {
       }),
       isNamedGo: goExecutors.some((name) => name === app || baseOf(name)?.href === base.href),
       createDriver: (options) => {
-        const link = new ClusterLink(runtime, cluster, app, workerId);
+        const link = new ClusterLink(runtime, cluster, app, workerId).workDuringUpgrade();
         link.argumentsBytesMax = argumentsBytesMax;
         // Without prefetch, a run waits at the scheduler, where any free executor can take it.
         const profile = { app, workerId, incarnation: 0, slots, prefetch: 0, processors: new Map() };

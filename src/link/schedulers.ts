@@ -1,10 +1,11 @@
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { deliveryTimeoutMs } from '../base/limits.js';
+import type { Logger } from '../base/logger.js';
 import { lacksRoute } from '../base/no-route.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import { checkName } from '../model/job-definition.js';
 import { completeUpgrade } from '../model/releases.js';
-import { replayRulesFirst } from '../model/replay-rules.js';
+import { replayRulesFirst, replayRulesFloor, replayRulesNewest } from '../model/replay-rules.js';
 import type { Verb } from '../net/rpc/access.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
@@ -17,6 +18,7 @@ import { elapse, wokenWithin } from '../runtime/waiting.js';
 import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
 import { explainOlderScheduler } from './older-schedulers.js';
+import { RulesWait } from './rules-wait.js';
 
 /** Where an app is stored. The app's id and its home shard never change. */
 export interface App {
@@ -53,6 +55,13 @@ interface Location {
   readonly owner: Address | undefined;
 }
 
+type LookupRequest = taskd.IResolveAppRequest & { readonly app: string };
+
+/** The location of an app, and the replay rules that the scheduler has read from its shard. */
+interface Resolved extends Location {
+  readonly rules: number;
+}
+
 interface AppLookup {
   /** The permission that the caller needs for its next request. Without it, permission to view the app is enough. */
   readonly verb?: Verb | undefined;
@@ -75,6 +84,7 @@ interface AskOptions {
 /** Access to the schedulers: their addresses from discovery, and a caller for each address. */
 export interface SchedulerNetwork extends Paging {
   readonly clock: Clock;
+  readonly logger?: Pick<Logger, 'warn'>;
   /** Schedulers to ask, in order of preference; empty if none is known at present. */
   schedulers(): Promise<readonly Address[]>;
   /** Reports the result of a request: `scheduler` answered, or failed with `error`. */
@@ -97,6 +107,8 @@ export const restartMsMin = 100;
 const markCheckMs = 2_000;
 /** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */
 const rulesMsMax = 12_000;
+/** The limit for one lookup of a `RulesWait`. */
+const rulesLookupMs = 1_000;
 const appsMax = 10_000;
 /** Stands for the shard in a request that any scheduler can answer. */
 export const anyShard = -1;
@@ -105,6 +117,9 @@ export const anyShard = -1;
  * Sends requests to the scheduler that owns a shard. If a scheduler answers NOT_OWNER with the owner's address as a
  * hint, the request goes to that address. If a scheduler is unavailable, the others are tried. Requests are retried
  * until their deadline, which is safe because all of them are idempotent.
+ *
+ * A lookup returns an `App` only once its shard has the newest replay rules. So no other code needs to check whether the
+ * servers know a feature.
  */
 export class Schedulers implements Paging {
   readonly pageSizeMax: number | undefined;
@@ -112,7 +127,10 @@ export class Schedulers implements Paging {
   readonly #owners: Map<number, Address> = new Map<number, Address>();
   readonly #apps: Map<string, App> = new Map<string, App>();
   readonly #rules: Map<number, number> = new Map<number, number>();
+  readonly #rulesWaits: Map<string, RulesWait<Resolved>> = new Map<string, RulesWait<Resolved>>();
   readonly #changeMs: number;
+  #rulesNeeded: number = replayRulesNewest;
+  #hasWarned = false;
   #isClosed = false;
   #commands = 0;
   readonly #stepEnded: (() => void)[] = [];
@@ -121,6 +139,12 @@ export class Schedulers implements Paging {
     this.#network = network;
     this.#changeMs = changeMs;
     this.pageSizeMax = network.pageSizeMax;
+  }
+
+  /** For servers and `taskctl`, which must work in the middle of an upgrade: lookups need only `replayRulesFloor`. */
+  workDuringUpgrade(): this {
+    this.#rulesNeeded = replayRulesFloor;
+    return this;
   }
 
   /** The deadline for a call that only reads. */
@@ -306,8 +330,33 @@ export class Schedulers implements Paging {
     return location;
   }
 
-  async #resolve(request: taskd.IResolveAppRequest & { app: string }, deadline?: Deadline): Promise<Location> {
-    const answer = await this.ask(anyShard, resolveApp, request, deadline);
+  /** Looks an app up, and waits until its shard has the needed rules. */
+  async #resolve(request: LookupRequest, deadline: Deadline = this.queryDeadline()): Promise<Location> {
+    const resolved = await this.#lookUp(request, deadline);
+    return resolved.rules >= this.#rulesNeeded ? resolved : this.#rulesWait(request, resolved.app.shard).join(deadline);
+  }
+
+  #rulesWait(request: LookupRequest, shard: number): RulesWait<Resolved> {
+    const key = JSON.stringify(request);
+    const wait =
+      this.#rulesWaits.get(key) ??
+      new RulesWait<Resolved>(this.#network.clock, {
+        shard,
+        rulesNeeded: this.#rulesNeeded,
+        lookUp: (needsLoad) =>
+          this.#lookUp({ ...request, needsRules: needsLoad || !!request.needsRules }, rulesLookupMs),
+        warn: (cause) => {
+          if (!this.#hasWarned) this.#network.logger?.warn({ app: request.app }, `waiting: ${cause.message}`);
+          this.#hasWarned = true;
+        },
+        ended: () => this.#rulesWaits.delete(key),
+      });
+    this.#rulesWaits.set(key, wait);
+    return wait;
+  }
+
+  async #lookUp(request: LookupRequest, limit: Limit): Promise<Resolved> {
+    const answer = await this.ask(anyShard, resolveApp, request, limit);
     const { appsTopicId: topicId, appId: offset, appCreatedMs: appendMs } = answer;
     const app = {
       name: request.app,
@@ -321,7 +370,7 @@ export class Schedulers implements Paging {
     const endpoint = answer.owner as taskd.Endpoint | null | undefined;
     const owner = endpoint?.host ? { host: endpoint.host, port: endpoint.port } : undefined;
     if (owner !== undefined) this.#owners.set(app.shard, owner);
-    return { app, owner };
+    return { app, owner, rules: answer.rules };
   }
 
   /** Like `locate`, but for an extra shard of a split app. Doesn't update the cache of apps. */

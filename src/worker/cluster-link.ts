@@ -64,6 +64,12 @@ export class ClusterLink implements OwnerLink {
     };
   }
 
+  /** See `Schedulers.workDuringUpgrade`. */
+  workDuringUpgrade(): this {
+    this.#schedulers.workDuringUpgrade();
+    return this;
+  }
+
   get problem(): Error | undefined {
     return this.#lookup?.cause;
   }

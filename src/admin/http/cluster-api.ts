@@ -58,7 +58,7 @@ export function clusterApi(
         runtime,
         deliveryTimeoutMs: httpDeliveryTimeoutMs,
         codec: quietJson,
-      });
+      }).workDuringUpgrade();
       client.payloads.loadedBytesMax = heldBytesMax;
       if (!isAmple(runtime)) {
         client.payloads.runsThrough = runStandIns(pools);
@@ -71,7 +71,7 @@ export function clusterApi(
     createDriver: (token, worker, profile) => {
       const { app, processors, slots, placement, steps, undoesSteps, prefetch = 0, defaults = [], jobSet } = profile;
       const servers = serversFor(token);
-      const link = new ClusterLink(runtime, parseServers(servers), app, worker.id);
+      const link = new ClusterLink(runtime, parseServers(servers), app, worker.id).workDuringUpgrade();
       link.loadPayload = loadingStandIns(link.loadPayload, pools);
       return new StandInDriver(runtime, link, {
         app,

@@ -1,3 +1,4 @@
+import { Deadline } from '../../link/deadline.js';
 import type { LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
 import { hasOnlyLabels } from '../../model/labels.js';
@@ -72,9 +73,8 @@ export class Spreader {
 
   async #refresh(app: App, spread: Spread, nowMs: number): Promise<void> {
     spread.askedMs = nowMs;
-    // Ignore errors, because every run can go to the home shard instead. The call fails, for example, on older
-    // schedulers that lack this method.
-    const answer = await this.#schedulers.ask(app.shard, submitTargets, appFields(app), refreshMs).catch(() => {});
+    // Ignore errors, because every run can go to the home shard instead.
+    const answer = await this.#askTargets(app, spread).catch(() => {});
     if (answer === undefined || app.mark === undefined) return;
     const { shards, processors, offset, appendMs } = answer;
     // Give the extra shards a mark (see log-mark.ts) for the record that split the app. If the log is restored from an
@@ -87,5 +87,14 @@ export class Spreader {
     spread.validUntilMs = nowMs + validMs;
     // Vary the starting shard, so that clients that start together don't all pick the same one.
     spread.series += Math.floor(nowMs);
+  }
+
+  /** Also looks up each shard that is new to `spread`, because it may get the newest rules later than the home shard. */
+  async #askTargets(app: App, spread: Spread): Promise<taskd.SubmitTargetsResponse> {
+    const deadline = new Deadline(this.#clock, refreshMs);
+    const answer = await this.#schedulers.ask(app.shard, submitTargets, appFields(app), deadline);
+    const added = answer.shards.filter((shard) => !spread.targets.some((target) => target.shard === shard));
+    await Promise.all(added.map((shard) => this.#schedulers.locateIn(app.name, shard, { verb: 'submit', deadline })));
+    return answer;
   }
 }

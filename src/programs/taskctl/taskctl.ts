@@ -102,7 +102,7 @@ async function reach(cluster: ClusterEntry, patience: Patience): Promise<TaskdCl
     await network?.close();
     throw error;
   });
-  const client = new TaskdClient({ ...options, codec: quietJson }, network!);
+  const client = new TaskdClient({ ...options, codec: quietJson }, network!).workDuringUpgrade();
   const user = process.env['USER'] ?? process.env['USERNAME'];
   client.shardLog.via = `taskctl ${user ? `${user}@` : ''}${hostname()}`;
   return client;

@@ -86,7 +86,7 @@ function addClusterRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler
       ({ appId, shard: home }) => {
         const shard = request.shard ?? home;
         const driver = drivers[shard];
-        if (request.needsRules && driver?.isLoading) return call.fail(driver.notOwner());
+        if (request.needsRules && (driver?.isLoading || driver?.isDamaged)) return call.fail(driver.notOwner());
         const core = driver?.core;
         const owner = core?.owner ?? scheduler.address();
         const location = { appId, shard, jobsTopicId: topics.jobs.topicId, rules: core?.rules ?? 0 };

@@ -2,6 +2,7 @@ import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import type { ClientNetwork, TopicSource } from '../../../src/client/client-network.js';
 import type { RecordSender } from '../../../src/client/jobs/shard-log.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import type { Answer, Caller, CallOptions } from '../../../src/net/rpc/caller.js';
 import type { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { Method } from '../../../src/net/wire/methods.js';
@@ -113,7 +114,7 @@ export function open(handlers: Record<string, Handler> = {}): { client: TaskdCli
   network.handlers = {
     'scheduler.resolveApp': ({ app, create }: taskd.ResolveAppRequest) => {
       if (app === 'nobody' && !create) throw new TaskdError(ErrorCode.NOT_FOUND, 'no such app');
-      return { appId: 7, shard: 3, jobsTopicId: 9, owner: first };
+      return { appId: 7, shard: 3, jobsTopicId: 9, owner: first, rules: replayRulesNewest };
     },
     ...handlers,
   };
