@@ -52,9 +52,10 @@ const layers = {
   },
   gateway: { layers: ['processors', 'text', ...library], packages: [node] },
   processors: { layers: ['text', ...library], packages: ['zod', 'lossless-json', '@exodus/bytes', node] },
-  text: { layers: library, packages: ['zod', 'yaml', 'lossless-json', 'string-width', node] },
+  text: { layers: library, packages: ['zod', 'yaml', 'lossless-json', 'string-width', '@exodus/bytes', node] },
 
   server: {
+    files: ['text/encoding.ts'],
     layers: [...roles, ...shared, ...storage, 'runtime/node'],
     packages: ['@platformatic/kafka', '@aws-sdk/client-s3', '@peculiar/x509', 'reflect-metadata', 'jose', node],
   },

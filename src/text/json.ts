@@ -7,7 +7,6 @@
 import { isUtf8 } from 'node:buffer';
 import { parse } from 'lossless-json';
 import { payloadBytesMax } from '../model/artifact-limits.js';
-import { refuseTextFormat } from './file-formats.js';
 import { InputError } from './input-error.js';
 import { tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
 import { atOnce, scanJson } from './json-scanner.js';
@@ -113,7 +112,6 @@ export function checkedJson(text: string, where: string): Uint8Array {
     withSpellingAndUniqueKeys(json, parseOrExplain(json));
   } catch (error) {
     if (error instanceof RangeError) throw new InputError(`${where}it ${tooDeep}.`);
-    refuseTextFormat(text, `${where}it`, 'write it as JSON.', ['a JSON object']);
     const message = (error as Error).message.replace(/ at position \d+$/, '');
     const position = Number(/at position (\d+)$/.exec((error as Error).message)?.[1] ?? json.length);
     const leadingSpace = text.length - text.trimStart().length;

@@ -1,9 +1,10 @@
 /** Reads text files, accepting the encodings and line endings of common editors. */
+import { isUtf8 } from 'node:buffer';
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { refuseBinaryFormat } from './file-formats.js';
+import { decodedText, encodingOf } from './encoding.js';
 import { InputError } from './input-error.js';
 
-const byteOrderMark = '\ufeff';
+const utf8Mark = Buffer.from('\ufeff');
 
 /** Returns the text of a file, or of standard input if `path` is `-`. */
 export function readTextFile(path: string, bytesMax: number): string {
@@ -50,65 +51,42 @@ function readUpTo(descriptor: number, bytesMax: number): Buffer | undefined {
   return undefined;
 }
 
-/**
- * Decodes UTF-8 (with or without a byte-order mark) or UTF-16 (which PowerShell writes). All line breaks become `\n`.
- * Other encodings are rejected, because guessing the encoding could garble the text.
- */
+/** Decodes UTF-8, or UTF-16 with a byte-order mark, as PowerShell writes it. All line breaks become `\n`. */
 export function decodeText(bytes: Uint8Array, name: string): string {
-  refuseBinaryFormat(bytes, name);
-  const encoding = encodingOf(bytes);
-  const text = encoding === 'utf-8' ? decodeUtf8(bytes, name) : utf16Decoder(encoding, name)(bytes, false);
-  if (text.includes('\0')) throw new InputError(`${name} is not a text file: it contains NUL bytes`);
-  return text.replace(/\r\n?/g, '\n');
+  const text = decodedText(bytes);
+  if (text !== undefined) return text.replace(/\r\n?/g, '\n');
+  if (encodingOf(bytes) !== 'utf-8' || bytes.includes(0)) throw notText(name);
+  throw new InputError(`${name}, line ${firstInvalidLine(bytes)} is not UTF-8: save the file as UTF-8`);
 }
 
-type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
-
-/**
- * Detects the encoding from the byte-order mark. Without a mark, the text is taken to be UTF-16 if exactly one of the
- * first two bytes is zero. That works because YAML and JSON files start with an ASCII character, and in UTF-16, one of
- * the two bytes of an ASCII character is zero.
- */
-export function encodingOf([first, second]: Uint8Array): Encoding {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0 && second !== undefined)) return 'utf-16be';
-  return 'utf-8';
+export function notText(name: string): InputError {
+  return new InputError(`${name} is not text in UTF-8, or in UTF-16 with a byte-order mark: save it as UTF-8 text`);
 }
 
-/** Returns a function that decodes the next piece of a text. It removes the byte-order mark. */
-function utf16Decoder(encoding: Encoding, name: string): (bytes: Uint8Array, hasMore: boolean) => string {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  return (bytes, stream) => {
-    try {
-      return decoder.decode(bytes, { stream });
-    } catch {
-      throw new InputError(`${name} looks like UTF-16, but is not valid UTF-16: save it as UTF-8`);
-    }
-  };
+function firstInvalidLine(bytes: Uint8Array): number {
+  for (let line = 1, from = 0; ; line++) {
+    const to = bytes.indexOf(0x0a, from);
+    if (to === -1 || !isUtf8(bytes.subarray(from, to))) return line;
+    from = to + 1;
+  }
 }
-
-const marks: readonly (readonly [Encoding, Buffer])[] = [
-  ['utf-8', Buffer.from([0xef, 0xbb, 0xbf])],
-  ['utf-16le', Buffer.from([0xff, 0xfe])],
-  ['utf-16be', Buffer.from([0xfe, 0xff])],
-];
 
 /** Removes a stream's byte-order mark. If the mark says UTF-16, converts the stream to UTF-8. Other bytes are kept. */
 export async function* withoutByteOrderMark(
   chunks: AsyncIterable<Uint8Array>,
   name: string,
 ): AsyncGenerator<Uint8Array> {
-  /** The first bytes, as long as they could be the start of a mark. */
+  /** The first bytes, until there are enough for a mark, or a whole line. */
   let head: Buffer | undefined = Buffer.alloc(0);
-  let decode: ReturnType<typeof utf16Decoder> | undefined;
+  let decode: ReturnType<typeof streamDecoder> | undefined;
   for await (let chunk of chunks) {
     if (head !== undefined) {
-      const start: Buffer = Buffer.concat([head, chunk]);
-      const [encoding, mark] = marks.find(([, each]) => each.every((byte, at) => byte === (start[at] ?? byte))) ?? [];
-      head = mark !== undefined && start.length < mark.length ? start : undefined;
-      if (head !== undefined) continue;
-      if (encoding !== undefined && encoding !== 'utf-8') decode = utf16Decoder(encoding, name);
-      chunk = encoding === 'utf-8' ? start.subarray(mark!.length) : start;
+      head = Buffer.concat([head, chunk]);
+      const encoding = encodingOf(head);
+      if (encoding !== 'utf-8') decode = streamDecoder(encoding, name);
+      else if (head.length < utf8Mark.length && !head.includes(0x0a)) continue;
+      chunk = utf8Mark.equals(head.subarray(0, utf8Mark.length)) ? head.subarray(utf8Mark.length) : head;
+      head = undefined;
     }
     yield decode === undefined ? chunk : Buffer.from(decode(chunk, true));
   }
@@ -117,23 +95,14 @@ export async function* withoutByteOrderMark(
   decode?.(new Uint8Array(0), false);
 }
 
-function decodeUtf8(bytes: Uint8Array, name: string): string {
-  const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-  try {
-    const text = decoder.decode(bytes);
-    return text.startsWith(byteOrderMark) ? text.slice(1) : text;
-  } catch {
-    let line = 1;
-    for (let from = 0; from < bytes.length; line++) {
-      const found = bytes.indexOf(0x0a, from);
-      const to = found === -1 ? bytes.length : found + 1;
-      try {
-        decoder.decode(bytes.subarray(from, to));
-      } catch {
-        break;
-      }
-      from = to;
+/** Returns a function that decodes the next piece of a text. It removes the byte-order mark. */
+function streamDecoder(encoding: string, name: string): (bytes: Uint8Array, hasMore: boolean) => string {
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  return (bytes, stream) => {
+    try {
+      return decoder.decode(bytes, { stream });
+    } catch {
+      throw notText(name);
     }
-    throw new InputError(`${name}, line ${line} is not UTF-8: save the file as UTF-8`);
-  }
+  };
 }

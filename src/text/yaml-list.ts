@@ -6,7 +6,6 @@
 
 import { LosslessNumber } from 'lossless-json';
 import { type Document, isNode, isSeq, LineCounter, Scalar, visit } from 'yaml';
-import { refuseTextFormat } from './file-formats.js';
 import { InputError } from './input-error.js';
 import { losslessValue } from './json.js';
 import { memberOffsets } from './json-numbers.js';
@@ -62,19 +61,14 @@ export interface EntryKind {
  * and a suggested fix.
  */
 export function readYamlList(text: string, path: string, kind: EntryKind): ListEntry[] {
-  try {
-    const { value, linesOf } = readJson(text) ?? readYaml(text, path);
-    // Also accept a single entry instead of a list, because "taskctl jobs get --json" prints that form.
-    if (isMapping(value)) {
-      refuseWrappedList(value, path, kind);
-      return [readEntry(value, 0, path, kind, linesOf(undefined))];
-    }
-    if (!Array.isArray(value)) throw new InputError(`${path} is not a list of ${kind.noun}s: begin each with "- "`);
-    return value.map((entry: unknown, at) => readEntry(entry, at, path, kind, linesOf(at)));
-  } catch (error) {
-    refuseTextFormat(text, path, `write the ${kind.noun}s as a list in YAML or JSON`, ['a JSON object']);
-    throw error;
+  const { value, linesOf } = readJson(text) ?? readYaml(text, path);
+  // Also accept a single entry instead of a list, because "taskctl jobs get --json" prints that form.
+  if (isMapping(value)) {
+    refuseWrappedList(value, path, kind);
+    return [readEntry(value, 0, path, kind, linesOf(undefined))];
   }
+  if (!Array.isArray(value)) throw new InputError(`${path} is not a list of ${kind.noun}s: begin each with "- "`);
+  return value.map((entry: unknown, at) => readEntry(entry, at, path, kind, linesOf(at)));
 }
 
 interface ParsedFile {

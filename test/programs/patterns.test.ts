@@ -96,19 +96,9 @@ t.test('an exclusion may be a list, or the name of a folder', async (t) => {
   for (const text of ['log', 'p*']) t.same(excluded(text), [], text);
 });
 
-t.test('a regular expression in another dialect is translated or refused', async (t) => {
-  for (const [text, yes, no] of [
-    ['^[[:digit:]]{4}-', '2030-', 'd]]]]-'],
-    ['^[^[:space:][:punct:]]', 'a', '[a'],
-    ['\\A\\d+\\z', '12', 'A12z'],
-    ['^\\p{Lu}\\:\\-', 'Ü:-', 'ü:-'],
-    ['^\\[[^]]*\\]', '[info]', 'info'],
-    ['^a{,2}b', 'ab', 'aaab'],
-    ['^\\\\A\\{"\\x41[^]', '\\A{"Ab', '{"Ab'],
-  ] as const) {
-    t.same([parseRegExp(text).test(yes), parseRegExp(text).test(no)], [true, false], text);
-  }
-  for (const text of ['\\h', '[\\A]', '\\pL', '[:digit:]', '[[:digits:]]', '\\d\\{4\\}', '(', '/a/']) {
+t.test('a regular expression in another dialect is refused', async (t) => {
+  t.match('Ü2030-', parseRegExp('^\\p{Lu}\\d{4}-'));
+  for (const text of ['^[[:digit:]]{4}-', '\\A\\d+\\z', '\\h', '^\\[[^]]*\\]', '^a{,2}b', '(', '/a/']) {
     t.throws(() => parseRegExp(text), { name: 'InputError' }, text);
   }
 });

@@ -32,7 +32,6 @@ t.test('the error for invalid JSON gives the position and the reason', async (t)
     ['["M\ufffdller"]', /not UTF-8/],
     ['NaN', /not JSON/],
     ['['.repeat(50_000) + ']'.repeat(50_000), /it is nested too deeply/],
-    ['id,name\n1,a', /looks like CSV/],
     ['[01]', /not JSON/],
   ];
   for (const [text, message] of cases) t.throws(() => read(text), message, text);

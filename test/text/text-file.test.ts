@@ -15,8 +15,6 @@ t.test('UTF-8 and UTF-16 files are read, with any line ends', async (t) => {
     ['UTF-8 with a mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-16LE with a mark', Buffer.concat([Buffer.from([0xff, 0xfe]), utf16le])],
     ['UTF-16BE with a mark', Buffer.concat([Buffer.from([0xfe, 0xff]), utf16be])],
-    ['UTF-16LE', utf16le],
-    ['UTF-16BE', utf16be],
     ['CRLF', Buffer.from(text.replace('\n', '\r\n'))],
     ['CR', Buffer.from(text.replace('\n', '\r'))],
   ];
@@ -26,8 +24,9 @@ t.test('UTF-8 and UTF-16 files are read, with any line ends', async (t) => {
 
 t.test('a file with other bytes is refused with the line number', async (t) => {
   t.throws(() => decodeText(Buffer.from('a\nb\nM\xfcller\n', 'latin1'), 'f'), /^f, line 3 is not UTF-8: save/);
-  t.throws(() => decodeText(Buffer.from('ab\0c'), 'f'), /f is not a text file/);
-  t.throws(() => decodeText(Buffer.from([0xff, 0xfe, 0x41]), 'f'), /f looks like UTF-16, but is not valid UTF-16/);
+  t.throws(() => decodeText(Buffer.from('ab\0c'), 'f'), /f is not text/);
+  t.throws(() => decodeText(Buffer.from('ab', 'utf16le'), 'f'), /f is not text .* UTF-16 with a byte-order mark/);
+  t.throws(() => decodeText(Buffer.from([0xff, 0xfe, 0x41]), 'f'), /f is not text/);
   const folder = mkdtempSync(join(tmpdir(), 'taskd-text-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'f');
@@ -74,5 +73,5 @@ t.test('only a byte-order mark before the first line is removed, and UTF-16 beco
   }
   t.same(await read(Buffer.from('\ufeff')), []);
   for (const bytes of [Buffer.of(0xef, 0xbb), Buffer.of(0xff, 0, 1)]) t.same(await read(bytes), [bytes]);
-  await t.rejects(read(Buffer.of(0xff, 0xfe, 0x61)), /not valid UTF-16/);
+  await t.rejects(read(Buffer.of(0xff, 0xfe, 0x61)), /standard input is not text/);
 });

@@ -1,7 +1,6 @@
 /** Reads the items of `taskctl runs map`. Each item's text is copied verbatim, so numbers are never rounded. */
 
 import { mapItemsMax } from '../../model/policy-rules.js';
-import { refuseTextFormat } from '../../text/file-formats.js';
 import { InputError } from '../../text/input-error.js';
 import { checkedJson } from '../../text/json.js';
 import { readTextFile } from '../../text/text-file.js';
@@ -44,7 +43,6 @@ function* linesOf(text: string, path: string): Generator<string> {
     if (item === '') continue;
     if (!isJson(item)) {
       const remedy = 'write one JSON array, or one JSON value on each line; text needs double quotes';
-      refuseTextFormat(text, path, remedy, ['a JSON object']);
       throw new InputError(`${path}:${index + 1} is not a JSON value: ${remedy}`);
     }
     yield item;

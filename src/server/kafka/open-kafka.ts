@@ -5,8 +5,10 @@ import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { secretVariable } from '../../base/secrets.js';
 import { addressAttempts } from '../../runtime/node/address-attempts.js';
+import { pemBlocks } from '../../runtime/node/pem.js';
 import type { Environment } from '../../runtime/process.js';
 import type { Runtime } from '../../runtime/runtime.js';
+import { decodedText } from '../../text/encoding.js';
 import type { KafkaCluster, KafkaSettings } from './kafka-cluster.js';
 import type { KafkaLogin } from './login.js';
 import { LoginTokens } from './login-tokens.js';
@@ -49,7 +51,7 @@ export function kafkaSettings(
     Object.entries(files).map(([name, path]) => [name, read(name, path)]),
   );
   const passwordOf = (user: string): string => {
-    const password = typed?.split('\n')[0] ?? secretVariable(environment, passwordVariable);
+    const password = typed?.split(/[\r\n]/)[0] ?? secretVariable(environment, passwordVariable);
     if (password) return password;
     throw new TaskdError(ErrorCode.INVALID, `the Kafka user "${user}" has no password: ${passwordRemedy}`);
   };
@@ -66,17 +68,20 @@ export function kafkaSettings(
 }
 
 function read(option: string, path: string): string {
-  let text: string;
+  let bytes: Buffer;
   try {
-    const bytes = readFileSync(path);
-    text = new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8')
-      .decode(bytes)
-      .replace(/\r\n?/g, '\n');
+    bytes = readFileSync(path);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new TaskdError(ErrorCode.INVALID, `${path} can't be read (${code}): correct ${option}= in the Kafka URL`);
   }
-  if (option === 'password-file' || (text.includes('-----BEGIN ') && !text.includes('ENCRYPTED'))) return text;
+  if (option === 'password-file') {
+    const text = decodedText(bytes);
+    if (text !== undefined) return text;
+    throw new TaskdError(ErrorCode.INVALID, `${path} (${option}=) is not text: save it as UTF-8`);
+  }
+  const pem = pemBlocks(bytes).join('');
+  if (pem !== '' && !pem.includes('ENCRYPTED')) return pem;
   const remedy = "convert it with openssl; taskd reads neither Java's key stores nor keys with a passphrase";
   throw new TaskdError(ErrorCode.INVALID, `${path} (${option}=) is not a plain PEM file: ${remedy}`);
 }

@@ -1,9 +1,10 @@
 /** Reads the passphrase that protects the keys in a backup. taskctl and the server take it from the same places. */
-import { isUtf8 } from 'node:buffer';
+
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { invalid } from '../../base/errors.js';
 import type { Environment } from '../../runtime/process.js';
+import { decodedText } from '../../text/encoding.js';
 
 export const passphraseVariable = 'TASKD_BACKUP_PASSPHRASE';
 export const passphraseFileVariable = 'TASKD_BACKUP_PASSPHRASE_FILE';
@@ -37,7 +38,7 @@ async function readText(path: string, source: string): Promise<string> {
     throw invalid(`${source} can't be read (${code}): give the path of a file that has the passphrase`);
   });
   if (bytes.length > fileBytesMax) throw invalid(`${source} has over ${fileBytesMax} bytes: is it the right file?`);
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le');
-  if (isUtf8(bytes) && !bytes.includes(0)) return bytes.toString();
+  const text = decodedText(bytes);
+  if (text !== undefined) return text;
   throw invalid(`${source} is not text: save it as UTF-8, or create one with "openssl rand -base64 24"`);
 }

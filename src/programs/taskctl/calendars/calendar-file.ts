@@ -1,7 +1,7 @@
 /** Reads the files of `taskctl calendars put`: a list of dates, iCalendar, or JSON. */
 
 import { calendarDay, dayWords } from '../../../base/typed-dates.js';
-import { refuseTextFormat } from '../../../text/file-formats.js';
+import { encodingOf } from '../../../text/encoding.js';
 import { InputError } from '../../../text/input-error.js';
 import { cut } from '../../../text/output.js';
 import { decodeText, readFileBytes } from '../../../text/text-file.js';
@@ -11,7 +11,6 @@ import { icsDays } from './ics-days.js';
 import { jsonDays } from './json-days.js';
 
 const bytesMax = 16 * 1024 * 1024;
-const formats = 'give an .ics file, a feed in JSON, or a list that has only dates, and comments after #';
 /** In a list, this word follows a working day. */
 export const workdayMark = 'workday';
 const marks = [workdayMark, '补班'];
@@ -63,10 +62,6 @@ function listedDays(text: string, path: string): DayLists {
       const word = words[i]!;
       if (isMark(word)) throw new InputError(`${place}: "${word}" must follow its date: write 2030-10-12 ${word}`);
       const day = calendarDay(word);
-      if (day === undefined && /^[ \t]*\{/m.test(text))
-        throw new InputError(`${place}: this text comes before the file's JSON: remove it`);
-      // A list of dates with commas looks like CSV too. It has no letters, though.
-      if (day === undefined && /[\p{L}{]/u.test(word)) refuseTextFormat(text, path, formats, []);
       const isWorking = isMark(words[i + 1]);
       lists.add(isWorking ? 'working' : 'off', day ?? refuseDay(word, place), place);
       if (isWorking) i++;
@@ -80,7 +75,7 @@ function listedDays(text: string, path: string): DayLists {
  * such a fold to just after the character, so that the text can be decoded.
  */
 function withWholeCharacters(bytes: Buffer): Buffer {
-  if (bytes.includes(0)) return bytes;
+  if (encodingOf(bytes) !== 'utf-8') return bytes;
   return Buffer.from(bytes.toString('latin1').replace(/(\r?\n[ \t])([\x80-\xbf]+)/g, '$2$1'), 'latin1');
 }
 

@@ -1,10 +1,12 @@
 /** The part of `taskctl import crontab` that concerns this machine: its crontabs, the scripts and the worker. */
+
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Job } from '../../../model/job.js';
+import { encodingOf } from '../../../text/encoding.js';
 import { InputError } from '../../../text/input-error.js';
 import { shellWord } from '../../../text/shell-word.js';
-import { decodeText, encodingOf, readFileBytes } from '../../../text/text-file.js';
+import { decodeText, readFileBytes } from '../../../text/text-file.js';
 import { definitionOf } from '../apply-jobs.js';
 import type { Conversion, Draft } from '../import/draft.js';
 import { planConversion } from '../import/plan.js';

@@ -1,14 +1,14 @@
 /** Recognizes the format of another scheduler's export: SQL, JSON or XML. */
 import { isUtf8 } from 'node:buffer';
-import { refuseBinaryFormat, refuseTextFormat } from '../../../text/file-formats.js';
+import { encodingOf } from '../../../text/encoding.js';
 import { InputError } from '../../../text/input-error.js';
 import { foreignValue } from '../../../text/json.js';
 import { tooDeep } from '../../../text/json-numbers.js';
-import { decodeText, encodingOf } from '../../../text/text-file.js';
+import { decodeText, notText } from '../../../text/text-file.js';
 import { isObject, Row } from './row.js';
 import type { SqlDialect, Tables } from './sql-dialect.js';
 import { type DumpFile, readDump, rowsMax } from './sql-dump.js';
-import { refuseWrapped, unwrapped } from './wrapping.js';
+import { unwrapped } from './wrapping.js';
 import { readXml, type XmlElement } from './xml.js';
 
 export const dumpBytesMax: number = 256 * 1024 * 1024;
@@ -18,12 +18,8 @@ export const dumpBytesMax: number = 256 * 1024 * 1024;
  */
 export const documentBytesMax: number = 16 * 1024 * 1024;
 
-/** The first bytes of gzip, zip and the custom format of pg_dump. */
-const archiveStarts = ['\x1f\x8b', 'PK\x03', 'PGDMP'];
-/** The first bytes of SQL Server's backups, without and with compression. */
-const backupStarts = ['TAPE\0', 'MSSQLBAK'];
-const archive = 'an archive: unpack it, or convert it with pg_restore --file';
-const formats = 'export the tables as an SQL dump';
+/** A dump may have NUL in a binary column. Only an archive or another binary file has it this early. */
+const textHeadBytes = 128;
 
 export interface ExportOptions {
   /** The name of the imported file, for use in messages. Several files are named as `a.json + b.json`. */
@@ -59,19 +55,18 @@ interface TextFile extends DumpFile {
 export function readExport(files: readonly InputFile[], options: ExportOptions, wanted: RegExp): ExportFile {
   const texts = files.map(textOf);
   const first = texts.find(({ format }) => format !== undefined) ?? texts[0]!;
-  for (const { name, format, refuseFormat } of texts) {
+  for (const { name, format } of texts) {
     // A tool that writes a file for each table leaves that of an empty table empty.
     if (format === undefined && first.format !== 'SQL') throw new InputError(`${name} is empty: export the jobs again`);
     if (format === undefined || format === first.format) continue;
-    first.refuseFormat();
-    refuseFormat();
     throw new InputError(`${first.name} is ${first.format}, but ${name} is ${format}: import each format by itself`);
   }
   if (first.format === 'SQL') {
     const dumps = texts.map((each) => ({ ...each, text: withOriginalLineBreaks(each.text) }));
     return { format: 'SQL', tables: readDump(dumps, wanted, options.sqlDialect) };
   }
-  if (first.format === 'XML') return { format: 'XML', files: texts.map(xmlFileOf) };
+  if (first.format === 'XML')
+    return { format: 'XML', files: texts.map((each) => ({ name: each.name, root: readDocument(each, readXml) })) };
   let rows: readonly Row[] = [];
   let total = 0;
   for (const each of texts) {
@@ -84,31 +79,15 @@ export function readExport(files: readonly InputFile[], options: ExportOptions, 
 }
 
 function textOf({ name, bytes }: InputFile): TextFile {
-  refuseArchive(bytes, name);
-  refuseBinaryFormat(bytes, name);
   // An SQL dump can have binary columns, so don't decode it as UTF-8. Read it as Latin-1, which keeps every byte. A
   // file in another encoding is first converted to UTF-8 bytes.
   const decoded = encodingOf(bytes) === 'utf-8' ? inDeclaredEncoding(bytes) : decodeText(bytes, name);
   const utf8 = decoded === undefined ? bytes : Buffer.from(decoded);
+  if (utf8.subarray(0, textHeadBytes).includes(0)) throw notText(name);
   const text = unwrapped(utf8.toString('latin1').replace(/^\xef\xbb\xbf/, ''), name);
   const first = /\S/.exec(text)?.[0];
   const format = first === undefined ? undefined : first === '<' ? 'XML' : '[{'.includes(first) ? 'JSON' : 'SQL';
-  const refuseFormat = (): void => {
-    refuseWrapped(text, name);
-    refuseTextFormat(text, name, formats, ['XML', 'a JSON object']);
-  };
-  return { name, text, format, refuseFormat };
-}
-
-function refuseArchive(bytes: Buffer, name: string): void {
-  const startsWith = (start: string): boolean => bytes.toString('latin1', 0, start.length) === start;
-  const isArchive = archiveStarts.some(startsWith);
-  if (backupStarts.some(startsWith) || (isArchive && bytes.includes('DacMetadata.xml'))) {
-    throw new InputError(`${name} is a backup of SQL Server: restore it, and generate a script with the tables' data`);
-  }
-  if (!isArchive) return;
-  const what = bytes.includes('xl/workbook') ? `an Excel workbook, which is not supported: ${formats}` : archive;
-  throw new InputError(`${name} is ${what}`);
+  return { name, text, format };
 }
 
 /** Decodes XML that is not UTF-8 and declares its encoding, such as GBK. Returns undefined for any other file. */
@@ -122,22 +101,11 @@ function inDeclaredEncoding(bytes: Buffer): string | undefined {
   }
 }
 
-function xmlFileOf(file: TextFile): XmlFile {
-  const root = readDocument(file, readXml);
-  if (root.name.toLowerCase() === 'html') file.refuseFormat();
-  return { name: file.name, root };
-}
-
-function readDocument<T>({ name, text, refuseFormat }: TextFile, parse: (text: string, file: string) => T): T {
-  try {
-    if (text.length > documentBytesMax) {
-      throw new InputError(`${name} is too large: the limit for JSON and XML is ${documentBytesMax} bytes`);
-    }
-    return parse(decodeText(Buffer.from(text, 'latin1'), name), name);
-  } catch (error) {
-    refuseFormat();
-    throw error;
+function readDocument<T>({ name, text }: TextFile, parse: (text: string, file: string) => T): T {
+  if (text.length > documentBytesMax) {
+    throw new InputError(`${name} is too large: the limit for JSON and XML is ${documentBytesMax} bytes`);
   }
+  return parse(decodeText(Buffer.from(text, 'latin1'), name), name);
 }
 
 /**

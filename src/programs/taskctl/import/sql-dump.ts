@@ -15,14 +15,15 @@ const constraints = /^(?:primary|unique|key|index|constraint|foreign|check|fullt
 const mysqlStarts = ['#', 'DELIMITER', 'REPLACE', 'UNLOCK'];
 /** What an INSERT can have instead of VALUES. */
 const otherSources = ['SELECT', 'SET', 'EXEC', 'EXECUTE', 'FROM'];
+/** The start of a line that only SQL has: a comment, or a statement that dumps contain. */
+const sqlLine =
+  /^[ \t]*(?:\/\*|(?:--|#|alter|commit|copy|create|drop|go|insert|(?:un)?lock|replace|select|set|use)[\s;])/im;
 const onlyValues = 'the import reads only INSERT … VALUES, so run the script, and export the table';
 
 export interface DumpFile {
   readonly name: string;
   /** The file decoded as Latin-1: one character for each byte. */
   readonly text: string;
-  /** Throws if the file looks like another format. This is a guess, so it is called only if the file gave no table. */
-  readonly refuseFormat: () => void;
 }
 
 /**
@@ -119,19 +120,19 @@ class DumpReader {
     return this.#tables;
   }
 
-  #readFile({ name, text, refuseFormat }: DumpFile): void {
+  #readFile({ name, text }: DumpFile): void {
     this.#sql = new SqlScanner(text, name, this.#dialect, this.evidence);
     this.#hasWantedTable = false;
     try {
       if (this.#dialect === 'sqlserver') this.#readBatches();
       else this.#readStatements();
-    } catch (error) {
-      refuseFormat();
-      throw error;
     } finally {
       this.position += this.#sql.position;
     }
-    if (!this.#hasWantedTable) refuseFormat();
+    // Unknown statements are skipped, so a file in another format would be left out in silence.
+    if (!this.#hasWantedTable && text.trim() !== '' && !sqlLine.test(text)) {
+      throw new InputError(`${name} has no SQL statement: give an SQL dump, or JSON or XML with no text before it`);
+    }
   }
 
   #readStatements(): void {

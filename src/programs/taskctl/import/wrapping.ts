@@ -10,16 +10,6 @@ export function unwrapped(text: string, file: string): string {
   return /[<[{]/.test(inner.charAt(start)) ? blankedTo(inner, start) : inner;
 }
 
-/** Throws if other text seems to surround the export. This is a guess, so call it only for text that could not be read. */
-export function refuseWrapped(text: string, file: string): void {
-  const head = text.slice(0, 4_096);
-  if (fenceLine.test(head)) throw fenceError(file);
-  const before = head.slice(0, Math.max(0, head.search(/^(?:\[\s*)?\{\s*"/m)));
-  if (before.trim() === '' || /^\s*[<[{]|\b(?:insert into|create table)\b/i.test(before)) return;
-  const line = before.split(/\r\n?|\n/).length;
-  throw new InputError(`${file} has text before its JSON: remove everything before line ${line}`);
-}
-
 function withoutFence(text: string, file: string): string {
   const start = endOfComments(text);
   const opening = /^(?:```|~~~).*/.exec(text.slice(start))?.[0];
@@ -27,7 +17,11 @@ function withoutFence(text: string, file: string): string {
   const inner = blankedTo(text, start + opening.length);
   const end = inner.search(fenceLine);
   // Text after the fence might be more jobs, so it is never ignored.
-  if (end < 0 || /[^\s`~]/.test(inner.slice(end))) throw fenceError(file);
+  if (end < 0 || /[^\s`~]/.test(inner.slice(end))) {
+    throw new InputError(
+      `${file} has a code fence that is not closed, or text outside it: keep only the export itself`,
+    );
+  }
   return inner.slice(0, end);
 }
 
@@ -41,8 +35,4 @@ function endOfComments(text: string): number {
 /** Replaces the start of `text` with spaces, so that errors still name the lines of the file. */
 function blankedTo(text: string, end: number): string {
   return text.slice(0, end).replace(/.+/g, (line) => ' '.repeat(line.length)) + text.slice(end);
-}
-
-function fenceError(file: string): InputError {
-  return new InputError(`${file} has a code fence that is not closed, or text outside it: keep only the export itself`);
 }

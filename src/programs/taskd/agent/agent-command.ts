@@ -29,8 +29,7 @@ Match only the files that are being written. The agent finds their rotated and c
 
 --exclude applies to rotated files too. "private" leaves out files of that name, and folders of that name below
 the folder that all patterns begin with. "debug*" matches only files, and "debug*/" matches folders.
---record-start has the syntax of JavaScript, plus \\A, \\z, \\p{L} and ASCII classes such as [[:digit:]].
-Escapes that JavaScript would read as a plain letter, such as \\h, are refused.
+--record-start has the syntax of JavaScript with the flag u: write \\d, not [[:digit:]], and - or :, not \\- or \\:.
 
 Examples:
   taskd agent '/var/log/shop/*.log'

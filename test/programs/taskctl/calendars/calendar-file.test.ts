@@ -219,13 +219,9 @@ t.test('a feed in JSON that could be misread is refused', async (t) => {
     t.throws(() => makeUp(JSON.stringify(feed)), problem);
   }
   t.throws(() => makeUp('{"days": [{"date": '), /f is not valid JSON/);
-  t.throws(() => makeUp('// 2030\n{"days": []}'), /f:1: this text comes before the file's JSON/);
 });
 
-t.test('a file in another format is refused as that', async (t) => {
-  t.throws(() => read('date,name\n2031-01-01,New Year'), /f looks like CSV, which is not supported: give an .ics/);
-  t.throws(() => read('2031-01-01\t元旦\n2031-05-01\t劳动节'), /looks like CSV/);
-  t.throws(() => read('<html>Not found</html>'), /looks like HTML/);
-  t.throws(() => read('PK\x03\x04\0\0'), /f is a ZIP archive or an Excel workbook/);
+t.test('a file in another format is refused with its first wrong word', async (t) => {
+  t.throws(() => read('date,name\n2031-01-01,New Year'), /f:1: "date" is not a date/);
   t.throws(() => read('01-01,02-30\n03-01,03-02'), /f:1: "02-30" is not a date/);
 });

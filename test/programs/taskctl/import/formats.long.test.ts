@@ -100,7 +100,7 @@ t.test('a file that cannot be read is refused with the cause', async (t) => {
   const xxl = sample('xxl-job.sql').toString();
   const cases: [System, string | Buffer, RegExp][] = [
     ['xxl-job', ' \n', /is empty/],
-    ['xxl-job', gzipSync(xxl), /unpack it/],
+    ['xxl-job', gzipSync(xxl), /f is not text/],
     ['xxl-job', xxl.slice(0, xxl.indexOf(',\n(3,2')), /line 25: .*cut off/],
     ['xxl-job', xxl + xxl, /two rows with the id 1/],
     ['xxl-job', 'INSERT INTO xxl_job_info VALUES (1);', /order of the columns/],
@@ -109,11 +109,7 @@ t.test('a file that cannot be read is refused with the cause', async (t) => {
     ['xxl-job', '['.padEnd(documentBytesMax + 1), /the limit for JSON and XML/],
     ['xxl-job', '{"data": [', /not valid JSON/],
     ['xxl-job', '['.repeat(50_000) + ']'.repeat(50_000), /f is nested too deeply: flatten it to at most 1000 levels/],
-    ['xxl-job', 'id,job_desc\r\n1,"a, b"\r\n', /f looks like CSV, which is not supported: export the tables/],
-    ['powerjob', 'id;job_name;extra\n1;a;\n', /looks like CSV/],
-    ['quartz', '+----+\n| id |\n+----+\n', /looks like a printed table/],
-    ['xxl-job', '<!DOCTYPE html>\n<html><body>Log in</body></html>', /looks like HTML/],
-    ['xxl-job', 'PK\x03\x04\0\0xl/workbook.xml', /f is an Excel workbook, which is not supported/],
+    ['xxl-job', 'id,job_desc\r\n1,"a, b"\r\n', /f, line 2: .* not an SQL dump/],
     ['xxl-job', sample('powerjob.json'), /not an export of XXL-JOB/],
     ['powerjob', xxl, /no table of jobs/],
     ['quartz', sample('quartz.sql').subarray(0, -4), /cut off/],
@@ -215,9 +211,8 @@ t.test('an export is read inside a code fence, and after comments', async (t) =>
       forms.push(...comments.map((comment) => comment + text), `${fence}\n// a\n${text}\n${fence}`);
     }
     for (const form of forms) t.same(read(form), read(text), `${name}: ${JSON.stringify(form.slice(0, 8))}`);
-    for (const form of [`Here it is:\n${forms[0]}`, `${forms[0]}${forms[0]}`, `${fence}\n${text}`]) {
+    for (const form of [`${forms[0]}${forms[0]}`, `${fence}\n${text}`]) {
       t.throws(() => read(form), /code fence/, name);
     }
   }
-  t.throws(() => convert('xxl-job', `Our jobs:\n${sample('xxl-job-2.2.json')}`), /text before its JSON.*line 2/);
 });

@@ -32,7 +32,7 @@ export interface Converted {
 
 /** Reads the table `t` from the files of a dump, which have one character for each byte. */
 export function tablesOf(texts: readonly string[]): Tables {
-  const files = texts.map((text, at) => ({ name: `f${at}`, text, refuseFormat: () => {} }));
+  const files = texts.map((text, at) => ({ name: `f${at}`, text }));
   return readDump(files, /^t$/);
 }
 

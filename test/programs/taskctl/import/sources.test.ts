@@ -90,7 +90,7 @@ t.test('what is still refused names its cause', async (t) => {
   const insert = 'INSERT [qrtz_triggers] ([trigger_name])';
   for (const [files, message] of [
     [[script, sample('quartz.xml')], /f0 is SQL, but f1 is XML: import each format by itself/],
-    [[script, 'a;b\n1;2\n'], /f1 looks like CSV/],
+    [[script, 'a;b\n1;2\n'], /f1 has no SQL statement/],
     [[script, /^INSERT \[dbo\].\[QRTZ_TRIGGERS.*/m.exec(script)![0]], /has the trigger "night" twice/],
     [['-- MySQL dump\n', '-- PostgreSQL database dump\n'], /from MySQL and PostgreSQL/],
     [['', ' '], /f0 is empty/],
@@ -108,7 +108,7 @@ t.test('what is still refused names its cause', async (t) => {
     [[`-- MySQL dump\n${insert} VALUES (1)`], /brackets are SQL Server's/],
     [['INSERT INTO qrtz_triggers (a) VALUES (1),;'], /should begin here, not ";"/],
     [['\x1b[1mINSERT INTO qrtz_triggers (a) VALUES (1);'], /color codes/],
-    [['TAPE\0\0\x03\0'], /is a backup of SQL Server/],
+    [[script, Buffer.from(script, 'utf16le')], /f1 is not text in UTF-8/],
     [['<!DOCTYPE beans SYSTEM "beans.dtd"><beans/>'], /its root is <beans>/],
     [['<quartz><job><name>a</name></job></quartz>'], /a <job> with 0 <job-detail>/],
   ] as const) {

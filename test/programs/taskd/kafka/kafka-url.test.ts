@@ -84,11 +84,14 @@ t.test('a password file may come from any editor', async (t) => {
     'pä ss\n\n ',
     '\ufeffpä ss\r\n',
     Buffer.from('\ufeffpä ss\r\n', 'utf16le'),
+    Buffer.from('\ufeffpä ss\r\n', 'utf16le').swap16(),
   ]) {
     writeFileSync(file, bytes);
     t.has(kafkaSettings(runtime, url, {}).sasl, { password: 'pä ss' });
   }
   t.throws(() => kafkaSettings(runtime, parseKafkaUrl(`kafka://a?ca=${file}`), {}), /not a plain PEM file/);
+  writeFileSync(file, 'pä ss', 'latin1');
+  t.throws(() => kafkaSettings(runtime, url, {}), /password-file=\) is not text: save it as UTF-8/);
   t.throws(() => kafkaSettings(runtime, parseKafkaUrl('kafka://a?sasl=plain&user=me'), {}), /has no password/);
 });
 
