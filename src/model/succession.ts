@@ -1,12 +1,12 @@
 /**
- * Decides which of two processes with one instance id keeps it: the one that began to register later. Clients and name
- * servers apply the same test. See the rule `successor` in src/roles/nameserver/README.md.
+ * Decides which of two processes with one instance id keeps it: the one that began to register later.
+ * See the rule `successor` in src/roles/nameserver/README.md.
  */
 import { isClusterName } from '../base/rights.js';
 
 /**
  * A successor's incarnation is higher than its predecessor's by at least this much. A process that only takes its id
- * back goes 1 above the incarnation that it has seen, as the clients of all releases do.
+ * back goes 1 above the incarnation that it has seen.
  */
 export const successorStep = 2;
 

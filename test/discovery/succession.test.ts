@@ -1,4 +1,4 @@
-/** Two processes with one instance id, as in a rolling update: the rules `successor` and `withhold` of the registry. */
+/** Two processes with one instance id, as in a rolling update: the rule `successor` of the registry. */
 import type { Registration } from '../../src/discovery/registrations.js';
 import { Registry } from '../../src/discovery/registry.js';
 import { Connections } from '../../src/net/rpc/connections.js';

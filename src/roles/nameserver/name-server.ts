@@ -160,7 +160,7 @@ export class NameServer {
     services.onCall(listInstances, (request, call) => server.#serve(call, () => server.#reads.instances(request)));
     services.onCall(listServices, (request, call) => server.#serve(call, () => server.#reads.services(request)));
     services.onCall(listOverrides, (request, call) => server.#serve(call, () => server.#reads.overrides(request)));
-    services.onCall(beat, (request, call) => server.#serve(call, () => server.#beat(request, call.peer)));
+    services.onCall(beat, (_, call) => server.#serve(call, () => server.#beat(call.peer)));
     services.onCall(listNodes, (_, call) => call.reply(server.#nodes()));
     services.onCall(setOverride, (request, call) => replyWith(call, server.#setOverride(request, call.peer)));
     services.onStream(watchInstances, (request, stream) => {
@@ -290,8 +290,8 @@ export class NameServer {
     return { removed: this.#core.deregister(peer.id, target, version, nowMs) };
   }
 
-  #beat({ standsBy }: taskd.BeatRequest, peer: Peer): taskd.BeatResponse.$Properties {
-    const { superseded, isFrozen, held } = this.#core.beat(peer.id, this.#clock.monotonicMs(), standsBy);
+  #beat(peer: Peer): taskd.BeatResponse.$Properties {
+    const { superseded, isFrozen, held } = this.#core.beat(peer.id, this.#clock.monotonicMs());
     return { superseded: [...superseded], frozen: isFrozen, held };
   }
 

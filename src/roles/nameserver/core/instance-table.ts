@@ -3,7 +3,6 @@
  * each of these refers back to it.
  */
 
-import { hasSuccession, succeeds } from '../../../model/succession.js';
 import {
   compareVersions,
   type Health,
@@ -146,8 +145,6 @@ export class KnownInstance implements InstanceKey {
   /** The session over which the instance is registered, if this node owns the instance. */
   session: ClientSession | undefined;
   visible: VisibleInstance | undefined;
-  /** The incarnation of the claim that was visible before that of the present process, or 0 (rule `withhold`). */
-  predecessor = 0;
   isTouched = false;
 
   constructor(service: KnownService, instanceId: string) {
@@ -198,13 +195,6 @@ export class KnownInstance implements InstanceKey {
     const ended = this.tombstone?.version;
     if (claimed === undefined || ended === undefined) return claimed ?? ended;
     return compareVersions(ended, claimed) >= 0 ? ended : claimed;
-  }
-
-  /** True if clients see a healthy successor of the process with this incarnation (rule `successor`). */
-  hasSuccessorOf(incarnation: number): boolean {
-    const { visible } = this;
-    if (visible?.health !== 'up') return false;
-    return hasSuccession(this.service) && succeeds(visible.claim.version.incarnation, incarnation);
   }
 
   entryOf(log: OwnerLog): LogEntry | undefined {
@@ -360,15 +350,6 @@ function mix(a: number, b: number): number {
 export const sessionInstancesMax = 1_024;
 const supersededMax = sessionInstancesMax;
 
-/** A claim that a session has lost. */
-export interface LostClaim {
-  readonly report: SupersededClaim;
-  /** The incarnation of the lost claim. */
-  readonly incarnation: number;
-  /** When the claim was lost, in live time. */
-  readonly atMs: number;
-}
-
 /**
  * A client connection that has registered an instance. Sessions form a linked list, sorted by the time of the last
  * frame.
@@ -381,7 +362,7 @@ export class ClientSession {
    * instance's removal). The answer to every beat lists these claims, until the client registers their instances again
    * or deregisters them.
    */
-  readonly superseded: Map<string, LostClaim> = new Map();
+  readonly superseded: Map<string, SupersededClaim> = new Map();
   heardMs: number;
   markedMs: number | undefined;
   isOpen = true;
@@ -395,8 +376,8 @@ export class ClientSession {
   }
 
   /** Notes that one of this session's claims was superseded. */
-  supersede(lost: LostClaim): void {
-    if (this.isOpen && this.superseded.size < supersededMax) this.superseded.set(instanceKey(lost.report), lost);
+  supersede(claim: SupersededClaim): void {
+    if (this.isOpen && this.superseded.size < supersededMax) this.superseded.set(instanceKey(claim), claim);
   }
 }
 

@@ -133,9 +133,6 @@ export class MergedView {
       before.owner === visible.owner &&
       compareVersions(before.claim.version, visible.claim.version) === 0;
     if (before !== undefined) this.#count(instance.knownService, before, -1);
-    const incarnation = before?.claim.version.incarnation;
-    if (incarnation !== undefined && incarnation !== visible?.claim.version.incarnation)
-      instance.predecessor = incarnation;
     instance.visible = visible;
     if (visible !== undefined) this.#count(instance.knownService, visible, 1);
     if (!isSame) this.#changed(instance);

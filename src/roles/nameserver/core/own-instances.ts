@@ -1,5 +1,4 @@
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
-import { standbyMs } from '../../../model/succession.js';
 import {
   compareVersions,
   formatVersion,
@@ -14,7 +13,6 @@ import {
   type ClientSession,
   type InstanceTable,
   type KnownInstance,
-  type LostClaim,
   sessionInstancesMax,
 } from './instance-table.js';
 import type { LiveTime } from './live-time.js';
@@ -65,27 +63,11 @@ export class OwnInstances {
     }
     if (!isHeld) this.#checkQuota(session, found === undefined || found.entries.length === 0);
     const seen = found?.highestVersion();
-    const isTooLow = seen !== undefined && compareVersions(claim.version, seen) <= 0;
-    const lost = session?.superseded.get(instanceKey(claim));
-    // A client that has waited in vain would now raise its version. It gives up after it was refused a few times.
-    if (lost !== undefined && this.#hasSuccessor(lost) && this.#isOverdue(lost)) {
-      throw supersededError(claim, isTooLow ? seen : claim.version);
-    }
-    const { incarnation } = claim.version;
-    const isPredecessor =
-      incarnation === (lost?.incarnation ?? found?.predecessor) && found?.hasSuccessorOf(incarnation);
-    if (isTooLow && !isPredecessor) throw supersededError(claim, seen);
+    if (seen !== undefined && compareVersions(claim.version, seen) <= 0) throw supersededError(claim, seen);
     const holder = session ?? this.#sessions.open(sessionId, this.#time.nowMs);
     this.#noteFrame(holder);
-    // A refusal would make the client raise its version above its successor's (rule `withhold`).
-    if (isTooLow) {
-      if (lost === undefined) holder.supersede(this.#lostClaim(claim, seen));
-      return;
-    }
     const before = found?.session;
-    if (before !== undefined && before !== holder) {
-      before.supersede(this.#lostClaim(found!.entryOf(this.#logs.own)!.claim, claim.version));
-    }
+    if (before !== undefined && before !== holder) before.supersede(supersededClaim(claim, claim.version));
     this.#change({ kind: 'put', claim, health: 'up' });
     const instance = this.#instances.find(claim)!;
     this.#sessions.hold(holder, instance);
@@ -97,9 +79,7 @@ export class OwnInstances {
   /** See `RegistryCore.deregister`. */
   deregister(sessionId: number, key: InstanceKey, version: InstanceVersion): boolean {
     const session = this.#sessions.get(sessionId);
-    const lost = session?.superseded.get(instanceKey(key));
     session?.superseded.delete(instanceKey(key));
-    if (lost !== undefined && this.#hasSuccessor(lost)) return false;
     const instance = this.#instances.find(key);
     const claimed = instance?.claimedVersion();
     if (claimed !== undefined && compareVersions(version, claimed) < 0) return false;
@@ -119,17 +99,11 @@ export class OwnInstances {
    * Handles a client's heartbeat. Returns how many instances the session holds, and which of its claims were superseded
    * by a newer claim or a tombstone.
    */
-  beat(sessionId: number, standsBy: boolean): { superseded: readonly SupersededClaim[]; held: number } {
+  beat(sessionId: number): { superseded: readonly SupersededClaim[]; held: number } {
     const session = this.#sessions.get(sessionId);
     if (session === undefined) return { superseded: [], held: 0 };
     this.#noteFrame(session);
-    const superseded: SupersededClaim[] = [];
-    let held = session.instances.size;
-    for (const lost of session.superseded.values()) {
-      if (standsBy || !this.#hasSuccessor(lost) || this.#isOverdue(lost)) superseded.push(lost.report);
-      else held++;
-    }
-    return { superseded, held };
+    return { superseded: [...session.superseded.values()], held: session.instances.size };
   }
 
   closed(sessionId: number): void {
@@ -181,7 +155,7 @@ export class OwnInstances {
     // superseded by the next version (`counter + 1`).
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
-    session.supersede(this.#lostClaim(own.claim, by));
+    session.supersede(supersededClaim(instance, by));
     const isSeen = !isEnded && (best.claim.version !== claimed || !best.log.hides(best));
     // `isSeen` is true if clients can see the claim that replaces ours. If there is no such claim, ending ours makes
     // the instance disappear. In that case, wait if a different client process caused the conflict, so that our client
@@ -198,19 +172,6 @@ export class OwnInstances {
     const toldMs = this.#notifiedMs.get(instance);
     if (toldMs === undefined) this.#notifiedMs.set(instance, this.#time.nowMs);
     return toldMs === undefined || this.#time.nowMs - toldMs < conflictGraceMs;
-  }
-
-  #lostClaim({ namespace, group, service, instanceId, version }: InstanceClaim, seen: InstanceVersion): LostClaim {
-    const report = { namespace, group, service, instanceId, seen };
-    return { report, incarnation: version.incarnation, atMs: this.#time.nowMs };
-  }
-
-  #hasSuccessor({ report, incarnation }: LostClaim): boolean {
-    return this.#instances.find(report)?.hasSuccessorOf(incarnation) === true;
-  }
-
-  #isOverdue({ atMs }: LostClaim): boolean {
-    return this.#time.nowMs - atMs >= standbyMs;
   }
 
   #end(key: InstanceKey, version: InstanceVersion, movedBy: InstanceVersion | undefined): void {
@@ -258,6 +219,13 @@ export class OwnInstances {
       );
     }
   }
+}
+
+function supersededClaim(
+  { namespace, group, service, instanceId }: InstanceKey,
+  seen: InstanceVersion,
+): SupersededClaim {
+  return { namespace, group, service, instanceId, seen };
 }
 
 function supersededError(claim: InstanceClaim, seen: InstanceVersion): TaskdError {

@@ -167,7 +167,7 @@ export class RegistryCore {
    * Registers a claim (one registration of an instance) for a client's session, and creates the session if it is new.
    * Repeating the same claim changes nothing. Throws NOT_READY if this node isn't ready, and QUOTA if there are too
    * many instances. Throws SUPERSEDED if another claim or a tombstone has the same version or a higher one. The error's
-   * hint contains the version of that claim or tombstone. Rule `withhold` makes exceptions for a claim with a successor.
+   * hint contains the version of that claim or tombstone.
    */
   register(sessionId: number, claim: InstanceClaim, nowMs: number): void {
     this.#observe(nowMs);
@@ -207,16 +207,10 @@ export class RegistryCore {
    * - `isFrozen`: this node can't reach a majority, so the client should switch nodes.
    * - `held`: number of instances that the session holds. If the client has registered a different number, it
    *   registers all its instances again.
-   *
-   * Unless the client `standsBy`, a claim with a healthy successor counts as held for 30 s (rule `withhold`).
    */
-  beat(
-    sessionId: number,
-    nowMs: number,
-    standsBy = false,
-  ): { superseded: readonly SupersededClaim[]; isFrozen: boolean; held: number } {
+  beat(sessionId: number, nowMs: number): { superseded: readonly SupersededClaim[]; isFrozen: boolean; held: number } {
     this.#observe(nowMs);
-    const answer = this.#own.beat(sessionId, standsBy);
+    const answer = this.#own.beat(sessionId);
     this.#settle();
     return { ...answer, isFrozen: this.#readiness.isFrozen };
   }

@@ -1,5 +1,4 @@
 import { ErrorCode, isTaskdError } from '../../../../src/base/errors.js';
-import { standbyMs } from '../../../../src/model/succession.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { beatMs, removalMs, suspectMs } from '../../../../src/roles/nameserver/core/client-sessions.js';
 import { sessionInstancesMax } from '../../../../src/roles/nameserver/core/instance-table.js';
@@ -69,52 +68,6 @@ t.test('a higher version replaces a claim, and when the old connection closes la
   t.equal(healthOf(core, 'a'), 'suspect');
   t.notOk(core.deregister(1, target, { incarnation: 10, counter: 1 }, 19_000), 'the old client removes nothing');
   t.equal(core.instanceCount, 1);
-  t.end();
-});
-
-t.test("a client that doesn't stand by hears nothing of its healthy successor, also on a new connection", (t) => {
-  const core = loneCore(0);
-  const unaware = { superseded: [], isFrozen: false, held: 1 };
-  core.register(1, claim('a', 10), 0);
-  core.register(2, claim('a', 20), 0);
-  t.match(core.beat(1, 0, true), { superseded: [{ seen: { incarnation: 20 } }], held: 0 });
-  t.strictSame(core.beat(1, 0), unaware);
-  core.register(1, claim('a', 10, 2), 0);
-  core.closed(1, 0);
-  core.register(3, claim('a', 10, 3), 0);
-  t.strictSame([core.beat(3, 0), core.visible(target)!.claim.version.incarnation], [unaware, 20]);
-  t.throws(
-    () => core.register(4, claim('a', 15), 0),
-    { code: ErrorCode.SUPERSEDED },
-    'a new process whose clock is behind',
-  );
-  core.closed(2, 0);
-  t.match(core.beat(3, 0), { superseded: [{ seen: { incarnation: 20 } }], held: 0 }, 'the successor is suspect');
-  core.register(3, claim('a', 21), 0);
-  t.equal(core.visible(target)!.claim.version.incarnation, 21);
-  t.end();
-});
-
-t.test('after 30 s, such a client is told, and can neither replace nor remove its successor', (t) => {
-  const core = loneCore(0);
-  core.register(1, claim('a', 10), 0);
-  core.register(2, claim('a', 20), 0);
-  for (let ms = 0; ms <= standbyMs; ms += tickMs) {
-    core.tick(ms, ms);
-    core.heard(2, ms);
-    if (core.beat(1, ms).superseded.length !== Number(ms === standbyMs)) t.fail(`at ${ms} ms`);
-  }
-  t.throws(() => core.register(1, claim('a', 21), standbyMs), { code: ErrorCode.SUPERSEDED, hint: '21.1' });
-  core.deregister(1, target, { incarnation: 22, counter: 1 }, standbyMs);
-  t.equal(core.visible(target)?.claim.version.incarnation, 20);
-  t.end();
-});
-
-t.test("one of taskd's own servers is told at once that another has its id", (t) => {
-  const core = loneCore(0);
-  core.register(1, claim('a', 10, 1, 'taskd.scheduler'), 0);
-  core.register(2, claim('a', 20, 1, 'taskd.scheduler'), 0);
-  t.equal(core.beat(1, 0).superseded.length, 1);
   t.end();
 });
 
