@@ -78,7 +78,5 @@ const textOf = (parts: Parts): string => parts.map(({ text }) => text).join('');
 
 /** The doc comment as Markdown; empty if there is none. */
 export function commentOf({ comment }: Reflection): string {
-  const deprecated = comment?.blockTags?.find(({ tag }) => tag === '@deprecated');
-  const summary = textOf(comment?.summary ?? []);
-  return (deprecated === undefined ? summary : `**Deprecated.** ${textOf(deprecated.content)}\n\n${summary}`).trim();
+  return textOf(comment?.summary ?? []).trim();
 }

@@ -62,14 +62,6 @@ export class MetricSet {
     this.#metrics.push({ name, help, kind: 'gauge', labels, read });
   }
 
-  /** Keeps the name that a release had for the counter or gauge `name`. */
-  alias(olderName: string, name: string): void {
-    const help = `Older name of \`taskd_${name}\``;
-    for (const metric of this.#metrics.filter((each) => each.name === name)) {
-      this.#metrics.push({ ...metric, name: olderName, help });
-    }
-  }
-
   family(family: MetricFamily): void {
     this.#families.push(family);
   }

@@ -68,7 +68,7 @@ export type {
   TaskValue,
 } from '../model/declared-task.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
-export type { JobAbout, JobLabels } from '../model/job-about.js';
+export type { JobAbout } from '../model/job-about.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
 export type { Labels } from '../model/labels.js';
 export type { Payload, PayloadCodec } from '../model/payload.js';

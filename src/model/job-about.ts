@@ -16,9 +16,6 @@ export interface JobAbout {
   readonly externalId?: string;
 }
 
-/** @deprecated Use `JobAbout`. This type has nothing to do with the setting `labels`. */
-export type JobLabels = JobAbout;
-
 /** Returns only the texts about `job`, without empty ones. */
 export function aboutOf({ description, owner, externalId }: JobAbout): JobAbout {
   return {

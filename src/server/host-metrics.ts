@@ -86,5 +86,4 @@ function addBackgroundReadMetrics(metrics: MetricSet, reads: BackgroundReadStats
     'Current limit for background reads, so that they do not delay syncs; 0: no limit',
     () => reads.bytesPerSecondMax,
   );
-  metrics.alias('disk_background_read_bytes_per_second_max', 'disk_background_read_max_bytes_per_second');
 }

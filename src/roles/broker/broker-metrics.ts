@@ -24,7 +24,6 @@ export function addBrokerMetrics(metrics: MetricSet, parts: BrokerParts): void {
     'Bytes of batches appended',
     partitions.counter((p) => p.bytesAppended),
   );
-  metrics.alias('broker_bytes_appended_total', 'broker_appended_bytes_total');
   metrics.counter(
     'broker_duplicates_total',
     'Duplicate batches, which were not appended again',
@@ -106,7 +105,6 @@ function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: Partitio
     'Bytes of the deleted segments',
     partitions.counter(({ log }) => log.keeper.stats.bytesRemoved),
   );
-  metrics.alias('log_bytes_removed_total', 'log_removed_bytes_total');
   metrics.counter(
     'log_snapshots_total',
     'Snapshots of partition state that were saved',

@@ -30,12 +30,6 @@ export class Lateness {
   register(metrics: MetricSet): void {
     const help = 'Time by which delayed records were delivered late';
     metrics.family({ name: 'delay_late_seconds', help, kind: 'histogram', read: () => this.#rows() });
-    const older = 'Older form of `taskd_delay_late_seconds`, in milliseconds';
-    for (const [index, bound] of [...boundsMs, '+Inf'].entries()) {
-      metrics.counter('delay_late_ms_bucket', older, () => this.#within(index), { le: String(bound) });
-    }
-    metrics.counter('delay_late_ms_sum', older, () => this.#sumMs);
-    metrics.counter('delay_late_ms_count', older, () => this.#count);
   }
 
   #rows(): MetricRow[] {

@@ -128,7 +128,6 @@ t.test('delayed records are delivered complete and on time, and waiting ones use
     metrics.all().reduce((sum, metric) => sum + (metric.name === name ? metric.read() : 0), 0);
   t.equal(read('delay_held_records'), 0);
   t.ok(read('delay_waiting_records') >= 500);
-  t.equal(read('delay_late_ms_count'), 1);
   const lateness = [
     ...metrics
       .families()
@@ -138,10 +137,9 @@ t.test('delayed records are delivered complete and on time, and waiting ones use
   t.match(lateness.slice(-4), [
     { le: '10' },
     { le: '+Inf', value: 1 },
-    { value: read('delay_late_ms_sum') / 1_000 },
-    { value: 1 },
+    { suffix: '_sum' },
+    { suffix: '_count', value: 1 },
   ]);
-  t.equal(read('broker_bytes_appended_total'), read('broker_appended_bytes_total'));
   const id = waiting[7]!.delayedId!;
   t.equal(await sends.cancel(id), true);
   t.equal(read('delay_live_cancels'), 1);
