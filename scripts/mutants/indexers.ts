@@ -22,10 +22,6 @@ export const indexerMutants: readonly MutantList[] = [
         name: 'a stale index is deleted although no other has its runs',
         edits: [[`${folder}/stale-indexes.js`, 'isCovered(runs) &&', '']],
       },
-      {
-        name: 'the stale index of an older release is trusted',
-        edits: [[`${folder}/indexer-choice.js`, 'return isStale ?', 'return false ?']],
-      },
     ],
   },
   {

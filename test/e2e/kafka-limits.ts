@@ -157,7 +157,10 @@ export async function testLimits(t: Test, kafka: LocalKafka): Promise<void> {
       const text = filling(17, 61_000, 'hex');
       const { offset, again } = await send(text);
       t.equal(await again(), offset, 'a compressed batch is stored once');
-      await t.rejects(send(filling(17, 61_000)), { code: ErrorCode.TOO_LARGE, message: /or update the client/ });
+      await t.rejects(send(filling(17, 61_000)), {
+        code: ErrorCode.TOO_LARGE,
+        message: /a batch of \d+ bytes does not fit/,
+      });
       await t.rejects(send(filling(1, 999_500, 'hex')), /a record of \d+ bytes does not fit .*=1000000: raise/);
       const reports = filling(17, 61_000);
       const last = (await send(reports, BatchClass.WORKER)).offset + 16;

@@ -35,7 +35,7 @@ const listenMs = 3 * beatMs;
 
 /**
  * A beat as it is stored in the log. `nonce` identifies the process that sent it. `sentMs` is the send time on that
- * process's monotonic clock, and is meaningless to other processes. Releases up to 0.3.0 ignore `index`.
+ * process's monotonic clock, and is meaningless to other processes.
  */
 type StampedBeat = Beat & { readonly nonce: number; readonly sentMs: number; readonly index?: IndexReport | undefined };
 

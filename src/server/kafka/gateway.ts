@@ -29,7 +29,7 @@ import type { KafkaClient } from './kafka-client.js';
 import type { KafkaTopic } from './kafka-cluster.js';
 import type { KafkaTaskLog } from './kafka-task-log.js';
 import type { KafkaWipe } from './kafka-wipe.js';
-import { assertRecordsFit, limitNeeded, messageBytesAmple, messageBytesMin, tooLarge } from './message-limit.js';
+import { assertRecordsFit, limitNeeded, tooLarge } from './message-limit.js';
 import type { Produced } from './produce-queues.js';
 
 /**
@@ -278,14 +278,7 @@ async function appendAhead(log: KafkaTaskLog, batches: readonly NewBatch[]): Pro
 /** The answer to a client whose batch of `bytes` Kafka has refused. It was encoded for the limit `assumed`. */
 function batchRefusal(partition: KafkaPartition, bytes: number, assumed: number): TaskdError {
   if (partition.messageBytesMax < assumed) return unavailable('max.message.bytes was lowered: send the records again');
-  const what = `a batch of ${bytes} bytes`;
-  if (partition.messageBytesMax < messageBytesMin) return tooLarge(partition, what, bytes);
-  return tooLarge(
-    partition,
-    what,
-    Math.max(bytes, messageBytesAmple),
-    'update the client, which then sends smaller batches',
-  );
+  return tooLarge(partition, `a batch of ${bytes} bytes`, bytes);
 }
 
 /** Makes a client look for another scheduler before it retries. This one may be the only one that can't reach Kafka. */

@@ -101,7 +101,7 @@ export class IndexFolder {
 
   /** The gaps must hide no erasure. */
   saveGaps(gaps: readonly Gap[]): Promise<void> {
-    return this.#saveGaps(this.path, gaps, gapsEnd(gaps));
+    return this.#saveGaps(this.path, gaps);
   }
 
   /** Takes a stale index out of use. Returns the new path of its folder. */
@@ -148,7 +148,7 @@ export class IndexFolder {
   }
 
   /** Copies the blocks that `source` had at one moment. `useCopy` then makes them this scheduler's index. */
-  async copy(source: IndexSource, { isVetted }: Pick<Member, 'isVetted'>): Promise<void> {
+  async copy(source: IndexSource): Promise<void> {
     const folder = `${this.path}.copy`;
     await this.removeLeftovers();
     await makeSubfolder(this.#files, folder);
@@ -169,7 +169,7 @@ export class IndexFolder {
       // Retention or a wipe has replaced a block meanwhile.
       if (copied.size < listed.size) continue;
       const merged = (gaps as Gap[]).reduce(withGap, []);
-      return this.#saveGaps(folder, merged, isVetted ? gapsEnd(merged) : 0);
+      return this.#saveGaps(folder, merged);
     }
   }
 
@@ -216,7 +216,8 @@ export class IndexFolder {
   }
 
   /** In this order, a crash can't make the index look stale. */
-  async #saveGaps(folder: string, gaps: readonly Gap[], vetted: number): Promise<void> {
+  async #saveGaps(folder: string, gaps: readonly Gap[]): Promise<void> {
+    const vetted = gapsEnd(gaps);
     if (vetted > 0) await this.#saveList(`${folder}/${vettedName}`, [vetted]);
     await this.#saveList(`${folder}/${gapsName}`, gaps);
   }

@@ -1,6 +1,5 @@
 /**
- * Keeps a stopping scheduler until another one has read all runs of its index. It uses two states of indexer-choice.ts,
- * so schedulers of 0.4.0 take over too:
+ * Keeps a stopping scheduler until another one has read all runs of its index. It uses two states of indexer-choice.ts:
  *
  * 1. Its beats say `resigning`, so no other scheduler relies on its index any more. The log orders the beats: of two
  *    indexers that stop at once, the second no longer counts on the first.

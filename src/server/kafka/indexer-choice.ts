@@ -51,7 +51,7 @@ export interface IndexReport {
   readonly gaps: readonly Gap[] | undefined;
   /** The index has no run below this offset. */
   readonly oldest: number;
-  /** True if the sender sets stale indexes aside, so that `gaps` hide no erasure. Releases up to 0.4.0 don't. */
+  /** Always true: `gaps` hide no erasure. Without it, a scheduler of 0.5.0 takes an index with a gap for stale. */
   readonly isVetted?: boolean | undefined;
   /** True if the sender keeps a stale index. */
   readonly hasStale?: boolean | undefined;
@@ -88,12 +88,6 @@ function rankOf({ gaps }: Index): bigint {
 function covers({ gaps }: Index, other: Member): boolean {
   const lacking = [{ base: 0, end: other.oldest }, ...(other.gaps ?? [])];
   return gaps?.every(({ base, end }) => gapsIn(lacking, end, base).length === 0) ?? false;
-}
-
-/** An older release goes on using a stale index. Its gap could be a damaged file, but its report doesn't tell. */
-function withoutStale(member: Member): Member {
-  const isStale = !member.isVetted && (member.gaps?.at(-1)?.end ?? 0) > member.oldest;
-  return isStale ? { ...member, state: 'failed', gaps: undefined, hasStale: true } : member;
 }
 
 const byRank = (a: Index, b: Index): number => Number(rankOf(a) - rankOf(b));
@@ -136,11 +130,6 @@ export class IndexerChoice {
     return this.#all.filter((member) => member.hasStale || (member.gaps !== undefined && hasMore(member)));
   }
 
-  /** The running schedulers of older releases that use a stale index. */
-  get unvetted(): Member[] {
-    return this.#all.filter((member) => member.hasStale && !member.isVetted && isPresent(member));
-  }
-
   read(nodeId: string, { awaited = [], ...report }: IndexReport, isLeaving: boolean): void {
     if (nodeId === this.#self) {
       this.#ownBeats++;
@@ -153,17 +142,8 @@ export class IndexerChoice {
     }
     // A scheduler that has just started doesn't know its gaps yet.
     const isUnknown = report.gaps === undefined && report.state !== 'none' && nodeId !== this.#self;
-    const { gaps, oldest, isVetted, hasStale } = (isUnknown && this.#members.get(nodeId)) || report;
-    this.#add({
-      ...report,
-      nodeId,
-      gaps,
-      oldest,
-      isVetted,
-      hasStale: hasStale || report.hasStale,
-      isLeaving,
-      silence: 0,
-    });
+    const { gaps, oldest, hasStale } = (isUnknown && this.#members.get(nodeId)) || report;
+    this.#add({ ...report, nodeId, gaps, oldest, hasStale: hasStale || report.hasStale, isLeaving, silence: 0 });
     for (const member of awaited) {
       // The margin keeps schedulers from reminding each other for ever.
       const isCurrent = member.silence * beatMs < collectorPatienceMs - replaceMs;
@@ -205,15 +185,15 @@ export class IndexerChoice {
     return (ready.length > 0 ? ready : behind).sort((a, b) => Number(isPresent(b)) - Number(isPresent(a)));
   }
 
-  /** Call this right after reading an own beat. With `isForAll`, each scheduler keeps an index. */
-  next(isForAll: boolean): IndexStep {
+  /** Call this right after reading an own beat. */
+  next(): IndexStep {
     if (this.#ownBeats < listeningBeats) return { kind: 'stay' };
     const own = this.#members.get(this.#self)!;
     const sources = this.holders
       .filter((member) => isReady(member) || (member.state === 'behind' && isPresent(member)))
       .sort((a, b) => byRank(a, b) || Number(isReady(b)) - Number(isReady(a)));
     if (own.gaps === undefined) {
-      return isForAll || this.#isCalledUp() ? { kind: 'index', source: sources[0] } : { kind: 'stay' };
+      return this.#isCalledUp() ? { kind: 'index', source: sources[0] } : { kind: 'stay' };
     }
     const covering = sources.filter((member) => rankOf(member) <= rankOf(own) && covers(member, own));
     const isBetter = (member: Member): boolean => rankOf(member) < rankOf(own);
@@ -221,7 +201,7 @@ export class IndexerChoice {
       (member) => isReady(member) && (own.state !== 'ready' || isBetter(member) || isSenior(member, own)),
     );
     // If several resign at once, the log orders their beats, and the later ones no longer count the earlier ones.
-    if (ahead.length >= indexers && !isForAll) return { kind: own.state === 'resigning' ? 'delete' : 'resign' };
+    if (ahead.length >= indexers) return { kind: own.state === 'resigning' ? 'delete' : 'resign' };
     const source = covering.find(isBetter);
     return source === undefined ? { kind: 'stay' } : { kind: 'index', source };
   }
@@ -231,7 +211,7 @@ export class IndexerChoice {
   }
 
   #add(member: Member): void {
-    this.#members.set(member.nodeId, withoutStale(member));
+    this.#members.set(member.nodeId, member);
   }
 
   /** True if indexers are lacking, and this scheduler is among the first that have no index. */

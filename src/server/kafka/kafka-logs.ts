@@ -9,7 +9,6 @@ import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { artifactsService, brokerService, kafkaKey, schedulerService } from '../../discovery/instance.js';
 import type { Registry } from '../../discovery/registry.js';
-import { replayRulesTogether } from '../../model/replay-rules.js';
 import type { StateAdmission } from '../../model/state-growth.js';
 import { appsTopicName, historyTopicName, jobsTopicName } from '../../model/system-topics.js';
 import type { Connections } from '../../net/rpc/connections.js';
@@ -80,9 +79,7 @@ export async function openKafkaLogs(
       return cluster.retentionMs(historyTopicName);
     },
   };
-  // After a rollback, each scheduler answers from its own index, and Kafka may no longer have all its runs.
-  const isForAll = (): boolean => cluster.records.needs.rules < replayRulesTogether;
-  const indexed = { ...options, folder, topicUuid: uuid, log: logs[0]!, history: kept, isForAll };
+  const indexed = { ...options, folder, topicUuid: uuid, log: logs[0]!, history: kept };
   const index = await OwnIndex.open(runtime, indexed);
   const history = new SharedHistory(runtime, index, indexed);
   let assignment: BeatAssignment | undefined;

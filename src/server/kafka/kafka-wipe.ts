@@ -78,9 +78,6 @@ export class KafkaWipe {
         else for (const sentence of outcome.value) left.add(sentence);
       }
     }
-    for (const { nodeId: name } of this.#index.choice.unvetted) {
-      reasons.push(`scheduler ${name}: its index of the history may have missed erasures, so upgrade it`);
-    }
     if (reasons.length === 0) return { left: [...left] };
     throw incomplete(reasons);
   }

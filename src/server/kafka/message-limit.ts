@@ -4,9 +4,9 @@
  *
  * - The servers' own appends and the copies of `taskd move` are split into batches of at most `messageBytesMin`.
  * - A client's batch can't be split: the client computes its ids from one base offset, and another writer could get
- *   between the parts. Clients keep their batches small enough (see link/producer/producer.ts). A larger batch, as the
- *   clients of 0.1.0 send it, is compressed. If that isn't enough, it is refused, except for a worker's reports, whose
- *   offsets are no ids (see gateway.ts).
+ *   between the parts. Clients keep their batches small enough (see link/producer/producer.ts). A batch that is still too
+ *   large, for example after the limit was lowered, is compressed. If that isn't enough, it is refused, except for a
+ *   worker's reports, whose offsets are no ids (see gateway.ts).
  * - A single record that doesn't fit is refused. The library writes no such record, because large arguments and results
  *   become artifacts.
  */
@@ -19,11 +19,11 @@ const MIB = 1024 * 1024;
 
 /** The lowest message limit with which taskd works. */
 export const messageBytesMin = 1_000_000;
-/** With this limit, the 1 MiB batches of 0.1.0's clients fit without compression. */
+/** With this limit, the library's batches always fit without compression. */
 export const messageBytesAmple: number = 2 * MIB;
 /**
  * The limits with which taskd tries to create a topic, in this order, because a managed Kafka refuses values above its
- * cap. Servers of 0.1.0 need the first one. 1,048,588 is Kafka's default. `undefined` leaves the choice to the broker.
+ * cap. 1,048,588 is Kafka's default. `undefined` leaves the choice to the broker.
  */
 export const messageBytesChoices: readonly (number | undefined)[] = [
   ...[10 * MIB, 8 * MIB, messageBytesAmple, 1_048_588, messageBytesMin],
@@ -76,14 +76,9 @@ export function assertRecordsFit(topic: LimitedTopic, records: readonly NewRecor
   }
 }
 
-/** The error for `what`, which needs the message limit `needed`. `otherwise` is a second remedy. */
-export function tooLarge(
-  { topic, messageBytesMax }: LimitedTopic,
-  what: string,
-  needed: number,
-  otherwise = '',
-): TaskdError {
+/** The error for `what`, which needs the message limit `needed`. */
+export function tooLarge({ topic, messageBytesMax }: LimitedTopic, what: string, needed: number): TaskdError {
   const problem = `${what} does not fit into the Kafka topic ${topic}, which has max.message.bytes=${messageBytesMax}`;
-  const remedy = `raise that setting to at least ${Math.max(needed, messageBytesMin)}${otherwise && `, or ${otherwise}`}`;
+  const remedy = `raise that setting to at least ${Math.max(needed, messageBytesMin)}`;
   return new TaskdError(ErrorCode.TOO_LARGE, `${problem}: ${remedy}`, { hint: 'MESSAGE_TOO_LARGE' });
 }

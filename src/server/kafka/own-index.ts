@@ -42,8 +42,6 @@ export interface OwnIndexOptions {
   readonly topicUuid: string;
   readonly log: Pick<TaskLog, 'read' | 'append' | 'offsetAt'> & { readonly troubleMs?: number };
   readonly history: HistoryOptions;
-  /** True while each scheduler must keep an index. */
-  readonly isForAll: () => boolean;
 }
 
 export class OwnIndex {
@@ -179,7 +177,7 @@ export class OwnIndex {
     // Decide only if all later beats report the same state. Others rely on what those say.
     if (this.#changing !== undefined || report.serial !== this.#serial || report.state !== this.#stateForOthers) return;
     if (this.#handover !== undefined) return void this.#handover.onOwnBeat();
-    const step = this.choice.next(this.#options.isForAll());
+    const step = this.choice.next();
     this.#isResigning = step.kind === 'resign' || step.kind === 'delete';
     if (step.kind === 'delete') this.#change(() => this.#delete());
     if (this.#isResigning || this.#runtime.clock.monotonicMs() < this.#retryAtMs) return;
@@ -310,7 +308,7 @@ export class OwnIndex {
       await this.#folder.copy(async (request) => {
         signal.throwIfAborted();
         return (await connections.to(address, 'bulk').call(copyIndex, { ...request, topicUuid }, { signal })).message;
-      }, source);
+      });
       return true;
     } catch (error) {
       await this.#folder.removeLeftovers();

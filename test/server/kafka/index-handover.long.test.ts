@@ -42,14 +42,13 @@ t.test('an orderly restart of one indexer moves no index', async (t) => {
 
 t.test('a copy that has failed does not delay the copy of another index', async (t) => {
   const rig = await aged('c');
-  rig.isForAll = true;
-  let source = '';
-  rig.world.log.onMessage = (_message, _name, fields) => (source ||= (fields as { from?: string }).from ?? '');
-  await rig.world.run({ until: () => source !== '' });
-  rig.kill(source);
-  await rig.world.run({ until: () => rig.nodes.get('c')!.index.state === 'ready' });
-  t.same(rig.nodes.get('c')!.index.gaps, [{ base: 0, end: 20 }]);
-  await rig.stop('ab'.replace(source, ''));
+  rig.kill('a');
+  let isCopying = false;
+  rig.world.log.onMessage = (message) => (isCopying ||= message.startsWith('copying the index'));
+  await rig.world.run({ until: () => isCopying });
+  rig.kill('b');
+  await rig.start('a', 1_000);
+  t.match(await rig.stop('a'), handedOver);
   t.equal(await rig.count('c'), 20);
 });
 

@@ -12,12 +12,9 @@ import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import { readFile } from '../../../src/runtime/whole-file.js';
 import { BeatAssignment } from '../../../src/server/kafka/beat-assignment.js';
-import { jsonRecord } from '../../../src/server/kafka/cluster-record.js';
-import type { IndexReport } from '../../../src/server/kafka/indexer-choice.js';
 import type { KafkaCluster } from '../../../src/server/kafka/kafka-cluster.js';
 import { KafkaWipe } from '../../../src/server/kafka/kafka-wipe.js';
 import { OwnIndex } from '../../../src/server/kafka/own-index.js';
-import { beatMs } from '../../../src/server/kafka/shard-plan.js';
 import { SharedHistory } from '../../../src/server/kafka/shared-history.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../src/storage/batch/record.js';
@@ -56,7 +53,6 @@ interface Node {
 export class IndexersRig {
   readonly world: SimWorld;
   readonly nodes: Map<string, Node> = new Map();
-  isForAll = false;
   topicUuid = 'topic';
   readonly #topic: MemoryTaskLog;
   readonly #beats: MemoryTaskLog;
@@ -81,7 +77,7 @@ export class IndexersRig {
         const space = { segmentBytes: 1_000, fitsBesideReserve: () => true, appended: () => {} };
         const options = {
           ...{ nodeId, address: { host: nodeId, port }, connections, folder, topicUuid: this.topicUuid },
-          ...{ log: seenBy(clock, this.#topic), history: { ...historyDefaults, space }, isForAll: () => this.isForAll },
+          ...{ log: seenBy(clock, this.#topic), history: { ...historyDefaults, space } },
         };
         const index = await OwnIndex.open(runtime, options);
         const history = new SharedHistory(runtime, index, options);
@@ -170,12 +166,6 @@ export class IndexersRig {
   /** Kafka deletes all records of the history. */
   trim(): Promise<void> {
     return this.#topic.trimBefore(this.#topic.nextOffset);
-  }
-
-  /** From now on, the beats have this report of a scheduler that answers no call. */
-  beatAs(member: string, index: IndexReport): void {
-    void this.#beats.append([jsonRecord({ member, index })], BatchClass.OWNER);
-    this.world.process('kafka').runtime.clock.timer(beatMs, () => this.beatAs(member, index));
   }
 
   /** The number of runs that a client finds through this scheduler. */

@@ -135,12 +135,9 @@ t.test('after a long stop of all schedulers, an empty index does not count as co
 t.test('after an upgrade, the index that reaches back furthest survives', async (t) => {
   const rig = await aged('');
   rig.kill('ab');
-  rig.isForAll = true;
   await rig.start('cde');
   await rig.append(entries(50, 60));
-  t.equal(rig.indexers, 'cde', 'all index while a rollback is possible');
   rig.world.process('a').disk.remove(`${folder}/topic/gaps.json`);
-  rig.isForAll = false;
   await rig.start('a', 8_000);
   t.equal(rig.indexers.length, 2);
   rig.kill('a');

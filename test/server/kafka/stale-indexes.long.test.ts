@@ -1,7 +1,6 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import { BlockFile } from '../../../src/roles/broker/history/block-file.js';
 import { readFile, replaceFile } from '../../../src/runtime/whole-file.js';
-import type { IndexReport } from '../../../src/server/kafka/indexer-choice.js';
 import { entries, erasure, HistoryRig } from '../../roles/broker/history/history-rig.js';
 import { cases } from '../../support/cases.js';
 import t from '../../support/tap.js';
@@ -186,27 +185,6 @@ t.test('a gap that 0.4.0 has recorded makes the index stale, unless it is a dama
   await damaged.start('ab', 8_000);
   t.same(damaged.nodes.get('b')!.index.gaps, [{ base: 20, end: 22 }]);
   t.same([await damaged.count('a'), await damaged.count('b'), problems(damaged, 'a')], [20, 20, []]);
-});
-
-t.test('a scheduler of 0.4.0 with a stale index is not asked or copied, and holds up wipes', async (t) => {
-  const rig = new IndexersRig();
-  await rig.append(entries(0, 21));
-  await rig.trim();
-  const address = { host: 'old', port: 1 };
-  const report: IndexReport = {
-    state: 'ready',
-    serial: 1,
-    gaps: [{ base: 20, end: 21 }],
-    oldest: 0,
-    address,
-    sinceMs: 0,
-  };
-  rig.beatAs('old', report);
-  await rig.start('a');
-  t.equal(await rig.count('a'), 0);
-  t.notOk(rig.world.log.lines.some((line) => line.includes('copying the index')));
-  t.match(problems(rig, 'a'), [/on old/]);
-  await t.rejects(rig.wipe('a'), /scheduler old: its index of the history may have missed erasures, so upgrade it/);
 });
 
 t.test('an index is stale if the only file with an erasure is damaged', async (t) => {
