@@ -100,7 +100,7 @@ t.test('the overview leads to the cause', async (t) => {
   });
 
   await t.test('processors are sorted, and lead to their runs and charts', async (t) => {
-    await visit('apps/shop/processors');
+    await visit('apps/shop/tasks');
     const first = (name: string) => page.locator('tbody tr:first-child td:first-child').getByText(name).waitFor();
     await first(failing);
     t.match(await row(failing).textContent(), '100%');

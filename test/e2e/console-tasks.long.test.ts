@@ -116,14 +116,3 @@ t.test("an app's page shows its tasks", async (t) => {
     t.equal(await page.locator('tbody tr').count(), 2);
   });
 });
-
-t.test('a cluster that stores no tasks says so, and shows their figures', async (t) => {
-  const { client, page, work, visit, row } = await open(t, '--compatible-with', '0.4.0');
-  await work({ tasks: [send(2)] });
-  const refusal = { message: /the list of tasks needs newer schedulers.*--compatible-with/ };
-  await t.rejects(client.tasks.list('post'), refusal);
-  await t.rejects(client.tasks.get('post', 'send'), refusal);
-  await visit('apps/post/tasks');
-  await row('send').waitFor();
-  t.match(await page.getByText('Tasks are shown without their settings').textContent(), '--compatible-with');
-});

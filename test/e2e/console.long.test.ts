@@ -283,8 +283,7 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   );
   const only = (id: string): Promise<void> =>
     page.locator('tbody tr:only-child').getByText(id, { exact: true }).waitFor();
-  // The address that releases up to 0.2.0 had for these runs.
-  await page.evaluate(`location.hash = '#/history?state=failed&period=lastDay'`);
+  await page.evaluate(`location.hash = '#/runs?state=failed&period=lastDay&by=end'`);
   await button(page, 'Export CSV').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('PAST-');

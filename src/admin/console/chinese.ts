@@ -373,7 +373,6 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   processorsNote: '速率、失败和时间统计最近 5 分钟。耗时只统计成功的尝试。95% 的时间不超过 p95。',
   processorsOmitted: '另有 {0} 个较空闲的任务定义未显示。',
   tasks: '任务定义',
-  tasksUnknown: '无法显示任务定义的设置：{0}',
   titled: '{0}：{1}',
   computed: '由参数计算',
   declaration: '声明',

@@ -374,7 +374,6 @@ export const english = {
     'Rates, failures and times cover the last 5 minutes. Durations are those of successful attempts. 95% of the times are at most p95.',
   processorsOmitted: '{0} less busy tasks are not shown.',
   tasks: 'Tasks',
-  tasksUnknown: 'Tasks are shown without their settings: {0}',
   titled: '{0}: {1}',
   computed: 'computed',
   declaration: 'Declaration',

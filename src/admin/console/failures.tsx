@@ -24,7 +24,7 @@ const actions = [
 const errorOf = ({ error }: FailureGroup): string =>
   error === null ? text('noErrorText') : plainText(messageText(error));
 
-const runsLink = ({ app, id }: FailureGroup, state: 'all' | 'waiting' | 'dead'): string =>
+const runsLink = ({ app, id }: FailureGroup, state: '' | 'waiting' | 'dead'): string =>
   linkTo(['apps', app, 'runs'], { state, failure: id });
 
 function countOf(group: FailureGroup, state: 'waiting' | 'dead'): VNode {
@@ -41,7 +41,7 @@ const columns: readonly Column<FailureGroup>[] = [
   {
     title: 'error',
     cell: (group) => (
-      <a class="cut failure" href={runsLink(group, group.retrying ? 'all' : 'dead')}>
+      <a class="cut failure" href={runsLink(group, group.retrying ? '' : 'dead')}>
         {errorOf(group)}
       </a>
     ),

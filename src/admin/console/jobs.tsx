@@ -42,7 +42,6 @@ export function Jobs({ app, place }: { app?: string; place: Place }): VNode {
   const isFiltered = name !== '' || processor !== '' || Boolean(failing);
   const filters = { name, processor, failing };
   const page = { after: from, limit: rowsMax };
-  // An app's plain list also works while its scheduler is of an older release.
   const path =
     app === undefined || isFiltered
       ? pathOf(['jobs'], { app, text: name, processor, failing, ...page })

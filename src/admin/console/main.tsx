@@ -21,7 +21,7 @@ import { Processors } from './processors.js';
 import { isAdmin, may, mayViewAll } from './rights.js';
 import { linkTo, type Place, usePlace } from './router.js';
 import { RunPage } from './run.js';
-import { FormerHistory, Runs } from './runs.js';
+import { Runs } from './runs.js';
 import { useSession } from './session.js';
 import { Sessions } from './sessions.js';
 import { SignedIn, SignIn } from './sign-in.js';
@@ -145,7 +145,6 @@ function Page({ place }: { place: Place }): VNode {
   const [first, second = '', third, fourth] = place.parts;
   if (first === undefined || first === 'overview' || (first === 'apps' && second === '')) return <Overview />;
   if (first === 'jobs') return <Jobs place={place} />;
-  if (first === 'history') return <FormerHistory place={place} />;
   if (first === 'failures') return <Failures place={place} />;
   if (first === 'alarms') return <Alarms />;
   if (first === 'audit') return <Audit place={place} />;
@@ -175,8 +174,6 @@ function Page({ place }: { place: Place }): VNode {
     return <JobPage app={second} name={fourth} place={place} />;
   }
   if (first === 'apps' && third === 'tasks' && fourth !== undefined) return <TaskPage app={second} name={fourth} />;
-  // The address of this page in earlier releases.
-  if (first === 'apps' && third === 'processors') return <App name={second} page="tasks" place={place} />;
   if (first === 'apps' && second !== '') return <App name={second} page={third ?? 'jobs'} place={place} />;
   return <p class="empty">{text('noSuchPage')}</p>;
 }

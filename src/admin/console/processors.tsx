@@ -23,8 +23,6 @@ interface Table {
   readonly rows: readonly Row[];
   readonly omitted: number;
   readonly next: string | null;
-  /** Why the tasks are unknown. */
-  readonly problem?: string;
 }
 
 interface Figure {
@@ -135,17 +133,17 @@ function sorted(rows: readonly Row[], by: Figure | undefined, isReversed: boolea
   return rows.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** Loads a page of tasks, and the other processors whose names are in its range. An older cluster has only those. */
+/** Loads a page of tasks, and the other processors whose names are in its range. */
 async function loadTable(app: string, after: string, signal: AbortSignal): Promise<Table> {
   const tasksPath = pathOf(['apps', app, 'tasks'], { after, limit: '500', withoutSchemas: 'true' });
-  const [{ processors, omitted }, { tasks, next, ...failure }] = await Promise.all([
+  const [{ processors, omitted }, { tasks, next }] = await Promise.all([
     get<ProcessorList>(pathOf(['apps', app, 'processors']), signal),
-    get<TaskPage>(tasksPath, signal).catch(({ message }: Error) => ({ tasks: [], next: null, problem: message })),
+    get<TaskPage>(tasksPath, signal),
   ]);
   const byName = new Map<string, Row>();
   for (const row of processors) if (row.name > after && (next === null || row.name <= next)) byName.set(row.name, row);
   for (const task of tasks) byName.set(task.name, { ...task.stats, task });
-  return { rows: [...byName.keys()].sort().map((name) => byName.get(name)!), omitted, next, ...failure };
+  return { rows: [...byName.keys()].sort().map((name) => byName.get(name)!), omitted, next };
 }
 
 /** The order is in the address: `sort` is the title of a column, and `reverse` turns it around. */
@@ -173,7 +171,7 @@ export function Processors({ app, place }: { app: string; place: Place }): VNode
     column('processor', nameCell),
     ...figures.map((figure) => column(figure.title, (row) => figureCell(figure, row))),
   ];
-  const show = ({ rows, omitted, next, problem }: Table): VNode => (
+  const show = ({ rows, omitted, next }: Table): VNode => (
     <div class="processors">
       {rows.length > 1 && (
         <label>
@@ -206,7 +204,6 @@ export function Processors({ app, place }: { app: string; place: Place }): VNode
         )}
       />
       <Pages place={place} next={next} />
-      {problem !== undefined && <p class="quiet">{text('tasksUnknown', problem)}</p>}
       {rows.length > 0 && <p class="quiet">{text('processorsNote')}</p>}
       {omitted > 0 && <p class="quiet">{text('processorsOmitted', count(omitted))}</p>}
     </div>

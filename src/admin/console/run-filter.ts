@@ -33,21 +33,10 @@ export function filterOf(search: URLSearchParams, fixed: Partial<RunFilter>): Ru
   const filter = { ...texts, label: search.getAll('label').filter(Boolean), ...fixed } as RunFilter;
   const hasTime = Boolean(filter.period || filter.since || filter.until);
   const period = filter.period || (hasTime ? 'between' : '');
-  return { ...filter, state: stateIn(filter), period, by: hasTime ? filter.by : '' };
+  // Dead letters are listed only for one app.
+  const state = filter.state === 'dead' && filter.app === '' ? 'failed' : filter.state;
+  return { ...filter, state, period, by: hasTime ? filter.by : '' };
 }
-
-/** As in the addresses of 0.3.0, `failure` alone means the group's dead letters, and `dead` needs an app. */
-function stateIn({ app, state, failure }: RunFilter): string {
-  const meant = state || (failure && 'dead');
-  if (meant === 'dead' && app === '') return 'failed';
-  return meant === 'all' ? '' : meant;
-}
-
-/** The inverse of `filterOf`. */
-export const addressOf = (filter: RunFilter): Query => ({
-  ...filter,
-  state: filter.state || (filter.failure && 'all'),
-});
 
 /** Splits `name=value`. Only the value may contain `=`. */
 export function labelEntry(label: string): [name: string, value: string] {

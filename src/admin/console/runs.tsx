@@ -1,6 +1,6 @@
 /** The list of runs: the page Runs, and the same list on the pages of an app and of a job. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { MissedRuns } from './bulk-dialog.js';
 import { BulkRunsButton } from './bulk-runs.js';
 import { csvText, ExportButton } from './export.js';
@@ -11,7 +11,7 @@ import { notify } from './notices.js';
 import { count } from './quantities.js';
 import { go, linkTo, type Place, refine } from './router.js';
 import { CountLines, useRunCounts } from './run-counts.js';
-import { addressOf, filterOf, labelTexts, type RunFilter } from './run-filter.js';
+import { filterOf, labelTexts, type RunFilter } from './run-filter.js';
 import { RunFilters } from './run-filters.js';
 import { RunRows } from './run-rows.js';
 import { markUnlisted, searchRuns } from './run-search.js';
@@ -24,12 +24,6 @@ const foldedMax = 1_000;
 const exportedMax = 10_000;
 
 export const recentFailuresLink: string = linkTo(['runs'], { state: 'failed', period: 'lastDay', by: 'end' });
-
-/** Leads from `#/history`, where releases up to 0.2.0 had the ended runs, to the same runs here. */
-export function FormerHistory({ place: { query } }: { place: Place }): null {
-  useEffect(() => refine(['runs'], { ...query, state: query['state'] ?? 'ended', by: 'end', from: undefined }), []);
-  return null;
-}
 
 async function exported(filter: RunFilter, signal: AbortSignal): Promise<string> {
   const fields = ['id', 'app', 'job', 'processor', 'state', 'attempt', 'worker', 'started', 'ended', 'error'] as const;
@@ -45,8 +39,7 @@ async function exported(filter: RunFilter, signal: AbortSignal): Promise<string>
 /** `fixed` has the app, or the app and the job, of the page that contains the list. */
 export function Runs({ place, fixed }: { place: Place; fixed: Partial<Pick<RunFilter, 'app' | 'job'>> }): VNode {
   const filter = filterOf(place.search, fixed);
-  // Up to 0.3.0, some lists continued at a run's id or an offset. Such an address leads to the first page.
-  const from = place.query['from']?.replace(/^[\d:]+$/, '');
+  const { from } = place.query;
   const key = JSON.stringify([filter, from]);
   /** What a search that takes several requests has found so far. */
   const [early, setEarly] = useState<{ key: string; runs: readonly Run[] }>();
@@ -65,7 +58,7 @@ export function Runs({ place, fixed }: { place: Place; fixed: Partial<Pick<RunFi
   const runs = found?.runs ?? (early?.key === key ? early.runs : undefined);
   const queryWith = (change: Partial<RunFilter>) => {
     const unset = Object.fromEntries(Object.keys(fixed).map((name) => [name, undefined]));
-    return { ...addressOf({ ...filter, ...change }), ...unset };
+    return { ...filter, ...change, ...unset };
   };
   const linkWith = (change: Partial<RunFilter>): string => linkTo(place.parts, queryWith(change));
   const counts = useRunCounts(filter, found?.runs);

@@ -1,11 +1,10 @@
 import t from '../../support/tap.js';
 import { bundled } from './bundled.js';
 
-const { addressOf, apiQuery, filterOf, bulkBody, typedLabels } = await bundled<{
+const { apiQuery, filterOf, bulkBody, typedLabels } = await bundled<{
   filterOf(search: URLSearchParams, fixed: object): object;
   bulkBody(filter: object, action: string, nowMs: number): unknown;
   apiQuery(filter: object, nowMs: number): object;
-  addressOf(filter: object): { state: string };
   typedLabels(typed: string, known: string[]): string[];
 }>('run-filter.ts');
 const { labelNames } = await bundled<{
@@ -40,7 +39,7 @@ t.test('a bulk action gets every condition of the list', async (t) => {
     ...{ labels: { a: ['1', '2'] }, states: ['DEAD', 'TIMED_OUT'], onlyDeadLetters: true },
   });
   t.strictSame(body('state=waiting', 'retry'), { action: 'retry', states: ['RETRY_WAIT'] });
-  t.has(body('state=all&failure=f', 'retry'), { states: ['SCHEDULED', 'RETRY_WAIT'] }, 'also the retries of steps');
+  t.has(body('failure=f', 'retry'), { states: ['SCHEDULED', 'RETRY_WAIT'] }, 'also the retries of steps');
   t.has(body('since=yesterday', 'erase'), { since: 'yesterday' }, 'a bad time is left for the server to refuse');
 });
 
@@ -51,17 +50,15 @@ t.test('a bulk action is refused if it applies to no listed state, or would eras
   t.equal(body('period=between', 'erase'), 'bulkEraseAll');
 });
 
-t.test('released addresses keep their meaning', async (t) => {
+t.test('an address becomes the query of a search', async (t) => {
   const query = (address: string): object => apiQuery(filter(address), nowMs);
   const letters = { state: 'DEAD,TIMED_OUT', onlyDeadLetters: 'true' };
   t.has(query('state=dead'), letters);
-  t.has(query('failure=f'), { ...letters, failure: 'f' });
   t.has(query('state=failed'), { ...letters, onlyDeadLetters: '' });
   t.has(apiQuery(filterOf(new URLSearchParams('state=dead'), {}), nowMs), { ...letters, onlyDeadLetters: '' });
   t.has(query('period=lastHour'), { since: '2030-01-01T11:00:00.000Z' });
   t.has(query('period=between&by=end'), { endedSince: '1970-01-01T00:00:00.000Z' });
-  t.has(query('failure=f&state=all'), { state: '', onlyDeadLetters: '' });
-  t.equal(addressOf(filter('failure=f&state=all')).state, 'all');
+  t.has(query('failure=f'), { failure: 'f', state: '', onlyDeadLetters: '' });
 });
 
 t.test('runs are counted by the labels whose values repeat', async (t) => {
