@@ -224,25 +224,21 @@ t.test("values that can't work are refused, with the remedy", async (t) => {
   t.equal((await render({}, [...cluster, '--is-upgrade'])).pod.containers[0].image, 'taskd');
 });
 
-t.test(
-  'the start script listens on IPv6 if the pod has it, and passes only settings that the image knows',
-  async (t) => {
-    const folder = temporaryFolder(t);
-    const program =
-      '#!/bin/sh\n[ "$1" = --help ] && echo "$HELP" || echo $TASKD_LISTEN $TASKD_ADMIN_LISTEN $TASKD_ADMIN_NAMES';
-    writeFileSync(join(folder, 'taskd'), program);
-    chmodSync(join(folder, 'taskd'), 0o755);
-    const image = { PATH: `${folder}:/usr/bin:/bin`, TASKD_LISTEN: '0.0.0.0:7400', TASKD_ADMIN_LISTEN: '0.0.0.0:7401' };
-    for (const [env, expected] of [
-      [{ POD_IPS: '10.0.0.1' }, '0.0.0.0:7400 0.0.0.0:7401'],
-      [{ POD_IPS: '10.0.0.1,fd00::1' }, '[::]:7400 [::]:7401'],
-      [{ POD_IPS: 'fd00::1', TASKD_LISTEN: '[fd00::1]:7400' }, '[fd00::1]:7400 [::]:7401'],
-      [{ HELP: '--admin-names', TASKD_ADMIN_NAMES: 'own' }, '0.0.0.0:7400 0.0.0.0:7401 console,own'],
-    ] as const) {
-      const { stdout } = await run('sh', [join(chart, 'files', 'start.sh')], {
-        env: { ...image, CONSOLE_NAMES: 'console', ...env },
-      });
-      t.equal(stdout.trim(), expected);
-    }
-  },
-);
+t.test("the start script listens on IPv6 if the pod has it, and adds the console's names", async (t) => {
+  const folder = temporaryFolder(t);
+  const program = '#!/bin/sh\necho $TASKD_LISTEN $TASKD_ADMIN_LISTEN $TASKD_ADMIN_NAMES';
+  writeFileSync(join(folder, 'taskd'), program);
+  chmodSync(join(folder, 'taskd'), 0o755);
+  const image = { PATH: `${folder}:/usr/bin:/bin`, TASKD_LISTEN: '0.0.0.0:7400', TASKD_ADMIN_LISTEN: '0.0.0.0:7401' };
+  for (const [env, expected] of [
+    [{ POD_IPS: '10.0.0.1' }, '0.0.0.0:7400 0.0.0.0:7401'],
+    [{ POD_IPS: '10.0.0.1,fd00::1' }, '[::]:7400 [::]:7401'],
+    [{ POD_IPS: 'fd00::1', TASKD_LISTEN: '[fd00::1]:7400' }, '[fd00::1]:7400 [::]:7401'],
+    [{ CONSOLE_NAMES: 'console', TASKD_ADMIN_NAMES: 'own' }, '0.0.0.0:7400 0.0.0.0:7401 console,own'],
+  ] as const) {
+    const { stdout } = await run('sh', [join(chart, 'files', 'start.sh')], {
+      env: { ...image, ...env },
+    });
+    t.equal(stdout.trim(), expected);
+  }
+});

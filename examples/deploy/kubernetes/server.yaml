@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=1
-# Checksum: 9d4f367703a02bdc
+# Checksum: f763341cf324ed7b
 ---
 # Source: taskd/templates/secrets.yaml
 apiVersion: v1
@@ -303,10 +303,7 @@ data:
       [ "$TASKD_LISTEN" != 0.0.0.0:7400 ] || export TASKD_LISTEN='[::]:7400'
       [ "$TASKD_ADMIN_LISTEN" != 0.0.0.0:7401 ] || export TASKD_ADMIN_LISTEN='[::]:7401'
     esac
-    # An upgrade may keep the image of 0.3.0, which lacks this setting and would refuse to start.
-    if [ -n "$CONSOLE_NAMES" ] && taskd --help | grep -q -e --admin-names; then
-      export TASKD_ADMIN_NAMES="$CONSOLE_NAMES${TASKD_ADMIN_NAMES:+,$TASKD_ADMIN_NAMES}"
-    fi
+    [ -z "$CONSOLE_NAMES" ] || export TASKD_ADMIN_NAMES="$CONSOLE_NAMES${TASKD_ADMIN_NAMES:+,$TASKD_ADMIN_NAMES}"
     if [ -n "$TASKD_LOG" ]; then
       # Without a bucket, only one server can store artifacts.
       if [ -n "$TASKD_ARTIFACT_BUCKET" ] || [ "${POD_NAME##*-}" = 0 ]; then

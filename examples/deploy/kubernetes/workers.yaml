@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
-# Checksum: dfe7ade4d4aec2df
+# Checksum: e8d5059e2d24a569
 ---
 # Source: taskd/templates/workers.yaml
 apiVersion: apps/v1
