@@ -20,7 +20,7 @@ export interface Note {
   readonly isSerial: boolean;
 }
 
-/** The bytes from 12 up to here stay 0, because gateways of release 0.2 read them. */
+/** The bytes from 12 up to here are unused, and stay 0. */
 const serialAt = 28;
 
 export function encodeNote({ jobId, logDateTime, isSerial }: Note): Uint8Array {

@@ -2,8 +2,7 @@
  * Answers WRONG_NODE if a call needs a role that this process doesn't have. Such calls come from clients with an
  * outdated address, for example after containers were restarted. WRONG_NODE makes the client look the server up again.
  *
- * Without this module, the answer would be UNKNOWN_METHOD. The client would conclude that the server is too old, and
- * would not retry.
+ * Without this module, the answer would be UNKNOWN_METHOD. The client would not retry after that.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { RpcServer } from '../net/rpc/server.js';

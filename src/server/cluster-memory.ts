@@ -18,7 +18,7 @@ import { RoomChecks } from './room-checks.js';
 
 /** The metadata key. It has the figures while memory is low, and `no` afterwards. Before that, it is absent. */
 const lowKey = 'memoryLow';
-/** The key of the `MemoryLevel`. Releases up to 0.3.0 don't set it. */
+/** The key of the `MemoryLevel`. */
 const levelKey = 'memoryLevel';
 /** A scheduler that went away with low memory has this long to load its shards and say so again. */
 const restartMs = 15_000;
@@ -68,7 +68,7 @@ export class ClusterMemory implements StateAdmission {
     for (const { instanceId, addresses, metadata } of schedulers) {
       const fill = metadata[lowKey];
       if (fill === undefined || instanceId === this.#nodeId) continue;
-      const level = Number(metadata[levelKey] ?? MemoryLevel.LOW) as MemoryLevel;
+      const level = Number(metadata[levelKey]) as MemoryLevel;
       const refusal: Pressure['refusal'] = () => memoryRefusal(instanceId, fill);
       if (fill === 'no') this.#low.delete(instanceId);
       else this.#low.set(instanceId, { level, refusal, address: addresses[0]!, untilMs: Number.POSITIVE_INFINITY });

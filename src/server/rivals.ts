@@ -229,10 +229,10 @@ type Server = Pick<ServerInfo, 'nodeId' | 'incarnation'>;
 
 /**
  * The metadata of a single broker or an artifact server. It tells this process's entry from one that an earlier process
- * has left. `stage` makes a server of 0.1.0 stop if this one has replaced it.
+ * has left.
  */
 export function entryMetadata({ incarnation }: Server): Record<string, string> {
-  return { [startedKey]: String(incarnation), stage: 'settled' };
+  return { [startedKey]: String(incarnation) };
 }
 
 /** True if this process of `server` has registered `listed`. Without `entryMetadata`, only the node ids are compared. */

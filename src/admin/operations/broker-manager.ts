@@ -60,9 +60,9 @@ export class BrokerClient implements BrokerManager {
     if (address === undefined)
       throw new TaskdError(ErrorCode.INVALID, `there is no broker ${id}: the ids are 1 to ${addresses.length}`);
     await this.#ask(address, drainBroker, { isDrained }).catch((cause: unknown) => {
-      if (!isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.UNKNOWN_METHOD) || mayLackRoute(cause)) throw cause;
-      const why = cause.code === ErrorCode.NOT_SENT ? 'does not answer: start it' : 'runs an older release: upgrade it';
-      throw new TaskdError(cause.code, `broker ${id} at ${formatAddress(address)} ${why} first`, { cause });
+      if (!isTaskdError(cause, ErrorCode.NOT_SENT) || mayLackRoute(cause)) throw cause;
+      const text = `broker ${id} at ${formatAddress(address)} does not answer: start it first`;
+      throw new TaskdError(cause.code, text, { cause });
     });
   }
 

@@ -278,7 +278,7 @@ export class NameServerClient implements NameServers {
   async #keySources(brokers: readonly Address[]): Promise<KeySources> {
     const tokens = await this.tokens.list();
     const servers = [...this.#servers, ...brokers, ...(await this.#advertised().catch(() => []))];
-    // Servers that are down, have no keys or are of an older release name no folder.
+    // Servers that are down or have no keys name no folder.
     const answers = await Promise.all(
       Array.from(new Map(servers.map((each) => [plainAddress(each), each])).values(), (address) =>
         this.#asked(address, locateKeys, {}).catch(() => undefined),
@@ -292,7 +292,7 @@ export class NameServerClient implements NameServers {
     const ask = (address: Address): Promise<taskd.Pin> =>
       this.#asked(address, adoptFolder, { folderId }, adoptFolder.deadlineMs).catch((cause: unknown) => {
         if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-        const text = `${formatAddress(address)} is not a name server, or runs an older release: specify another with --server`;
+        const text = `${formatAddress(address)} is not a name server: specify another with --server`;
         throw new TaskdError(ErrorCode.NOT_FOUND, text, { cause, retry: Retry.OTHER });
       });
     return (await this.#first(ask)).clusterId;

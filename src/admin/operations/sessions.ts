@@ -1,5 +1,3 @@
-/** Begins, lists and ends the sessions of people. Only a server with the cluster's keys can do this. */
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { beginSession, endSessions, issueLink, listSessions, type Method } from '../../net/wire/methods.js';
 import { isoInstant } from '../../text/shown-instants.js';
 import { type TokenView, tokenView } from './token-manager.js';
@@ -25,34 +23,23 @@ export class SessionManager {
   }
 
   async begin(source: SessionSource): Promise<NewSecret> {
-    const { token, view } = await this.#ask(beginSession, source);
+    const { token, view } = await this.#askKeeper(beginSession, source);
     return { secret: token, view: tokenView(view ?? {}) };
   }
 
   /** `consoleUrl` is the console of the server that has issued the link. It is empty if that server has none. */
   async issueLink(name: string, rights: readonly string[]): Promise<NewSecret & { readonly consoleUrl: string }> {
-    const { secret, view, consoleUrl } = await this.#ask(issueLink, { name, rights: [...rights] });
+    const { secret, view, consoleUrl } = await this.#askKeeper(issueLink, { name, rights: [...rights] });
     return { secret, consoleUrl, view: tokenView(view ?? {}) };
   }
 
   async list(): Promise<readonly TokenView[]> {
-    return (await this.#ask(listSessions, {})).tokens.map(tokenView);
+    return (await this.#askKeeper(listSessions, {})).tokens.map(tokenView);
   }
 
   /** Ends the session with this id, or all sessions and unused links with this name. Returns the sessions. */
   async end(idOrName: string): Promise<readonly TokenView[]> {
-    return (await this.#ask(endSessions, { token: idOrName })).tokens.map(tokenView);
-  }
-
-  async #ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
-    try {
-      return await this.#askKeeper(method, request);
-    } catch (cause) {
-      // A keeper of an older release answers like a server without the keys.
-      if (!isTaskdError(cause, ErrorCode.NOT_SENT)) throw cause;
-      const text = `${cause.message}. If the server with the keys runs release 0.1.0, upgrade it: it has no sessions`;
-      throw new TaskdError(cause.code, text, { cause, retry: cause.retry });
-    }
+    return (await this.#askKeeper(endSessions, { token: idOrName })).tokens.map(tokenView);
   }
 }
 

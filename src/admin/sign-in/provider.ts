@@ -23,8 +23,7 @@ export interface Attempt {
   readonly state: string;
   readonly nonce: string;
   readonly verifier: string;
-  /** Undefined if a server of release 0.2.0 started the attempt. */
-  readonly scopes?: readonly string[] | undefined;
+  readonly scopes: readonly string[];
 }
 
 export class Provider {
@@ -66,7 +65,7 @@ export class Provider {
       const remedy =
         this.#adaptScopes(config, attempt, 'refused') ??
         'Allow them for this client at the provider, or set scopes in the --sign-in file';
-      const asked = attempt.scopes?.join(' ') ?? 'of taskd';
+      const asked = attempt.scopes.join(' ');
       throw new HttpProblem(
         401,
         'UNAUTHENTICATED',
@@ -114,7 +113,7 @@ export class Provider {
   /** Returns advice if the next sign-in asks for other scopes. */
   #adaptScopes(config: oidc.Configuration, { scopes }: Attempt, outcome: ScopeOutcome): string | undefined {
     const offered = config.serverMetadata().scopes_supported ?? [];
-    if (scopes === undefined || !this.#scopes.learn(offered, scopes, outcome)) return undefined;
+    if (!this.#scopes.learn(offered, scopes, outcome)) return undefined;
     const setting = `scopes: [${this.#scopes.choose(offered).join(', ')}]`;
     return `Sign in again: taskd now asks for other scopes. If that works, set "${setting}" in the --sign-in file`;
   }

@@ -26,7 +26,7 @@ const attemptShape = z.object({
   state: z.string(),
   nonce: z.string(),
   verifier: z.string(),
-  scopes: z.array(z.string()).optional(),
+  scopes: z.array(z.string()),
 });
 
 export interface SignInOptions {

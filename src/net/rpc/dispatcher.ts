@@ -182,7 +182,7 @@ export class Dispatcher extends Handler {
     this.#write(Kind.GOAWAY, 0, 0, taskd.GoAway, { reason, leaveWithinMs });
   }
 
-  /** Tells the peer to connect to `server` in advance. Older clients skip the frame. */
+  /** Tells the peer to connect to `server` in advance. */
   standby(server: Address): void {
     if (this.#state !== 'serving') return;
     this.#out.flags = Flag.IGNORABLE;

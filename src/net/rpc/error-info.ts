@@ -46,12 +46,7 @@ export function fromErrorInfo(info: taskd.ErrorInfo.$Properties): TaskdError {
   });
 }
 
-function lostRange({ code, hint, lost }: taskd.ErrorInfo.$Properties): LostRange | undefined {
-  if (code !== ErrorCode.DATA_LOSS) return undefined;
-  if (lost) return { from: lost.from ?? 0, to: lost.to ?? 0, isGivenUp: lost.isGivenUp ?? false };
-  // Older brokers send the range only in the hint.
-  const range = /^(\d{1,16})-(\d{1,16})( given up)?$/.exec(hint ?? '');
-  return range === null
-    ? undefined
-    : { from: Number(range[1]), to: Number(range[2]), isGivenUp: range[3] !== undefined };
+function lostRange({ code, lost }: taskd.ErrorInfo.$Properties): LostRange | undefined {
+  if (code !== ErrorCode.DATA_LOSS || !lost) return undefined;
+  return { from: lost.from ?? 0, to: lost.to ?? 0, isGivenUp: lost.isGivenUp ?? false };
 }

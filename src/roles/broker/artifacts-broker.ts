@@ -39,7 +39,7 @@ export class ArtifactsBroker {
     options: BrokerOptions,
   ): Promise<ArtifactsBroker> {
     const service = new ArtifactService(runtime, services);
-    // Without a handler the answer would be UNKNOWN_METHOD, which passes for a running broker of an older release.
+    // Health asks the brokers' last known addresses, and this server may have one of them now.
     const noBroker = new TaskdError(ErrorCode.WRONG_NODE, 'this server serves only artifacts, and is no broker');
     services.onCall(clusterHealth, (_request, call) => call.fail(noBroker));
     const storage = await openOwnFolder(runtime, identity, options);

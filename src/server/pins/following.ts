@@ -6,8 +6,8 @@ import type { Pins } from './pins.js';
 import { strangerRefusal } from './refusals.js';
 
 /**
- * Keeps a scheduler from following a broker with the data of another cluster. Such a broker can serve if it is of an
- * older release, or if the name servers have lost their pins together with it.
+ * Keeps a scheduler from following a broker with the data of another cluster. Such a broker can serve if the name
+ * servers have lost their pins together with it.
  */
 export class Following {
   readonly #logger: Logger;

@@ -219,7 +219,7 @@ export class Pins {
     return peers;
   }
 
-  /** Returns undefined if the server doesn't answer. A server of an older release answers with no pins. */
+  /** Returns undefined if the server doesn't answer. */
   async #ask(peer: Peer, request: taskd.ExchangePinsRequest.$Properties): Promise<Answer | undefined> {
     const known = this.#connections.get(formatAddress(peer.address));
     const connection = await this.#connectionTo(peer.address);
@@ -230,7 +230,6 @@ export class Pins {
       const { message } = await connection.call(exchangePins, request, { deadlineMs: askMs });
       return { peer, roles, ...listFrom(message) };
     } catch (error) {
-      if (isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) return { peer, roles, pins: [], refusals: [] };
       connection.close();
       this.#forget(peer.address, connection);
       // The peer may have closed an old connection, for example while this process was paused.

@@ -26,8 +26,6 @@ import { TokenCheck } from './tokens.js';
 
 const dialMs = 3_000;
 const retryMs = 1_000;
-/** A keeper of an earlier release puts no hosts into a certificate. A member asks again after this long. */
-const hostsRetryMs = 60_000;
 
 /** What a member has after joining: its TLS identity, the cluster's name, and the public key that verifies tokens. */
 export interface Admission {
@@ -46,7 +44,6 @@ export class ClusterMember {
   readonly #nodeId: string;
   readonly #folder: SecurityFolder | undefined;
   #polls = 0;
-  #renewedMs = Number.NEGATIVE_INFINITY;
 
   private constructor(
     runtime: Runtime,
@@ -141,12 +138,10 @@ export class ClusterMember {
   async renewed(): Promise<TlsIdentity | undefined> {
     const { clock } = this.#runtime;
     const { certificate } = this.identity;
-    const mayAskForHosts = this.http !== undefined && clock.monotonicMs() - this.#renewedMs >= hostsRetryMs;
-    const wantsHosts = mayAskForHosts && lacksHost(certificate, this.http.hosts);
+    const wantsHosts = this.http !== undefined && lacksHost(certificate, this.http.hosts);
     if (!wantsHosts && !isRenewalDue(certificate, clock.wallMs())) return undefined;
     const { credentials } = this;
     const admission = await ask(this.#runtime, { ...this.#entry, credentials }, this.#nodeId, this.http);
-    this.#renewedMs = clock.monotonicMs();
     if (this.#folder !== undefined) await optionalWrite(this.#runtime.logger, keep(this.#folder, admission));
     this.identity = admission.identity;
     return this.identity;

@@ -34,7 +34,7 @@ export interface OtherBroker {
  * The result of an exchange:
  * - merged: both brokers have the merged list, and the other broker has written it to disk.
  * - keyless: the other broker has not received the keys yet.
- * - unable: the other server can't hold the keys. It runs an older release, or was started without `--brokers`.
+ * - unable: the other server can't hold the keys, because it was started without `--brokers`.
  */
 type Outcome = 'merged' | 'keyless' | 'unable' | TaskdError;
 
@@ -100,7 +100,7 @@ export class TokenExchange implements TokenCopies {
     const agree = await Promise.all(
       this.#others.map(({ caller }) =>
         caller.call(compareTokens, { digest }).then(
-          ({ message: { wallMs } }) => wallMs !== 0 && Math.abs(wallMs - nowMs) < clockErrorMsMax,
+          ({ message: { wallMs } }) => Math.abs(wallMs - nowMs) < clockErrorMsMax,
           () => false,
         ),
       ),
@@ -108,10 +108,7 @@ export class TokenExchange implements TokenCopies {
     return agree.filter(Boolean).length >= this.#others.length / 2;
   }
 
-  /**
-   * False while a broker may have a shorter list than this one. `counts` has the answers of the other brokers. A broker
-   * of an older release answers 0. If it has the keys, it sends them itself.
-   */
+  /** False while a broker may have a shorter list than this one. `counts` has the answers of the other brokers. */
   async #haveOneList(counts: readonly number[]): Promise<boolean> {
     return Math.min(await this.#brokersMin(), ...counts) > this.#others.length;
   }
@@ -133,12 +130,12 @@ export class TokenExchange implements TokenCopies {
     });
   }
 
-  /** Adds the other broker's `brokersMin` to `counts`, unless it runs an older release and has no keys. */
+  /** Adds the other broker's `brokersMin` to `counts`. */
   async #exchange(other: OtherBroker, counts?: number[]): Promise<Outcome> {
     const { tokens } = this.#keeper;
     try {
       const { message } = await other.caller.call(compareTokens, { digest: digestOf(tokens.all) });
-      if (message.hasKeys || message.brokersMin > 0) counts?.push(message.brokersMin);
+      counts?.push(message.brokersMin);
       if (!message.hasKeys) return 'keyless';
       if (message.isSame) return 'merged';
       const theirs = readCopies(message.tokens);
@@ -176,6 +173,6 @@ function isDown(error: TaskdError): boolean {
 
 function lackOf({ address }: OtherBroker, outcome: Exclude<Outcome, 'merged'>): string {
   if (outcome === 'keyless') return `${address} gets the keys once all brokers are running`;
-  if (outcome === 'unable') return `${address} runs an older release, or was started without --brokers`;
+  if (outcome === 'unable') return `${address} was started without --brokers`;
   return isDown(outcome) ? `${address} does not answer` : outcome.message;
 }

@@ -51,7 +51,6 @@ export class BucketStarter implements Starter {
 
   async check(membership: Membership): Promise<void> {
     const { kafka, runtime, dataFolder } = this.#host;
-    // A server of an older release doesn't record that it keeps artifacts in its folder, but it counts as a rival.
     await membership.check(this.service);
     await this.#offered.adopt(kafka!, runtime.files, dataFolder);
   }

@@ -125,7 +125,7 @@ export class Gaps {
  * Returns the error for a reader that has reached the gap. The reader can continue at offset `gap.to`.
  *
  * The error's field `lost` contains the range of the gap. The field `hint` repeats the range as text, such as `100-250`
- * or `100-250 given up`. That text is for people, and for older versions of taskd that don't know `lost`.
+ * or `100-250 given up`. That text is for people.
  */
 export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: string, remedy: string): TaskdError {
   const { from, to, isGivenUp = false } = gap;

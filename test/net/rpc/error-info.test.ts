@@ -11,12 +11,3 @@ t.test('the range of lost offsets is part of the encoded error', (t) => {
   t.match(fromErrorInfo(taskd.ErrorInfo.decode(bytes)), { code: ErrorCode.DATA_LOSS, hint: 'for people', lost });
   t.end();
 });
-
-t.test('the range of lost offsets is also read from the hint, as older brokers send it', (t) => {
-  const info = { code: ErrorCode.DATA_LOSS, message: 'gone' };
-  t.same(fromErrorInfo({ ...info, hint: `5-${2 ** 40} given up` }).lost, lost);
-  t.same(fromErrorInfo({ ...info, hint: '5-7' }).lost, { from: 5, to: 7, isGivenUp: false });
-  t.equal(fromErrorInfo({ ...info, hint: '' }).lost, undefined);
-  t.notOk('lost' in fromErrorInfo({ code: ErrorCode.NOT_LEADER, hint: '5-7' }), 'other errors have no range');
-  t.end();
-});

@@ -497,7 +497,6 @@ t.test('dlq replay --all succeeds if it skips only superseded dead letters', asy
   };
   t.equal(await replay('any wording', 'superseded'), 0);
   t.match(text, 'skipped 3:1: any wording');
-  t.equal(await replay('this dead letter is superseded by a newer run with the debounce key "k"'), 0, 'from 0.2.0');
   t.not(await replay('it has already been replayed'), 0);
 });
 

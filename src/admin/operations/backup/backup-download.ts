@@ -28,7 +28,6 @@ const passing = [
   ErrorCode.NOT_SENT,
   ErrorCode.DRAINING,
   ErrorCode.CONNECTION_LOST,
-  ErrorCode.UNKNOWN_METHOD,
 ] as const;
 
 export interface BackupReport {
@@ -92,8 +91,7 @@ async function receiveFromAny(job: BackupJob, target: BackupFolder): Promise<tas
         if (error.code === ErrorCode.NOT_LEADER) leader = error.hint;
         if (lacksRoute(error)) withoutRoute.set(formatAddress(address), error);
         if (leader !== undefined && withoutRoute.has(leader)) throw withoutRoute.get(leader);
-        const isOld = error.code === ErrorCode.UNKNOWN_METHOD;
-        reasons.push(`${formatAddress(address)}: ${isOld ? "its version can't make backups" : thrownMessage(error)}`);
+        reasons.push(`${formatAddress(address)}: ${thrownMessage(error)}`);
       }
     }
     if (clock.monotonicMs() >= endMs) {

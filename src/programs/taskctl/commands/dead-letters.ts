@@ -2,9 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, Command } from 'commander';
 import { runJson } from '../../../admin/operations/runs.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
-import { hasCode } from '../../../base/reason-sentences.js';
 import type { Selection } from '../../../client/jobs/bulk.js';
-import { olderReason } from '../../../model/older-reasons.js';
 import { deadStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseArguments } from '../../../text/json.js';
@@ -291,8 +289,7 @@ async function replayRuns(session: CommandContext, ids: readonly string[], flags
         else if (all !== undefined && isTaskdError(outcome.reason, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) {
           const { message, hint } = outcome.reason;
           output.note(`skipped ${step[i]}: ${message}`);
-          if (!hasCode(hint ? { code: hint } : olderReason(message), 'superseded'))
-            exitCode = exitCodeOf(outcome.reason);
+          if (hint !== 'superseded') exitCode = exitCodeOf(outcome.reason);
         } else failures.push(outcome.reason);
       }
       if (failures.length > 0) throw failures[0];

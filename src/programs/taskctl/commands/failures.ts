@@ -53,8 +53,6 @@ export function addFailures(dlq: Command, withSession: WithSession): void {
           const older = groups.reduce((left, group) => left - group.count - (group.retrying ?? 0), total - unread);
           if (older > 0) output.note(`older groups with ${counted(older, noun)} are not shown: give an app or --job`);
           if (unread > 0) output.note(`the counts lack ${counted(unread, noun)} still being read: repeat the command`);
-          if (withRetries && counts.retrying === undefined)
-            output.note("a scheduler of an older release can't group retries: update it");
           for (const problem of problems) output.note(`the list lacks ${problem}`);
           return problems.length === 0 ? ExitCode.OK : ExitCode.FAILED;
         }),

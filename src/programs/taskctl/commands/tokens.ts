@@ -177,7 +177,7 @@ function showNew(output: Output, { view, ...strings }: NewToken, nowMs: number, 
   if (isForHttp && httpString === undefined) {
     output.note(
       "the server with the cluster's keys gave no HTTP address, so this is a connection string; its token is the part " +
-        'before the @. For an HTTP string, upgrade that server, and start it with --admin-listen or --public-url',
+        'before the @. For an HTTP string, start that server with --admin-listen or --public-url',
     );
   }
   output.done((isForHttp ? httpString : undefined) ?? connectionString, { ...tokenJson(view), ...strings });

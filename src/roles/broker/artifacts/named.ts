@@ -41,8 +41,6 @@ export function erasedFinder(schedulers: Schedulers | undefined): FindErased {
       return new Map(endedMs.map((ms, i) => [hexOf(digestAt(digests, i)), ms]));
     } catch (cause) {
       if (!isTaskdError(cause)) throw cause;
-      // A scheduler of an older release erases nothing.
-      if (cause.code === ErrorCode.UNKNOWN_METHOD) return new Map();
       const message = `no scheduler reported which artifacts of the app "${app}" are erased: ${cause.message}`;
       throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
     }

@@ -88,7 +88,6 @@ export class Rewriter {
     builder.end = end;
     const expired = copy.counts.encode();
     const earlier = Math.max(...heads.map(({ revision = 0 }) => revision));
-    // Brokers of 0.2.0 can't copy a file with a revision, so it gets one only if it needs one.
     const needsRevision = earlier > 0 || lastOffset !== undefined || copy.hasDropped;
     const next = Math.max(earlier + 1, ((lastOffset ?? -1) + 1) * revisionsPerOffset);
     const revision = part?.revision ?? (needsRevision ? next : 0);

@@ -83,7 +83,6 @@ export class ClientReach {
     const { clock, logger } = this.#runtime;
     const request = { from: this.#host.id, clientIds, strandedMs: Math.round(this.#stranded.strandedMs(nowMs) ?? 0) };
     const caller = this.#host.connections.to(leader.address);
-    // A leader of an older release doesn't know the method.
     const answer = await caller.call(strandedClients, request, { deadlineMs: askMs }).catch(() => undefined);
     if (!answer?.message.count) return;
     this.#stranded.confirm(leader.id, clock.monotonicMs());

@@ -22,7 +22,7 @@ import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type Address, formatAddress } from '../../../runtime/net.js';
 import type { FirstVoters } from '../topics/cluster-shard.js';
-import { type BrokersFile, firstCountOf } from './brokers-file.js';
+import type { BrokersFile } from './brokers-file.js';
 import type { Members } from './entries.js';
 
 const { BrokerFolder } = taskd;
@@ -71,11 +71,6 @@ export function checkOtherList(
       `the lists of brokers differ: broker ${sender.id} of ${sender.count} expects broker ${to} here, ` +
       `but this is broker ${id} of ${addresses.map(formatAddress).join(',')}`;
     throw new TaskdError(ErrorCode.CONFLICT, `${text}: start every broker with the same --brokers, in the same order`);
-  }
-  // An older release begins each new partition with the voters in its list.
-  if (sender.firstCount === 0 && file !== undefined && firstCountOf(file) !== count) {
-    const text = `broker ${sender.id} runs an older release, which can't be in a cluster that grows or has grown`;
-    throw new TaskdError(ErrorCode.CONFLICT, `${text}: upgrade it`);
   }
 }
 

@@ -77,7 +77,7 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
     kind: 'join',
     clusterId: member.clusterId,
     founding: member.founding,
-    firstCount: member.firstCount || member.count,
+    firstCount: member.firstCount,
     seenStamp,
     replicas: [...replicas.values()],
   };

@@ -7,8 +7,8 @@
  * 2. Each time a partition is activated, it compares its end with `offsetMinOf`, and skips to there if it is lower. That
  *    covers logs that are created or repaired later, and makes a crash between the two steps harmless.
  *
- * The other logs go on at their end. Consumers of the first release can't read past a skip, so the topics of users must
- * have none. App ids are never shown, and have 32 bits in a worker's ping; marks protect them (see link/log-mark.ts).
+ * The other logs go on at their end. App ids are never shown, and have 32 bits in a worker's ping; marks protect them
+ * (see link/log-mark.ts).
  */
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { isDelayTopic } from '../../../model/delay-level.js';

@@ -1,6 +1,4 @@
-import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { alterTopic, moveLeader } from '../../../../src/net/wire/methods.js';
-import { checkOtherList } from '../../../../src/roles/broker/replicas/growth.js';
 import { addressesOf, dataFolder, lackOf, leaderOf, SimBroker } from '../../../sim/replicas/brokers.js';
 import t from '../../../support/tap.js';
 import { ClusterRig } from './cluster-rig.js';
@@ -102,12 +100,4 @@ await t.test("three brokers are restored from a grown cluster's folder", async (
     'two of three are enough for a new partition',
   );
   t.strictSame(await rig.read(), ['first']);
-});
-
-await t.test('a broker of an older release is refused only if the cluster grows', async (t) => {
-  const file = { id: 1, count: 5, clusterId: 'c', founding: 1, stamp: 1, seen: [] };
-  const older = new taskd.BrokerIdentity({ id: 4, count: 5 });
-  const list = { addresses: long, id: 1 };
-  t.doesNotThrow(() => checkOtherList(list, file, older, 1));
-  t.throws(() => checkOtherList(list, { ...file, firstCount: 3 }, older, 1), /broker 4 runs an older release/);
 });
