@@ -22,7 +22,7 @@ export interface ServerOptions {
   /** The port on 127.0.0.1 for the console, the HTTP API and `/metrics`. Default: none. */
   readonly adminPort?: number | undefined;
   /**
-   * An earlier release, such as `'0.3.0'`. The server writes only what that release reads, so that you can go back to it.
+   * The previous release: `'0.5.0'`. The server writes only what that release reads, so that you can go back to it.
    * Default: none.
    */
   readonly compatibleWith?: string | undefined;

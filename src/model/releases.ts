@@ -14,29 +14,26 @@ export interface Release {
   readonly rules: number;
 }
 
-/** The last release that doesn't check the rules of its data. Data and servers that name no rules count as this one. */
-export const uncheckedRelease: Release = { name: '0.3.0', rules: replayRulesBudgets };
+/** What data needs if it has no mark. The releases up to 0.3.0 wrote none. */
+export const unmarkedRelease: Release = { name: '0.3.0', rules: replayRulesBudgets };
 /** The oldest release whose servers may run beside this one's. */
 export const floorRelease: Release = { name: '0.5.0', rules: replayRulesFloor };
 /** The release that this code is, or will become. */
 export const ownRelease: Release = { name: '0.6.0', rules: replayRulesNewest };
-/** The releases with which a server can stay compatible, oldest first. */
+/** The releases that a mark can name, oldest first. */
 const releases: readonly Release[] = [
-  uncheckedRelease,
+  unmarkedRelease,
   { name: '0.4.0', rules: replayRulesTasks },
   floorRelease,
   ownRelease,
 ];
 
-/** Reads the value of `--compatible-with`. Returns what is wrong with it if it names no such release. */
+/** Reads the value of `--compatible-with`. Returns what is wrong with it if it names another release. */
 export function parseRelease(text: string): Release | string {
+  const { name } = floorRelease;
   const wanted = text.trim().replace(/^v/i, '');
-  const found = releases.find(({ name }) => name === wanted || name === `${wanted}.0`);
-  const names = `${releases
-    .slice(0, -1)
-    .map(({ name }) => name)
-    .join(', ')} or ${ownRelease.name}`;
-  return found ?? `must be ${names}; the only way back to an older release is a backup from before the upgrade`;
+  if (name === wanted || name === `${wanted}.0`) return floorRelease;
+  return `must be ${name}; the only way back to an older release is a backup from before the upgrade`;
 }
 
 /** What data with these rules needs. This code must know them. */
@@ -56,11 +53,19 @@ export function newerData(what: string, needed: Release, own: Release = ownRelea
 
 /**
  * Returns why the server `who` must not use the cluster's data, or undefined if it may. `rules` is what that server has
- * announced: 0 if it is of an unchecked release.
+ * announced, or 0.
  */
 export function olderServer(who: string, rules: number, needed: Release): string | undefined {
-  if ((rules || uncheckedRelease.rules) >= needed.rules) return undefined;
+  if (rules >= Math.max(needed.rules, floorRelease.rules)) return undefined;
+  if (needed.rules <= floorRelease.rules) return belowFloor(who);
   return `${needs("the cluster's data", needed)}: start ${who} with that release, and without ${settingName('--compatible-with')}`;
+}
+
+/** Why the server `who`, which has announced rules below the floor, can't be in this cluster. */
+export function belowFloor(who: string): string {
+  const { name } = floorRelease;
+  const remedy = `complete the upgrade to ${name} first, or stop all servers and start them with ${ownRelease.name}`;
+  return `${who} acts as a release before ${name}, which can't run beside ${ownRelease.name}: ${remedy}`;
 }
 
 function needs(what: string, { name, rules }: Release): string {

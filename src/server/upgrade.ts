@@ -5,31 +5,39 @@
  * 2. The brokers' folders, or the cluster's topic in Kafka, are marked as needing the rules. That keeps older releases out.
  * 3. The owners write the rules into their shards.
  *
- * A crash after step 2 does no harm: the next owner repeats the steps.
+ * A crash after step 2 does no harm: the next owner repeats the steps. No shard is acquired until the data has at least
+ * `replayRulesFloor`.
  */
 import { loggedText } from '../base/logged-error.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
 import { type Instance, ownServices, schedulerService } from '../discovery/instance.js';
 import type { Registry } from '../discovery/registry.js';
-import { type Release, uncheckedRelease } from '../model/releases.js';
-import { replayRulesFirst } from '../model/replay-rules.js';
+import { belowFloor, type Release } from '../model/releases.js';
+import { replayRulesFloor } from '../model/replay-rules.js';
 import { coldMs } from '../roles/nameserver/core/readiness.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { elapse } from '../runtime/waiting.js';
+import { orAfter } from '../runtime/waiting.js';
 
 /** The key in a server's registration that holds the newest replay rules that it will use. */
 export const replayRulesKey = 'replayRules';
 
-/** How long each step may delay an owner. It then takes the shard with older rules, and asks again later. */
-const stepMsMax = 2_000;
+/** How long the steps may delay an owner. It then keeps the rules that the data has, and asks again later. */
+const stepsMsMax = 2_000;
+
+/** The mark that says which replay rules the cluster's data needs. */
+export interface DataMark {
+  /** Absent if the mark is in another process. */
+  readonly markedRules?: () => number;
+  /** Step 2. Rejects if the data can't be marked now. */
+  readonly raiseRules: (rules: number) => Promise<void>;
+}
 
 export interface UpgradeOptions {
   readonly nodeId: string;
   readonly release: Release;
   readonly discovery: Promise<Registry>;
   readonly isRunning: (server: Instance) => Promise<boolean>;
-  /** Step 2. Rejects if the data can't be marked now. */
-  readonly raiseRules: (rules: number) => Promise<void>;
+  readonly mark: DataMark;
 }
 
 export class Upgrade {
@@ -46,39 +54,54 @@ export class Upgrade {
     this.#options = options;
   }
 
-  /** The rules for a shard that has the rules `current`. Never rejects. */
-  async rules(current: number): Promise<number> {
-    const common = await this.#orElse(this.#announced([schedulerService], replayRulesFirst), replayRulesFirst);
-    if (common <= Math.max(current, uncheckedRelease.rules)) return common;
-    this.#marking ??= this.#mark().finally(() => (this.#marking = undefined));
-    this.#marking.catch((error: unknown) => this.#waits(loggedText(error)));
-    return this.#orElse(this.#marking, uncheckedRelease.rules);
+  /** The rules for a shard that has the rules `current`, or undefined while they would be below the floor. Never rejects. */
+  async rules(current: number): Promise<number | undefined> {
+    const { release, mark } = this.#options;
+    let marked = Math.max(current, mark.markedRules?.() ?? 0);
+    if (marked < release.rules) {
+      this.#marking ??= this.#mark().finally(() => (this.#marking = undefined));
+      marked = Math.max(marked, await orAfter(this.#runtime.clock, stepsMsMax, this.#marking, () => 0));
+    }
+    // A server that finds a newer mark than its own release's is about to stop.
+    return marked < replayRulesFloor ? undefined : Math.min(marked, release.rules);
   }
 
+  /** Steps 1 and 2. Resolves with the rules that the data is marked with, or with 0 if that is unknown. */
   async #mark(): Promise<number> {
-    const rules = await this.#announced(ownServices, uncheckedRelease.rules);
-    if (rules > uncheckedRelease.rules) await this.#options.raiseRules(rules);
-    return rules;
+    const announced = await this.#announced().catch(() => 0);
+    if (announced < replayRulesFloor) return 0;
+    // A broker that is down delays newer rules, but the data may have those of the floor already.
+    for (const rules of new Set([announced, replayRulesFloor])) {
+      try {
+        await this.#options.mark.raiseRules(rules);
+        return rules;
+      } catch (error) {
+        this.#waits(loggedText(error), rules === replayRulesFloor ? 'warn' : 'info');
+      }
+    }
+    return 0;
   }
 
   /**
-   * The newest rules that all servers of these services have announced. `unnamed` counts for one that names none. This
-   * node's own registration is ignored, because it may be left over from before a restart.
+   * The newest rules that all servers have announced. This node's own registration is ignored, because it may be left
+   * over from before a restart.
    */
-  async #announced(services: readonly string[], unnamed: number): Promise<number> {
+  async #announced(): Promise<number> {
     const { discovery, nodeId, release } = this.#options;
     const registry = await discovery;
     const earlier = await (this.#earlier ??= this.#earlierSchedulers(registry));
-    const listed = (await Promise.all(services.map((service) => registry.known(service)))).flat();
+    const listed = (await Promise.all(ownServices.map((service) => registry.known(service)))).flat();
     const isEarly = this.#runtime.clock.monotonicMs() < this.#earlierUntilMs;
     const unlisted = earlier.filter(
       ({ instanceId }) => isEarly && !listed.some((each) => each.instanceId === instanceId),
     );
     let common = release.rules;
     for (const { instanceId, metadata } of [...listed, ...unlisted]) {
-      const rules = Number(metadata[replayRulesKey] ?? unnamed);
+      const rules = Number(metadata[replayRulesKey] ?? 0);
       if (instanceId === nodeId || rules >= release.rules) continue;
-      this.#waits(`the server ${instanceId} runs an older release, or has --compatible-with`);
+      const who = `the server ${instanceId}`;
+      if (rules < replayRulesFloor) this.#waits(belowFloor(who), 'warn');
+      else this.#waits(`${who} runs an older release, or has --compatible-with`, 'info');
       common = Math.min(common, rules);
     }
     return common;
@@ -98,12 +121,11 @@ export class Upgrade {
     return older.filter((_, i) => answers[i]);
   }
 
-  #orElse(step: Promise<number>, fallback: number): Promise<number> {
-    return Promise.race([elapse(this.#runtime.clock, stepMsMax).then(() => fallback), step.catch(() => fallback)]);
-  }
-
-  #waits(reason: string): void {
-    const { name } = this.#options.release;
-    if (this.#logged.add(reason)) this.#runtime.logger.info({ reason }, `the upgrade to ${name} is not complete`);
+  /** A warning is about the floor, below which no shard is acquired. */
+  #waits(reason: string, level: 'info' | 'warn'): void {
+    if (!this.#logged.add(`${level} ${reason}`)) return;
+    const effect = level === 'warn' ? ', so this scheduler may take no shards' : '';
+    const text = `the upgrade to ${this.#options.release.name} is not complete${effect}`;
+    this.#runtime.logger[level]({ reason }, text);
   }
 }

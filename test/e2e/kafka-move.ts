@@ -6,7 +6,7 @@ import type { LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import { root, runProgram } from '../../scripts/support/programs.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { ownRelease, uncheckedRelease } from '../../src/model/releases.js';
+import { floorRelease, ownRelease } from '../../src/model/releases.js';
 import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { moveFromKafka, moveToKafka } from '../../src/programs/taskd/kafka/move.js';
 import { historyDefaults } from '../../src/roles/broker/history/history-store.js';
@@ -136,7 +136,7 @@ export async function testMoves(t: Test, kafka: LocalKafka): Promise<void> {
         code: 0,
         out: /^moved: /m,
       });
-      t.same((await readMeta(runtime.files, fresh, undefined)).needs, uncheckedRelease, 'a move is no upgrade');
+      t.same((await readMeta(runtime.files, fresh, undefined)).needs, floorRelease, 'a move is no upgrade');
       t.strictSame(await showFolder(fresh, false), before);
       await t.rejects(connected(t, url), /has moved from/);
       await t.rejects(move(moveFromKafka, url, fresh), /has jobs of its own/);

@@ -1,7 +1,7 @@
 import { MetricSet } from '../../src/base/counters.js';
 import { Producer } from '../../src/link/producer/producer.js';
 import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js';
-import { ownRelease, parseRelease, type Release, uncheckedRelease } from '../../src/model/releases.js';
+import { floorRelease, ownRelease, parseRelease, type Release, releaseFor } from '../../src/model/releases.js';
 import { Connections } from '../../src/net/rpc/connections.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { raiseRules } from '../../src/net/wire/methods.js';
@@ -17,7 +17,8 @@ import { decodeMeta, encodeMeta, type Meta } from '../../src/storage/log/meta-fi
 import { addressesOf } from '../sim/replicas/brokers.js';
 import t from '../support/tap.js';
 
-const [older, newest] = [uncheckedRelease, ownRelease];
+const [older, newest] = [floorRelease, ownRelease];
+const tooOld = releaseFor(25);
 const addresses = addressesOf(3);
 const replicated = { brokers: addresses, nameServers: addresses };
 /** Longer than the interval at which an owner asks for newer rules. */
@@ -104,7 +105,7 @@ await t.test('a server keeps the way back until it starts without --compatible-w
   await cluster.start(0, newest).pass();
   t.same([cluster.shardRules(0), await cluster.needs(0)], [newest.rules, [newest]]);
   await cluster.start(0, older).pass();
-  t.match(cluster.refusals[0], /\/data needs taskd 0.5.0 or later .*remove --compatible-with/);
+  t.match(cluster.refusals[0], /\/data needs taskd 0.6.0 or later .*remove --compatible-with/);
 });
 
 await t.test('a server and a repair refuse the folder of a later release, and name that release', async (t) => {
@@ -138,15 +139,45 @@ await t.test('one broker of three holds the upgrade back, also while it is down'
   cluster.stop(2);
   await cluster.pass(5 * upgradeMs);
   t.same([cluster.shardRules(0), await cluster.needs(0, 1, 2)], [older.rules, [older, older, older]]);
-  t.match(cluster.lines.join('\n'), /upgrade to 0.5.0 is not complete.*broker 3 is down/);
+  t.match(cluster.lines.join('\n'), /upgrade to 0.6.0 is not complete.*broker 3 is down/);
   await cluster.start(2, newest, replicated).pass(upgradeMs);
   t.same([cluster.shardRules(0), await cluster.needs(0, 1, 2)], [newest.rules, [newest, newest, newest]]);
 
   const emptied = { ...replicated, dataFolder: '/empty' };
   await cluster.start(2, older, emptied).pass();
-  t.match(cluster.refusals[2], /needs taskd 0.5.0 or later .*start broker 3 with that release/, 'no way around');
+  t.match(cluster.refusals[2], /needs taskd 0.6.0 or later .*start broker 3 with that release/, 'no way around');
   await cluster.start(2, newest, emptied).pass();
   t.same((await cluster.meta(2, '/empty')).needs, newest, 'a folder that joins gets the mark');
+});
+
+await t.test('a new folder starts at the newest rules', async (t) => {
+  const cluster = await new Cluster().start(0, newest, { roles: ['nameserver', 'broker'] }).pass();
+  t.same(await cluster.needs(0), [newest]);
+});
+
+await t.test('an empty folder that joins three brokers does not complete their upgrade', async (t) => {
+  const cluster = new Cluster();
+  for (const i of [0, 1, 2]) cluster.start(i, older, replicated);
+  await cluster.pass(upgradeMs);
+  await cluster.start(2, newest, { ...replicated, dataFolder: '/empty' }).pass(upgradeMs);
+  t.same([...(await cluster.needs(0, 1)), (await cluster.meta(2, '/empty')).needs], [older, older, older]);
+  t.same(cluster.refusals, [undefined, undefined, undefined]);
+});
+
+await t.test('no shard is acquired while a server is below the floor', async (t) => {
+  const cluster = await new Cluster().start(0, tooOld, { roles: ['nameserver'] }).pass();
+  await cluster.start(1, newest, { roles: ['broker'] }).pass();
+  await cluster.start(2, newest, { roles: ['scheduler'] }).pass(upgradeMs);
+  t.equal(cluster.metric(2, 'scheduler_shards_owned'), 0);
+  t.match(cluster.lines.join('\n'), /may take no shards.*server0 acts as a release before 0.5.0.*stop all servers/);
+  await cluster.start(0, newest, { roles: ['nameserver'] }).pass(upgradeMs);
+  t.same([cluster.metric(2, 'scheduler_shards_owned'), cluster.shardRules(2)], [1, newest.rules]);
+});
+
+await t.test('a broker refuses a scheduler below the floor', async (t) => {
+  const cluster = await new Cluster().start(0, older, { roles: ['nameserver', 'broker'] }).pass();
+  await cluster.start(1, tooOld, { roles: ['scheduler'] }).pass();
+  t.match(cluster.refusals[1], /the scheduler server1 acts as a release before 0.5.0/);
 });
 
 await t.test('a new cluster of three has the newest rules at once', async (t) => {
@@ -159,13 +190,14 @@ await t.test('a new cluster of three has the newest rules at once', async (t) =>
 for (const [last, role] of roleNames.entries()) {
   await t.test(`with one role in each server, the upgrade waits for the ${role}`, async (t) => {
     const cluster = new Cluster();
+    for (const [i, each] of roleNames.entries()) await cluster.start(i, older, { roles: [each] }).pass();
     for (const [i, each] of roleNames.entries())
-      await cluster.start(i, i === last ? older : newest, { roles: [each] }).pass();
+      if (i !== last) await cluster.start(i, newest, { roles: [each] }).pass();
     t.same([cluster.shardRules(2), await cluster.needs(1)], [older.rules, [older]]);
     await cluster.start(last, newest, { roles: [role] }).pass(upgradeMs);
     t.same([cluster.shardRules(2), await cluster.needs(1)], [newest.rules, [newest]]);
     await cluster.start(2, older, { roles: ['scheduler'] }).pass();
-    t.match(cluster.refusals[2], /needs taskd 0.5.0 or later .*start the scheduler server2 with that release/);
+    t.match(cluster.refusals[2], /needs taskd 0.6.0 or later .*start the scheduler server2 with that release/);
   });
 }
 
@@ -186,7 +218,8 @@ await t.test('the upgrade waits for a scheduler that a restarted name server doe
 
 await t.test('an older scheduler that is connected while the upgrade completes loses its shards', async (t) => {
   const cluster = await new Cluster().start(0, older, { roles: ['nameserver'] }).pass();
-  await cluster.start(1, newest, { roles: ['broker', 'scheduler'], shards: 2 }).pass();
+  for (const release of [older, newest])
+    await cluster.start(1, release, { roles: ['broker', 'scheduler'], shards: 2 }).pass();
   await cluster.start(2, older, { roles: ['scheduler'] }).pass(upgradeMs);
   t.equal(cluster.metric(1, 'scheduler_shards_owned'), 1);
   await cluster.on(1, (runtime) =>
@@ -205,7 +238,7 @@ const acquire = (release: string): NewRecord => ({
 const unknown = { type: 125, value: Uint8Array.of(8, 1) };
 for (const [what, topic, record, reason] of [
   ['newer rules', 'taskd.jobs', acquire('7.1.0'), /shard 0 needs taskd 7.1.0 or later/],
-  ['newer rules without a release', 'taskd.jobs', acquire(''), /shard 0 needs a newer release than 0.5.0/],
+  ['newer rules without a release', 'taskd.jobs', acquire(''), /shard 0 needs a newer release than 0.6.0/],
   ['an unknown record of a shard', 'taskd.jobs', unknown, /shard 0 has a record of the unknown type 125/],
   ['an unknown record about apps', 'taskd.apps', unknown, /list of apps has a record of the unknown type 125/],
 ] as const) {
@@ -228,7 +261,6 @@ await t.test('no record of a client stops a server', async (t) => {
 });
 
 await t.test('a release is read as people type it', async (t) => {
-  t.same(['0.3.0', 'v0.3.0', '0.3', ' 0.3.0 ', '0.5.0'].map(parseRelease), [older, older, older, older, newest]);
-  t.same(parseRelease('0.4'), { name: '0.4.0', rules: 25 });
-  for (const text of ['0.2.0', '9.0.0', '21', '']) t.match(parseRelease(text), /must be 0.3.0, 0.4.0 or 0.5.0/);
+  for (const text of ['0.5.0', 'v0.5.0', '0.5', ' 0.5.0 ']) t.equal(parseRelease(text), older);
+  for (const text of ['0.4.0', '0.6.0', '30', '']) t.match(parseRelease(text), /must be 0.5.0;/);
 });

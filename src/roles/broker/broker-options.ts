@@ -15,6 +15,8 @@ export interface BrokerOptions {
   readonly dataFolder: string;
   /** See `LogStoreOptions`. */
   readonly release?: Release | undefined;
+  /** See `LogStoreOptions`. */
+  readonly newNeeds?: Release | undefined;
   /** If a client uses a topic that does not exist, create it with one partition. */
   readonly autoCreateTopics: boolean;
   /** Limits on produced bytes per client. Default: no limit. */
@@ -58,6 +60,7 @@ export async function openStore(
   const { dataFolder, segmentBytes, space, tailCacheBytesMax } = options;
   const store = await LogStore.open(runtime, dataFolder, {
     release: options.release,
+    newNeeds: options.newNeeds,
     ...(clusterId === undefined ? {} : { clusterId }),
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(space === undefined ? {} : { space }),

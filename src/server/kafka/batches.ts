@@ -6,7 +6,7 @@
  *
  * ```
  * u8  "T"
- * u8  format: 1, or 2 for a batch at which releases up to 0.3.0 must stop. The layout is the same.
+ * u8  format: 2. Format 1 has the same layout.
  * u8  class of the batch; 255 for a batch of fillers
  * u64 append time, only in batches that were copied from another log
  * ```
@@ -61,8 +61,6 @@ const sequenceModulus = 2 ** 31;
 export interface NewBatch {
   readonly batchClass: BatchClass | typeof fillerClass;
   readonly records: readonly NewRecord[];
-  /** Default 1. */
-  readonly format?: 1 | 2;
   /** Default: the time at which Kafka appends the batch. */
   readonly appendTimestampMs?: number;
 }
@@ -135,9 +133,9 @@ function crcOf({ buffer, byteOffset, length }: Uint8Array): number {
   return crc32c(Reader.from(Buffer.from(buffer, byteOffset, length)).buffer);
 }
 
-function keyOf({ batchClass, appendTimestampMs, format = 1 }: NewBatch): Uint8Array {
+function keyOf({ batchClass, appendTimestampMs }: NewBatch): Uint8Array {
   const key = new Uint8Array(appendTimestampMs === undefined ? 3 : 11);
-  key.set([magic, format, batchClass]);
+  key.set([magic, formatNewest, batchClass]);
   if (appendTimestampMs !== undefined) writeU64(key, 3, appendTimestampMs);
   return key;
 }

@@ -12,7 +12,7 @@
  * ```
  */
 
-import { type Release, uncheckedRelease } from '../../model/releases.js';
+import { type Release, unmarkedRelease } from '../../model/releases.js';
 import type { NewRecord, StoredRecord } from '../../storage/batch/record.js';
 import type { Unused } from './offset-map.js';
 
@@ -90,7 +90,7 @@ export class ClusterRecords {
   folder: string | undefined;
   /** The hash of the certificate authority. */
   authority: string | undefined;
-  needs: Release = uncheckedRelease;
+  needs: Release = unmarkedRelease;
   hasArtifactFolder = false;
   /** The `origin` in the label of the bucket that has the artifacts. */
   bucket: string | undefined;

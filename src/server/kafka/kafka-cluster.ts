@@ -10,7 +10,7 @@ import { createTopicsV7, describeConfigsV4, type metadataV12 } from '@platformat
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { HealthProblem } from '../../model/health-problem.js';
-import { newerData, ownRelease, type Release, releaseFor, uncheckedRelease } from '../../model/releases.js';
+import { newerData, ownRelease, type Release, releaseFor } from '../../model/releases.js';
 import { logPartitions, logRetentionBytes, logRetentionMs } from '../../model/run-log-limits.js';
 import {
   alarmsTopicName,
@@ -148,8 +148,6 @@ export class KafkaCluster {
     this.#log = new ShardRuntime(log!, {
       replay: (record) => {
         this.#snapshots!.replay(record);
-        // Snapshots need the new format too, because the record `needs` is trimmed in time.
-        if (this.records.needs.rules > uncheckedRelease.rules) log!.format = 2;
         this.#onRecord();
       },
       caughtUp: (_next, beganMs) => {
@@ -235,7 +233,6 @@ export class KafkaCluster {
   async raiseRules(rules: number): Promise<void> {
     if (rules <= this.records.needs.rules) return;
     const release = releaseFor(rules);
-    this.#ownLog!.format = 2;
     await this.write({ kind: 'needs', release });
     this.client.runtime.logger.info({ rules }, `from now on, the data needs taskd ${release.name} or later`);
   }

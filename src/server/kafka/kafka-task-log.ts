@@ -12,8 +12,6 @@ const answerMs = 10_000;
 /** A `TaskLog` on one Kafka partition. */
 export class KafkaTaskLog implements TaskLog {
   readonly partition: KafkaPartition;
-  /** The format of the batches that `append` writes. See batches.ts. */
-  format: 1 | 2 = 1;
   readonly #client: KafkaClient;
   readonly #appender: LogAppender;
   /** The open readers, oldest first. */
@@ -32,7 +30,7 @@ export class KafkaTaskLog implements TaskLog {
   ): Promise<readonly number[]> {
     // Before appending, verify that Kafka still has the records that were read from the `sources`.
     const readers = sources.flatMap((log) => (#readers in log ? (log.#oldestReader ?? []) : []));
-    return this.#appender.append({ records, batchClass, format: this.format }, () =>
+    return this.#appender.append({ records, batchClass }, () =>
       readers.every(({ isVerified }) => isVerified) ? undefined : Promise.all(readers.map((each) => each.verify())),
     );
   }
@@ -44,7 +42,7 @@ export class KafkaTaskLog implements TaskLog {
   }
 
   /** Appends a batch that is copied from another log, and keeps its original append time. */
-  appendCopy(batch: Required<Omit<NewBatch, 'format'>>): Promise<readonly number[]> {
+  appendCopy(batch: Required<NewBatch>): Promise<readonly number[]> {
     return this.#appender.append(batch, () => undefined);
   }
 

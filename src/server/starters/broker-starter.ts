@@ -5,6 +5,7 @@ import type { Registry } from '../../discovery/registry.js';
 import { Schedulers } from '../../link/schedulers.js';
 import type { HealthProblem } from '../../model/health-problem.js';
 import type { HostState } from '../../model/host-state.js';
+import { floorRelease } from '../../model/releases.js';
 import { ArtifactsBroker } from '../../roles/broker/artifacts-broker.js';
 import { Backups } from '../../roles/broker/backup/backups.js';
 import type { BrokerOptions } from '../../roles/broker/broker-options.js';
@@ -216,7 +217,9 @@ function hostedOptions(host: Host, settings: BrokerSettings): HostedOptions {
   const { runtime, dataFolder, memory } = host;
   const backups = new Backups(runtime, dataFolder);
   const limits = { stateAdmission: memory, tailCacheBytesMax: memory.cacheBytes };
-  return { autoCreateTopics: false, ...limits, ...settings, dataFolder, backups, schedulers: clusterSchedulers(host) };
+  // On Kafka, the cluster's mark is there and not in this folder.
+  const folder = { dataFolder, newNeeds: host.kafka && floorRelease };
+  return { autoCreateTopics: false, ...limits, ...settings, ...folder, backups, schedulers: clusterSchedulers(host) };
 }
 
 /** The schedulers that the broker asks whether an artifact is in use, before it deletes the artifact. */

@@ -4,7 +4,7 @@
  */
 
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { newerData, ownRelease, type Release, uncheckedRelease } from '../../model/releases.js';
+import { newerData, ownRelease, type Release } from '../../model/releases.js';
 import { FileError, type FileHandle, type Files, type FolderLock } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { replaceFile, syncParents } from '../../runtime/whole-file.js';
@@ -24,6 +24,21 @@ import type { ReplicaState } from './replica-state.js';
 import { readRange } from './segment-scan.js';
 import { journalNames, readJournalFiles, StateJournal } from './state-journal.js';
 import { shortageOf, storageFailed } from './storage-error.js';
+
+export interface DataFolderOptions {
+  /**
+   * If set, a folder with a different cluster id is rejected. By default, any folder is accepted, and a new folder gets
+   * a random cluster id.
+   */
+  readonly clusterId?: string;
+  /** A folder that needs a newer release is rejected. Default: `ownRelease`. */
+  readonly release?: Release | undefined;
+  /**
+   * The mark of a new folder. Default: `release`. A folder that joins existing data begins at `floorRelease`, or it would
+   * complete that cluster's upgrade too early.
+   */
+  readonly newNeeds?: Release | undefined;
+}
 
 export interface DataFolder {
   readonly lock: FolderLock;
@@ -93,8 +108,7 @@ const allowedNames: ReadonlySet<string> = new Set([
 export async function openDataFolder(
   runtime: Runtime,
   folder: string,
-  clusterId?: string,
-  release?: Release,
+  { clusterId, release = ownRelease, newNeeds = release }: DataFolderOptions,
 ): Promise<DataFolder> {
   if (clusterId !== undefined && !isClusterId(clusterId)) {
     const rule = 'use 1 to 128 letters, digits, dots, dashes or underscores';
@@ -106,7 +120,8 @@ export async function openDataFolder(
     await files.makeFolder(folder);
     lock = await files.lock(folder);
     const meta = (await files.exists(`${folder}/meta`)) ? await readMeta(files, folder, clusterId, release) : undefined;
-    if (meta === undefined) return { lock, needs: uncheckedRelease, ...(await initialize(runtime, folder, clusterId)) };
+    if (meta === undefined)
+      return { lock, needs: newNeeds, ...(await initialize(runtime, folder, clusterId, newNeeds)) };
     const diskId = Buffer.from(meta.diskId, 'hex');
     await files.syncFolder(folder);
     const journal = await openJournal(runtime, folder, diskId);
@@ -251,6 +266,7 @@ async function initialize(
   runtime: Runtime,
   folder: string,
   wanted: string | undefined,
+  needs: Release,
 ): Promise<{ journal: StateJournal; clusterId: string; diskId: Uint8Array }> {
   const { files, random, clock } = runtime;
   await assertNew(files, folder);
@@ -259,7 +275,7 @@ async function initialize(
   const clusterId = wanted ?? newClusterId(random);
   const journal = await StateJournal.create(clock, files, folder, diskId);
   try {
-    const meta = encodeMeta({ clusterId, diskId: Buffer.from(diskId).toString('hex'), needs: uncheckedRelease });
+    const meta = encodeMeta({ clusterId, diskId: Buffer.from(diskId).toString('hex'), needs });
     // The journal's file names must be durable before `meta` appears.
     await files.syncFolder(folder);
     await replaceFile(files, `${folder}/meta`, meta);

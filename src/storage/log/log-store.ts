@@ -9,7 +9,7 @@ import type { Timer } from '../../runtime/clock.js';
 import type { FolderLock } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { replaceFile } from '../../runtime/whole-file.js';
-import { type DataFolder, openDataFolder } from './data-folder.js';
+import { type DataFolder, type DataFolderOptions, openDataFolder } from './data-folder.js';
 import { Device, HangWatch } from './device.js';
 import { DiskSpace, type SpaceOptions } from './disk-space.js';
 import type { LogHost } from './log-host.js';
@@ -38,14 +38,7 @@ const readHandlesMax = 256;
  */
 const recoveryPointMs = 1_000;
 
-export interface LogStoreOptions {
-  /**
-   * If set, a folder with a different cluster id is rejected. By default, any folder is accepted, and a new folder gets
-   * a random cluster id.
-   */
-  readonly clusterId?: string;
-  /** A folder that needs a newer release is rejected. Default: `ownRelease`. */
-  readonly release?: Release | undefined;
+export interface LogStoreOptions extends DataFolderOptions {
   /** Maximum size of a segment file. Default `segmentBytesMax`. */
   readonly segmentBytes?: number;
   /** If set, the store watches the free disk space and keeps a reserve. */
@@ -175,7 +168,7 @@ export class LogStore {
    * - STORAGE_FAILED: it can't be read or written, or its journal is damaged.
    */
   static async open(runtime: Runtime, folder: string, options: LogStoreOptions = {}): Promise<LogStore> {
-    const opened = await openDataFolder(runtime, folder, options.clusterId, options.release);
+    const opened = await openDataFolder(runtime, folder, options);
     const store = new LogStore(runtime, folder, opened, options);
     try {
       if (options.space !== undefined) await store.space.start();

@@ -6,17 +6,16 @@
  * format 2
  * cluster 5d1c…            letters, digits, dot, dash, underscore
  * disk 0123456789abcdef…   32 hexadecimal digits
- * needs 0.4.0 rules 22     the release and the replay rules that the data needs
+ * needs 0.5.0 rules 30     the release and the replay rules that the data needs
  * check 89abcdef           CRC-32 of everything above
  * ```
  *
- * Format 1 lacks the line `needs`. Releases up to 0.3.0 refuse any other format, so a folder has it for as long as 0.3.0
- * can read the data.
+ * Format 1 lacks the line `needs`.
  */
 
 import { asBuffer } from '../../base/bytes.js';
 import { crc32Hex } from '../../base/crc32.js';
-import { type Release, uncheckedRelease } from '../../model/releases.js';
+import { type Release, unmarkedRelease } from '../../model/releases.js';
 import type { Random } from '../../runtime/random.js';
 
 export const metaFormatNewest = 2;
@@ -34,9 +33,8 @@ const whole =
   /^(taskd data folder\nformat \d\ncluster ([A-Za-z0-9._-]{1,128})\ndisk ([0-9a-f]{32})\n(?:needs ([!-~]{1,64}) rules (\d{1,9})\n)?)check ([0-9a-f]{8})\n$/;
 
 export function encodeMeta({ clusterId, diskId, needs }: Meta): Uint8Array {
-  const [format, last] =
-    needs.rules > uncheckedRelease.rules ? [2, `needs ${needs.name} rules ${needs.rules}\n`] : [1, ''];
-  const text = `taskd data folder\nformat ${format}\ncluster ${clusterId}\ndisk ${diskId}\n${last}`;
+  const identity = `cluster ${clusterId}\ndisk ${diskId}`;
+  const text = `taskd data folder\nformat ${metaFormatNewest}\n${identity}\nneeds ${needs.name} rules ${needs.rules}\n`;
   return Buffer.from(`${text}check ${crc32Hex(text)}\n`);
 }
 
@@ -51,7 +49,7 @@ export function decodeMeta(bytes: Uint8Array): Meta | number | undefined {
   if (Number(format[1]) > metaFormatNewest) return Number(format[1]);
   const match = whole.exec(text);
   if (match === null || crc32Hex(match[1]!) !== match[6]) return undefined;
-  const needs = match[4] === undefined ? uncheckedRelease : { name: match[4], rules: Number(match[5]) };
+  const needs = match[4] === undefined ? unmarkedRelease : { name: match[4], rules: Number(match[5]) };
   return { clusterId: match[2]!, diskId: match[3]!, needs };
 }
 

@@ -1,6 +1,5 @@
 /** Runs that start from a dead letter or a job, with arguments and labels of their own. */
 import { ErrorCode, type TaskdClient } from '../../../src/client/client.js';
-import { uncheckedRelease } from '../../../src/model/releases.js';
 import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -122,22 +121,6 @@ t.test('a run and a backfill of a job take arguments and labels', (t) =>
     const day = { ...period, fromMs: now() - 86_400_000 };
     await t.rejects(jobs.backfill(app, 'j', day, { arguments: 'x'.repeat(60_000) }), { code: ErrorCode.TOO_LARGE });
   }),
-);
-
-t.test('under the rules of release 0.3.0, what the scheduler would ignore is refused', (t) =>
-  onStage(
-    async ({ client, worker }) => {
-      await worker({ check });
-      const id = await ended(client, {});
-      await client.jobs.put(app, 'j', { processor: 'check' });
-      const refusal = { code: ErrorCode.NOT_READY, message: /needs newer schedulers/ };
-      await t.rejects(client.dead.replay(id, { arguments: 'good' }), refusal);
-      await t.rejects(client.dead.replay(id, { labels: { a: 'b' } }), refusal);
-      await t.rejects(client.jobs.run(app, 'j', { labels: { a: 'b' } }), refusal);
-      await client.dead.replay(id);
-    },
-    { release: uncheckedRelease },
-  ),
 );
 
 t.test('a correction reaches a dead child also through a later replay, and if it has only labels', (t) =>

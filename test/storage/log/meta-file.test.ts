@@ -1,4 +1,5 @@
-import { uncheckedRelease } from '../../../src/model/releases.js';
+import { crc32Hex } from '../../../src/base/crc32.js';
+import { unmarkedRelease } from '../../../src/model/releases.js';
 import { decodeMeta, encodeMeta } from '../../../src/storage/log/meta-file.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
@@ -14,13 +15,9 @@ t.test('meta: encoded values are decoded unchanged, and the file is readable tex
   t.end();
 });
 
-t.test('meta: a folder that 0.3.0 can read has the format of that release', (t) => {
-  const older = { ...meta, needs: uncheckedRelease };
-  t.same(decodeMeta(encodeMeta(older)), older);
-  t.match(
-    Buffer.from(encodeMeta(older)).toString(),
-    /^taskd data folder\nformat 1\ncluster main-1\ndisk \w+\ncheck \w+\n$/,
-  );
+t.test('meta: format 1 has no mark', (t) => {
+  const text = `taskd data folder\nformat 1\ncluster ${meta.clusterId}\ndisk ${meta.diskId}\n`;
+  t.same(decodeMeta(Buffer.from(`${text}check ${crc32Hex(text)}\n`)), { ...meta, needs: unmarkedRelease });
   t.end();
 });
 

@@ -6,6 +6,7 @@
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { batchRecordsMax, recordBatchBytesMax } from '../../../base/limits.js';
 import type { TopicConfig } from '../../../base/topic-config.js';
+import { floorRelease } from '../../../model/releases.js';
 import { ControlRecord, controlRecordBatch } from '../../../roles/broker/partitions/partition-state.js';
 import { PartitionTaskLog } from '../../../roles/broker/partitions/partition-task-log.js';
 import { Partitions } from '../../../roles/broker/partitions/partitions.js';
@@ -40,7 +41,7 @@ export class StoppedBroker {
         `${folder} belongs to a replicated broker, so ${risk}: ${remedy}. See "Moving replicated brokers" in docs/reference/procedures/kafka-move.md`,
       );
     }
-    const store = await LogStore.open(runtime, folder);
+    const store = await LogStore.open(runtime, folder, { newNeeds: floorRelease });
     await beginTimeline(runtime, store, folder);
     const partitions = new Partitions(store, runtime.logger, 1);
     await partitions.openTopic(clusterTopic);

@@ -10,6 +10,7 @@ import type { MetricSet } from '../../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import type { HealthProblem } from '../../../model/health-problem.js';
 import type { HostState } from '../../../model/host-state.js';
+import { floorRelease } from '../../../model/releases.js';
 import type { ClientIdentity } from '../../../net/rpc/connection.js';
 import type { Connections } from '../../../net/rpc/connections.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -389,7 +390,7 @@ export class ReplicatedBroker {
   }
 
   async #openStore(clusterId: string | undefined): Promise<LogStore> {
-    this.#store ??= await openStore(this.#runtime, this.#options, clusterId);
+    this.#store ??= await openStore(this.#runtime, { ...this.#options, newNeeds: floorRelease }, clusterId);
     return this.#store;
   }
 

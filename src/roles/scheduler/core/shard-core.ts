@@ -1,7 +1,7 @@
 import { sameBytes } from '../../../base/bytes.js';
 import { atOnce, isBreak, type Sliced } from '../../../base/sliced.js';
 import type { LabelList } from '../../../model/labels.js';
-import { releaseFor, uncheckedRelease } from '../../../model/releases.js';
+import { releaseFor } from '../../../model/releases.js';
 import type { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -346,7 +346,7 @@ export class ShardCore {
     this.#drop();
     this.#nonce = nonce;
     const generation = this.#state.ownership.generation + 1;
-    const release = rules > uncheckedRelease.rules ? releaseFor(rules).name : null;
+    const release = releaseFor(rules).name;
     const value = taskd.Acquire.encode({ owner, address: { host, port }, generation, nonce, rules, release }).finish();
     return { type: RecordType.ACQUIRE, value };
   }

@@ -67,7 +67,7 @@ const appendsMax = 4;
 const inFlightBytes = 4 * 1024 * 1024;
 const reacquireMs = 500;
 /** How often to check whether all schedulers now support newer replay rules. */
-const rulesCheckMs = 10_000;
+const rulesCheckMs = 1_000;
 
 /** The shard's state is considered stale after this long without a `caughtUp` notification. */
 const silentMs = 5_000;
@@ -82,8 +82,11 @@ export interface SchedulerProcess {
   readonly address: () => Address;
   /** See `ShardCoreOptions.endedRunsMax`. */
   readonly endedRunsMax?: number | undefined;
-  /** Resolves with the replay rules for the next Acquire of a shard that has the rules `current`. Never rejects. */
-  readonly replayRules: (current: number) => Promise<number>;
+  /**
+   * Resolves with the replay rules for the next Acquire of a shard that has the rules `current`, or with undefined while
+   * the cluster is below the floor. Never rejects.
+   */
+  readonly replayRules: (current: number) => Promise<number | undefined>;
   /** The scheduler stops at newer rules than those of this release. Default: `ownRelease`. */
   readonly release?: Release | undefined;
   readonly assignment: Pick<ShardAssignment, 'isInReserve' | 'isMine'>;
@@ -582,13 +585,15 @@ export class ShardDriver {
     if (now - this.#rulesCheckedMs < rulesCheckMs) return;
     this.#rulesCheckedMs = now;
     const rules = await this.#scheduler.replayRules(this.core.rules);
-    if (rules > this.core.rules && this.#state === 'active') await this.#acquire();
+    if (rules !== undefined && rules > this.core.rules && this.#state === 'active') await this.#acquire();
   }
 
   async #acquire(): Promise<void> {
     this.#setState('acquiring');
     const rules = await this.#scheduler.replayRules(this.core.rules);
     if (this.#state !== 'acquiring') return;
+    // The next read that reaches the end of the log tries again.
+    if (rules === undefined) return this.#setState('following');
     const from = this.core.owner?.owner;
     if (from !== undefined && from !== this.#scheduler.nodeId) {
       this.#runtime.logger.info({ shard: this.shard, from }, 'taking over a shard from another scheduler');
