@@ -2,6 +2,7 @@ import { readU32, writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
 import { invalid } from '../base/errors.js';
 import { loggedText } from '../base/logged-error.js';
+import { Mutex } from '../base/mutex.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -44,7 +45,7 @@ export class CacheFile {
   #hasFolder = false;
   #timer: Timer | undefined;
   #wroteMs = Number.NEGATIVE_INFINITY;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writing = new Mutex();
   /** True if the last write failed. Further failures aren't logged until a write has succeeded. */
   #isFailing = false;
   #isClosed = false;
@@ -87,7 +88,7 @@ export class CacheFile {
     this.#isClosed = true;
     this.#timer?.cancel();
     if (this.#isDirty) this.#writeSoon();
-    await this.#writing;
+    await this.#writing.idle();
   }
 
   async #load(): Promise<void> {
@@ -106,7 +107,7 @@ export class CacheFile {
   }
 
   #writeSoon(): void {
-    this.#writing = this.#writing.then(() => this.#write());
+    void this.#writing.run(() => this.#write());
   }
 
   async #write(): Promise<void> {

@@ -1,4 +1,5 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { Mutex } from '../../base/mutex.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
 import { hasPassed, placeOf, type Redo, toRedo } from '../../model/flow-rules.js';
@@ -105,7 +106,7 @@ export class HttpSteps {
   #isInherited = false;
   #isPastJournal = false;
   #lastBegun = '';
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #mutex = new Mutex();
 
   /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
   constructor(link: Pick<JournalLink, 'store' | 'read'>, start: JournalStart, mustSuspend: () => void) {
@@ -166,7 +167,7 @@ export class HttpSteps {
 
   /** Stores the mark of a try, unless it is under way. */
   mark(name: string): Promise<MarkedTry> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       if (this.#used.has(name)) throw usedTwice({ name });
       const stored = this.find(name)?.step;
       this.#checkKind(name, 'step');
@@ -182,7 +183,7 @@ export class HttpSteps {
 
   /** Ends a try whose outcome is not stored now. Resolves with the index of its UNMARK, if it gets one. */
   endTry(name: string, isUnknown: boolean): Promise<number | undefined> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       if (!this.#marks.tryEnds(name, isUnknown)) return undefined;
       await this.#store({ kind: StepKind.STEP_KIND_UNMARK, name });
       return this.#marks.of(name)!.lastIndex;
@@ -191,7 +192,7 @@ export class HttpSteps {
 
   /** Like `load`, for an execution that began at another server. If it has stored a step, it is past the earlier ones. */
   resume(hasStored: boolean): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       await this.load();
       this.#isInherited = true;
       this.#isPastJournal = hasStored;
@@ -212,7 +213,7 @@ export class HttpSteps {
   /** Like `add`. Waits that are stored together are closed in the order of their events. */
   addTogether(requests: readonly StepRequest[]): Promise<void> {
     for (const { step } of requests) this.asked(step.name);
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const fresh: NamedStep[] = [];
       for (const request of requests) fresh.push(...this.#toStore(request, fresh));
       await this.#store(...fresh);
@@ -263,7 +264,7 @@ export class HttpSteps {
 
   /** Resolves with the id of a wait, for `Step.replies_to`. Rejects with INVALID unless a signal has closed it. */
   signalledWait(name: string): Promise<number> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const entries = this.#byName.get(name);
       if (entries?.at(-1)?.step?.kind === StepKind.STEP_KIND_SIGNAL) return entries[0]!.id;
       throw invalid(`${shown(name)} is no wait that has got a signal: send the "name" that the wait has in "steps"`);
@@ -277,7 +278,7 @@ export class HttpSteps {
 
   /** For the report of a success or a restart. `unreadWaits` may include waits that have no signal, or are not stored. */
   signalsRead(unreadWaits: readonly string[]): Promise<SignalsRead> {
-    return this.#inTurn(async () => ({ knownEntries: this.#length, lostWaits: this.waitIds(unreadWaits) }));
+    return this.#mutex.run(async () => ({ knownEntries: this.#length, lostWaits: this.waitIds(unreadWaits) }));
   }
 
   /**
@@ -285,7 +286,7 @@ export class HttpSteps {
    * than this one. `reached`: the stored steps that the code has come to without a request. A `trail` replaces it.
    */
   patched(patch: string, reached: readonly string[], trail?: readonly string[]): Promise<boolean> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const name = patchName(patch);
       for (const each of [...reached, name]) if (this.#byName.has(each)) this.#reached.add(each);
       if (!this.#byName.has(name)) {
@@ -302,7 +303,7 @@ export class HttpSteps {
     this.#watching ??= this.#link.read(this.#length).then(({ length, refusal }) => {
       this.#watching = undefined;
       if (refusal !== undefined) throw refused(refusal);
-      return this.#inTurn(() => this.#readTo(length));
+      return this.#mutex.run(() => this.#readTo(length));
     });
     await this.#watching;
   }
@@ -364,7 +365,7 @@ export class HttpSteps {
 
   /** Resolves after the earlier requests. True if the worker has heard of a step that is waiting. */
   isAwaiting(): Promise<boolean> {
-    return this.#inTurn(async () => this.#awaited.size > 0);
+    return this.#mutex.run(async () => this.#awaited.size > 0);
   }
 
   /** The `known_entries` of a suspension. If the worker has missed an entry, the run is executed again at once. */
@@ -394,12 +395,6 @@ export class HttpSteps {
       const isOpenCall = entries.at(-1)!.step!.kind === StepKind.STEP_KIND_CALL;
       return { name, isOpenCall, firstId: entries[0]!.id, ...this.#places.get(name)!, outcome };
     });
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#queue.then(work);
-    this.#queue = done.catch(() => {});
-    return done;
   }
 
   #get(name: string): ListedStep {

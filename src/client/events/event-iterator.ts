@@ -5,6 +5,7 @@
 
 import { checkSignal, onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { Mutex } from '../../base/mutex.js';
 import { lacksRoute } from '../../base/no-route.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import { wholeRun } from '../../link/history-search.js';
@@ -36,7 +37,7 @@ export class EventIterator implements AppEvents {
   #end: { readonly error?: unknown } | undefined;
   #hasThrown = false;
   /** Calls of `next` take turns. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #mutex = new Mutex();
 
   constructor(deps: EventSources, appName: string, options: AppEventsOptions) {
     checkName(appName, 'the app');
@@ -64,9 +65,7 @@ export class EventIterator implements AppEvents {
   }
 
   next(): Promise<IteratorResult<AppEvent>> {
-    const result = this.#turn.then(() => this.#next());
-    this.#turn = result.catch(() => {});
-    return result;
+    return this.#mutex.run(() => this.#next());
   }
 
   async return(): Promise<IteratorResult<AppEvent>> {

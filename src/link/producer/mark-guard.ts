@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { Mutex } from '../../base/mutex.js';
 import type { Caller } from '../../net/rpc/caller.js';
 import { confirmMarks, dataReplaced, type LogMark } from '../log-mark.js';
 import { mayBeStored } from '../send-outcome.js';
@@ -16,7 +17,7 @@ import { mayBeStored } from '../send-outcome.js';
 export class MarkGuard {
   /** Number of batches waiting for their marks to be checked. */
   #waiting = 0;
-  #lastCheck: Promise<unknown> = Promise.resolve();
+  readonly #checking = new Mutex();
 
   /**
    * Calls `produce` once the marks are confirmed, and `fail` otherwise. The error is DATA_REPLACED if a marked record
@@ -34,8 +35,8 @@ export class MarkGuard {
       return;
     }
     this.#waiting++;
-    this.#lastCheck = this.#lastCheck
-      .then(() => confirmedStart(caller, marks))
+    void this.#checking
+      .run(() => confirmedStart(caller, marks))
       .then(produce, fail)
       .finally(() => this.#waiting--);
   }

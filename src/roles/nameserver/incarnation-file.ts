@@ -9,7 +9,9 @@
  * A new incarnation overwrites the slot with the older number. If that write is interrupted, the other slot is intact.
  * Overwriting works even if the disk is full, because the file doesn't grow.
  */
+
 import { crc32Hex } from '../../base/crc32.js';
+import { Mutex } from '../../base/mutex.js';
 import type { FileHandle, Files } from '../../runtime/files.js';
 import { readFile } from '../../runtime/whole-file.js';
 
@@ -23,7 +25,7 @@ export class IncarnationFile {
   #newest: number;
   #slot: number;
   #isThere: boolean;
-  #storing: Promise<void> = Promise.resolve();
+  readonly #storing = new Mutex();
 
   private constructor(files: Files, folder: string, slot: number, newest: number, isThere: boolean) {
     this.#files = files;
@@ -61,14 +63,12 @@ export class IncarnationFile {
    * incarnation or the previous one.
    */
   store(incarnation: number): Promise<void> {
-    const stored = this.#storing.then(() => this.#write(incarnation));
-    this.#storing = stored.catch(() => {});
-    return stored;
+    return this.#storing.run(() => this.#write(incarnation));
   }
 
   /** Resolves when no write is in progress. */
   settled(): Promise<void> {
-    return this.#storing;
+    return this.#storing.idle();
   }
 
   async #write(incarnation: number): Promise<void> {

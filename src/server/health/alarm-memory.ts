@@ -1,3 +1,4 @@
+import { Mutex } from '../../base/mutex.js';
 import type { Files } from '../../runtime/files.js';
 import { readFile, replaceFile } from '../../runtime/whole-file.js';
 import { healthAlarmName } from '../../storage/log/data-folder.js';
@@ -11,7 +12,7 @@ const bytesMax = 64 * 1024;
 export class AlarmMemory {
   readonly #files: Files;
   readonly #path: string;
-  #written: Promise<void> = Promise.resolve();
+  readonly #writing = new Mutex();
 
   constructor(files: Files, dataFolder: string) {
     this.#files = files;
@@ -25,13 +26,13 @@ export class AlarmMemory {
 
   store(keys: readonly string[]): void {
     const bytes = new TextEncoder().encode(keys.join('\n'));
-    this.#written = this.#written
-      .then(() => (keys.length > 0 ? replaceFile(this.#files, this.#path, bytes) : this.#files.remove(this.#path)))
-      .catch(() => {});
+    void this.#writing.run(() =>
+      keys.length > 0 ? replaceFile(this.#files, this.#path, bytes) : this.#files.remove(this.#path),
+    );
   }
 
   /** Resolves when no write is in progress. */
   idle(): Promise<void> {
-    return this.#written;
+    return this.#writing.idle();
   }
 }

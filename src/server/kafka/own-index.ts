@@ -3,8 +3,10 @@
  * The order of a change: copy the other index, stop the own store, rename the folders, store the gaps, open the store.
  * A stale index is set aside instead of being opened, so an open store has missed no erasure.
  */
+
 import { notReady } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
+import { Mutex } from '../../base/mutex.js';
 import type { HealthProblem } from '../../model/health-problem.js';
 import type { Connections } from '../../net/rpc/connections.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -74,7 +76,7 @@ export class OwnIndex {
   #reportedState: IndexState | undefined;
   #serial = 0;
   /** The writes of gaps and holders, in order. */
-  #saving: Promise<void> = Promise.resolve();
+  readonly #saving = new Mutex();
   /** What `#save` has last written. Empty after a failure. */
   #saved = '';
 
@@ -261,7 +263,7 @@ export class OwnIndex {
     const read = this.#history?.store?.currentEnds().catch(() => {});
     if (read !== undefined) await within(clock, clock.monotonicMs() + lastReadMsMax, read);
     while (this.#changing !== undefined) await this.#changing;
-    await Promise.all([this.#history?.stop(), this.#closing, this.#saving, this.#stale.settled()]);
+    await Promise.all([this.#history?.stop(), this.#closing, this.#saving.idle(), this.#stale.settled()]);
   }
 
   #change(work: () => Promise<void>): void {
@@ -385,7 +387,7 @@ export class OwnIndex {
     const history = this.#history;
     this.#history = undefined;
     this.onFiles();
-    this.#closing = Promise.allSettled([this.#closing, history?.stop(), this.#saving]);
+    this.#closing = Promise.allSettled([this.#closing, history?.stop(), this.#saving.idle()]);
     await this.#closing;
   }
 
@@ -419,14 +421,15 @@ export class OwnIndex {
     const { gaps } = this;
     const { holders } = this.choice;
     const key = JSON.stringify([gaps, holders.map((each) => [each.nodeId, each.gaps])]);
-    if (key === this.#saved) return this.#saving;
+    if (key === this.#saved) return this.#saving.idle();
     this.#saved = key;
-    this.#saving = this.#saving
-      .then(() => gaps && this.#folder.saveGaps(gaps))
-      .then(() => this.#folder.saveHolders(holders))
+    return this.#saving
+      .run(async () => {
+        if (gaps) await this.#folder.saveGaps(gaps);
+        await this.#folder.saveHolders(holders);
+      })
       .catch(() => {
         this.#saved = '';
       });
-    return this.#saving;
   }
 }

@@ -6,6 +6,7 @@
  * Until then, or until an operator deletes it, health names it and wipes fail. Its folder's name has the offsets of its
  * runs: see index-folder.ts.
  */
+import { Mutex } from '../../base/mutex.js';
 import type { Gap } from '../../roles/broker/history/block-ranges.js';
 import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -25,7 +26,7 @@ export class StaleIndexes {
   names: readonly string[] = [];
   readonly #runtime: Runtime;
   readonly #options: StaleOptions;
-  #refreshing: Promise<void> = Promise.resolve();
+  readonly #refreshing = new Mutex();
   #isPolling = false;
 
   constructor(runtime: Runtime, options: StaleOptions) {
@@ -43,9 +44,7 @@ export class StaleIndexes {
 
   /** Looks for stale indexes, and deletes those that are covered. */
   refresh(): Promise<void> {
-    const refreshed = this.#refreshing.then(() => this.#refresh());
-    this.#refreshing = refreshed.catch(() => {});
-    return refreshed;
+    return this.#refreshing.run(() => this.#refresh());
   }
 
   /** Refreshes in the background while there is a stale index, so that deleting one needs no restart. */
@@ -60,7 +59,7 @@ export class StaleIndexes {
 
   /** Resolves when no `refresh` is running. */
   settled(): Promise<void> {
-    return this.#refreshing;
+    return this.#refreshing.idle();
   }
 
   async #refresh(): Promise<void> {

@@ -14,6 +14,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
+import { Mutex } from '../../base/mutex.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -71,7 +72,7 @@ export class Admission implements Holder {
   #isServing = false;
   #isHalted = false;
   #judged: Promise<void> = Promise.resolve();
-  #written: Promise<void> = Promise.resolve();
+  readonly #writing = new Mutex();
 
   constructor(runtime: Runtime, pins: Pins, options: AdmissionOptions) {
     this.service = options.service;
@@ -137,7 +138,7 @@ export class Admission implements Holder {
 
   /** Resolves when the folder is no longer written to. */
   idle(): Promise<void> {
-    return this.#written;
+    return this.#writing.idle();
   }
 
   async #describe(clusterId: string | undefined, founding: number | undefined): Promise<Folder> {
@@ -217,15 +218,14 @@ export class Admission implements Holder {
   /** A failed write does no harm, because a folder in the pinned place is accepted with any generation. */
   #hold(pin: Pin): Promise<void> {
     this.#pin = pin;
-    this.#written = this.#written
-      .then(() =>
+    return this.#writing
+      .run(() =>
         this.#pins.isStopped ? undefined : writePins(this.#runtime, this.#path, { pins: [pin], refusals: [] }),
       )
       .catch((error: unknown) => {
         const text = "cannot store the folder's generation: the next start tries again";
         this.#runtime.logger.warn({ path: this.#path, reason: loggedText(error) }, text);
       });
-    return this.#written;
   }
 
   /** Halts the server if the round shows that its folder is not the cluster's. Judges one round at a time. */
@@ -286,7 +286,7 @@ export class Admission implements Holder {
   async #withdraw(pin: Pin): Promise<void> {
     this.#pins.store.replace(pin);
     await this.#pins.store.save();
-    await this.#written;
+    await this.#writing.idle();
     await this.#runtime.files.remove(this.#path).catch(() => {});
   }
 

@@ -1,4 +1,5 @@
 import { loggedText } from '../../base/logged-error.js';
+import { Mutex } from '../../base/mutex.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { parentOf, syncParents } from '../../runtime/whole-file.js';
 import { type Pin, type Refusal, supersedes } from './pin.js';
@@ -19,7 +20,7 @@ export class PinStore implements PinList {
   #refusals: readonly Refusal[] = [];
   #hasChanged = false;
   #hasFailed = false;
-  #saved: Promise<void> = Promise.resolve();
+  readonly #saving = new Mutex();
 
   /** Without a `path`, the pins are only in memory. */
   constructor(runtime: Runtime, path: string | undefined) {
@@ -74,8 +75,8 @@ export class PinStore implements PinList {
 
   /** Resolves when all changes are on disk, or could not be written. */
   save(): Promise<void> {
-    if (this.#hasChanged && this.isWritable) this.#saved = this.#saved.then(() => this.#write());
-    return this.#saved;
+    if (this.#hasChanged && this.isWritable) void this.#saving.run(() => this.#write());
+    return this.#saving.idle();
   }
 
   async #write(): Promise<void> {

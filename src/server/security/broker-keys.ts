@@ -12,7 +12,9 @@
  *
  * This file handles requests from the other brokers. token-exchange.ts sends such requests, and explains the protocol.
  */
+
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { Mutex } from '../../base/mutex.js';
 import { Connections } from '../../net/rpc/connections.js';
 import { replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -52,11 +54,10 @@ export class BrokerKeys {
   #exchange: TokenExchange | undefined;
   #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
   /**
-   * Resolves when the last task queued by `#inTurn` has ended. `#inTurn` runs its tasks one at a time, so a member's
-   * `renewed` and `refresh` never run while `#becomeKeeper` stores the received keys. This matters because `renewed`
-   * and `#becomeKeeper` both write `token-key.pem`.
+   * A member's `renewed` and `refresh` must never run while `#becomeKeeper` stores the received keys, because
+   * `renewed` and `#becomeKeeper` both write `token-key.pem`.
    */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #mutex = new Mutex();
   #isStopped = false;
 
   constructor(runtime: Runtime, cluster: ClusterKeeper | ClusterMember, options: BrokerKeysOptions) {
@@ -83,7 +84,7 @@ export class BrokerKeys {
    */
   async renewed(): Promise<TlsIdentity | undefined> {
     const isRightTime = async (nowMs: number): Promise<boolean> => (await this.#exchange?.isRightTime(nowMs)) ?? false;
-    await (this.#keeper?.renewed(isRightTime) ?? this.#inTurn(() => this.#cluster.renewed(isRightTime)));
+    await (this.#keeper?.renewed(isRightTime) ?? this.#mutex.run(() => this.#cluster.renewed(isRightTime)));
     if (this.identity === this.#cluster.identity) return undefined;
     this.identity = this.#cluster.identity;
     return this.identity;
@@ -91,7 +92,7 @@ export class BrokerKeys {
 
   /** Updates the list of revoked tokens, on this broker and on the others. */
   async refresh(): Promise<void> {
-    await Promise.all([this.#inTurn(() => this.#cluster.refresh()), this.#exchange?.repair()]);
+    await Promise.all([this.#mutex.run(() => this.#cluster.refresh()), this.#exchange?.repair()]);
   }
 
   /** See `ClusterKeeper.inviteLocalAdmin`. On a member, the call is deferred until the keys arrive. */
@@ -148,7 +149,7 @@ export class BrokerKeys {
   }
 
   async #store(request: taskd.StoreTokensRequest): Promise<taskd.Empty.$Properties> {
-    const keeper = this.#keeper ?? (await this.#inTurn(async () => this.#keeper ?? this.#becomeKeeper(request)));
+    const keeper = this.#keeper ?? (await this.#mutex.run(async () => this.#keeper ?? this.#becomeKeeper(request)));
     keeper.merge(readCopies(request.tokens));
     await keeper.tokens.saved();
     return {};
@@ -171,11 +172,5 @@ export class BrokerKeys {
     this.#serve(keeper);
     logger.info({}, "this broker has received the cluster's keys");
     return keeper;
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => {});
-    return done;
   }
 }

@@ -4,8 +4,10 @@
  *
  * The list also holds *sign-ins*: the sessions and links of sessions.ts. They are not listed or counted as tokens.
  */
+
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
+import { Mutex } from '../../base/mutex.js';
 import { isSignInId, isStaleSignIn, parseSignInId } from '../../base/sign-in-ids.js';
 import type { SecurityFolder } from './security-folder.js';
 import { mergedTokens, newerTokens, withChanges } from './token-copies.js';
@@ -50,7 +52,7 @@ export class TokenFile implements TokenStore {
   isUnsaved = false;
   readonly #folder: SecurityFolder;
   /** Serialises writes, so that an older list never overwrites a newer one. */
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writing = new Mutex();
 
   private constructor(folder: SecurityFolder, tokens: readonly IssuedToken[]) {
     this.#folder = folder;
@@ -64,7 +66,7 @@ export class TokenFile implements TokenStore {
 
   save(tokens: readonly IssuedToken[]): Promise<void> {
     this.tokens = tokens;
-    const write = async (): Promise<void> => {
+    return this.#writing.run(async () => {
       try {
         await this.#folder.write('tokens.json', `${JSON.stringify(this.tokens, null, 1)}\n`);
         this.isUnsaved = false;
@@ -72,9 +74,7 @@ export class TokenFile implements TokenStore {
         this.isUnsaved = true;
         throw error;
       }
-    };
-    this.#writing = this.#writing.then(write, write);
-    return this.#writing;
+    });
   }
 }
 

@@ -7,9 +7,11 @@
  * warning. There are two reasons. First, the clock might be wrong after a boot. Second, the server has another
  * certificate, issued by the cluster's certificate authority. Clients that trust that authority can still connect.
  */
+
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import * as tls from 'node:tls';
 import type { Logger } from '../../base/logger.js';
+import { Mutex } from '../../base/mutex.js';
 import type { TlsIdentity } from '../../runtime/net.js';
 import { readPem } from '../../runtime/node/pem.js';
 import { isFor } from './authority.js';
@@ -39,7 +41,7 @@ export class OwnCertificate {
   readonly #logger: Logger;
   readonly #now: () => number;
   #loaded: Loaded;
-  #reading: Promise<unknown> = Promise.resolve();
+  readonly #reading = new Mutex();
   /** Why the last reload failed. Kept so that the same warning is not logged again. */
   #fault: string | undefined;
 
@@ -105,9 +107,7 @@ export class OwnCertificate {
 
   /** Reads the files again, and resolves with true if `identity` has changed. */
   reload(): Promise<boolean> {
-    const reading = this.#reading.then(() => this.#reload());
-    this.#reading = reading.catch(() => {});
-    return reading;
+    return this.#reading.run(() => this.#reload());
   }
 
   async #reload(): Promise<boolean> {

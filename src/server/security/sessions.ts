@@ -3,9 +3,11 @@
  * that begins one session; it is no token, and only its hash is stored. Both are entries in the list of tokens, so they
  * are stored, replicated and revoked like tokens. Their ids tell them apart (see base/sign-in-ids.ts).
  */
+
 import { createHash, randomBytes } from 'node:crypto';
 import { decodeJwt } from 'jose/jwt/decode';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { Mutex } from '../../base/mutex.js';
 import { formatSignInId, isSignInId, parseSignInId } from '../../base/sign-in-ids.js';
 import type { AccessControl } from '../../net/rpc/access.js';
 import type { ChangedBy, IssuedTokens } from './issued-tokens.js';
@@ -48,7 +50,7 @@ export class Sessions {
   readonly #access: AccessControl;
   readonly #now: () => number;
   /** Additions run one at a time, so that each sees the links that the others have used and the places they took. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #adding = new Mutex();
 
   constructor(tokens: IssuedTokens, issuer: TokenIssuer, access: AccessControl, now: () => number) {
     this.#tokens = tokens;
@@ -58,14 +60,14 @@ export class Sessions {
   }
 
   begin({ sourceToken, link, name, rights }: SessionRequest): Promise<NewSignIn> {
-    return this.#inTurn(async () => {
+    return this.#adding.run(async () => {
       if (sourceToken !== '') return this.#begin(await this.#grantOfToken(sourceToken));
       return this.#begin(link === '' ? { name, rights } : this.#grantOfLink(link));
     });
   }
 
   issueLink(name: string, rights: readonly string[], by?: ChangedBy): Promise<NewSignIn> {
-    return this.#inTurn(async () => {
+    return this.#adding.run(async () => {
       this.#checkRoom(name, rights);
       const secret = randomBytes(24).toString('base64url');
       const issuedMs = this.#now();
@@ -140,12 +142,6 @@ export class Sessions {
   #valid(): IssuedToken[] {
     const revoked = new Set(this.#tokens.revoked(this.#now()));
     return this.#unexpired().filter(({ id }) => !revoked.has(id));
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => {});
-    return done;
   }
 }
 

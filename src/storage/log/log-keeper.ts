@@ -1,5 +1,6 @@
 import { busy } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
+import { Mutex } from '../../base/mutex.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { setBackMsMax } from '../batch/append-time.js';
 import { blankedName } from './blanking.js';
@@ -72,9 +73,9 @@ export class LogKeeper {
   #snapshots = 0;
   #segmentsRemoved = 0;
   #bytesRemoved = 0;
-  #saving: Promise<unknown> = Promise.resolve();
-  #changing: Promise<void> = Promise.resolve();
-  #removing: Promise<void> = Promise.resolve();
+  readonly #saving = new Mutex();
+  readonly #changing = new Mutex();
+  readonly #removing = new Mutex();
   #isClosed = false;
 
   constructor(
@@ -258,9 +259,9 @@ export class LogKeeper {
    * is still being read, its file stays until taskd restarts.
    */
   async close(): Promise<void> {
-    await Promise.all([this.#changing, this.#saving]);
+    await Promise.all([this.#changing.idle(), this.#saving.idle()]);
     this.#isClosed = true;
-    await this.#removing;
+    await this.#removing.idle();
   }
 
   /**
@@ -268,9 +269,7 @@ export class LogKeeper {
    * changes the list of segments over several turns of the event loop.
    */
   alone(change: () => Promise<void>): Promise<void> {
-    const changed = this.#changing.then(change);
-    this.#changing = changed.catch(() => {});
-    return changed;
+    return this.#changing.run(change);
   }
 
   /** See `PartitionLog.trimTo`, which checks the offset. */
@@ -332,10 +331,10 @@ export class LogKeeper {
       const segment = segments.shift()!;
       segment.nextBaseAtTrim = segments[0]!.base;
       segment.retire(() => {
-        this.#removing = this.#removing.then(() => this.#removeFiles(segment));
+        void this.#removing.run(() => this.#removeFiles(segment));
       });
     }
-    await this.#removing;
+    await this.#removing.idle();
   }
 
   /** Removes a segment's file and its index file. If that fails, taskd tries again when it restarts. */
@@ -362,9 +361,7 @@ export class LogKeeper {
    * kept.
    */
   saveSnapshot(snapshot: LogSnapshot): Promise<void> {
-    const save = this.#saving.then(() => this.#save(snapshot));
-    this.#saving = save.catch(() => {});
-    return save;
+    return this.#saving.run(() => this.#save(snapshot));
   }
 
   /**
@@ -373,9 +370,7 @@ export class LogKeeper {
    */
   loadSnapshot(syncedEnd: number): Promise<LogSnapshot | undefined> {
     // Don't load while a save is running, because a save deletes the previous snapshot.
-    const load = this.#saving.then(() => this.#load(syncedEnd));
-    this.#saving = load.catch(() => {});
-    return load;
+    return this.#saving.run(() => this.#load(syncedEnd));
   }
 
   async #load(syncedEnd: number): Promise<LogSnapshot | undefined> {

@@ -2,6 +2,7 @@ import { toHex } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { segmentBytesMax } from '../../base/limits.js';
 import { loggedText } from '../../base/logged-error.js';
+import { Mutex } from '../../base/mutex.js';
 import { partitionKey } from '../../base/partition-key.js';
 import { ownRelease, type Release, releaseFor } from '../../model/releases.js';
 import { AgeClock, heldAfterJumpMs } from '../../runtime/age-clock.js';
@@ -88,7 +89,7 @@ export class LogStore {
   readonly #trash: Trash;
   readonly #release: Release;
   #needs: Release;
-  #raising: Promise<unknown> = Promise.resolve();
+  readonly #raising = new Mutex();
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -187,7 +188,7 @@ export class LogStore {
 
   /** Marks the folder as needing these replay rules, unless it needs them already. Durable when it resolves. */
   raiseRules(rules: number): Promise<void> {
-    const raised = this.#raising.then(async () => {
+    return this.#raising.run(async () => {
       if (rules <= this.#needs.rules) return;
       if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, `${this.#folder} is closed`);
       if (rules > this.#release.rules) {
@@ -202,8 +203,6 @@ export class LogStore {
       this.#needs = needs;
       logger.info({ rules }, `from now on, the data needs taskd ${needs.name} or later`);
     });
-    this.#raising = raised.catch(() => {});
-    return raised;
   }
 
   /** All replicas in the state journal, sorted by topic and partition. */
@@ -352,7 +351,7 @@ export class LogStore {
     this.#isClosed = true;
     this.#journal.waitsForSpace = false;
     this.#timer?.cancel();
-    await this.#raising;
+    await this.#raising.idle();
     await this.space.stop();
     await Promise.allSettled(this.#logs.values());
     await Promise.all(Array.from(this.#open, (log) => log.close()));

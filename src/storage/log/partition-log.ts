@@ -13,6 +13,7 @@
 import { readU32 } from '../../base/bytes.js';
 import { assert, ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
+import { Mutex } from '../../base/mutex.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { appendTime } from '../batch/append-time.js';
 import {
@@ -102,8 +103,7 @@ export class PartitionLog {
   #isClosed = false;
   /** The log's start at the last successful `blank`. */
   #blankedStart = 0;
-  /** Resolves when all calls of `blank` so far have ended. */
-  #blanking: Promise<unknown> = Promise.resolve();
+  readonly #blanking = new Mutex();
 
   /** Only `LogStore` creates logs. `folder` is the absolute path. */
   constructor(runtime: Runtime, host: LogHost, folder: string, state: ReplicaState, recovered: Recovered) {
@@ -364,9 +364,7 @@ export class PartitionLog {
    * blanking.ts. Durable when it resolves. After BUSY or STORAGE_FULL, a later call finishes the work.
    */
   blank(order: BlankingOrder): Promise<void> {
-    const done = this.#blanking.then(() => this.#blank(order));
-    this.#blanking = done.catch(() => {});
-    return done;
+    return this.#blanking.run(() => this.#blank(order));
   }
 
   async #blank(order: BlankingOrder): Promise<void> {
@@ -476,7 +474,7 @@ export class PartitionLog {
     const wasHealthy = this.#refusal === undefined;
     this.#refusal ??= closed(this.#name);
     if (!wasHealthy) this.#writer.stop();
-    await this.#blanking;
+    await this.#blanking.idle();
     await this.#writer.idle();
     await this.#reader.idle();
     await this.keeper.close();

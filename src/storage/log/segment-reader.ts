@@ -1,5 +1,6 @@
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
+import { Mutex } from '../../base/mutex.js';
 import { FileRegion } from '../../runtime/file-region.js';
 import type { FileHandle, OpenMode } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -37,7 +38,7 @@ export class SegmentReader {
   /** Shared with the log, which adds and removes segments in this array. */
   readonly #segments: readonly Segment[];
   readonly #gaps: Gaps;
-  #indexing: Promise<void> = Promise.resolve();
+  readonly #indexing = new Mutex();
 
   constructor(
     runtime: Runtime,
@@ -193,12 +194,12 @@ export class SegmentReader {
 
   /** Writes the index file of a segment that is full and completely on disk. */
   rolled(segment: Segment): void {
-    this.#indexing = this.#indexing.then(() => this.#storeIndex(segment));
+    void this.#indexing.run(() => this.#storeIndex(segment));
   }
 
   /** Resolves when all index writes that `rolled()` has queued are done. */
   idle(): Promise<void> {
-    return this.#indexing;
+    return this.#indexing.idle();
   }
 
   /** Append time of the segment's last batch; undefined when the segment is empty. */

@@ -21,6 +21,7 @@
 
 import { digestBytes, formatDigest } from '../../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { Mutex } from '../../../base/mutex.js';
 import { namedArtifactsMax } from '../../../model/artifact-limits.js';
 import { AgeClock } from '../../../runtime/age-clock.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -45,8 +46,7 @@ export class Collector {
   readonly #store: ArtifactStore;
   readonly #findNamed: FindNamed;
   readonly #ages: AgeClock;
-  /** Resolves when all collections so far have ended. They run one at a time. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #collecting = new Mutex();
 
   constructor(clock: Clock, store: ArtifactStore, findNamed: FindNamed) {
     this.#clock = clock;
@@ -56,7 +56,7 @@ export class Collector {
   }
 
   collect(table: ArtifactTable): Promise<Collected> {
-    return this.#inTurn(async () => {
+    return this.#collecting.run(async () => {
       const total = { removed: 0, removedBytes: 0, inUse: 0 };
       const { leaseMs } = this.#store.options;
       const nowMs = this.#clock.wallMs();
@@ -73,7 +73,7 @@ export class Collector {
    * once the change is durable.
    */
   release(table: ArtifactTable, endedMs: ReadonlyMap<string, number>): Promise<number> {
-    return this.#inTurn(async () => {
+    return this.#collecting.run(async () => {
       const kept = await this.#release(
         table,
         Array.from(endedMs, ([hex, ms]) => [Buffer.from(hex, 'hex'), ms]),
@@ -85,7 +85,7 @@ export class Collector {
 
   /** Deletes the released artifacts that nothing refers to. The others get a new lease. */
   wipe(table: ArtifactTable): Promise<Collected> {
-    return this.#inTurn(async () => {
+    return this.#collecting.run(async () => {
       const total = { removed: 0, removedBytes: 0, inUse: 0 };
       // Another round may have renewed what a released holder refers to.
       const holders = [...table.holders.keys()].filter((row) => table.keepUntilMs[row] === releasedMs);
@@ -152,7 +152,7 @@ export class Collector {
    * ends more than `usualLeaseMsMax` from now.
    */
   remove(app: string, digest: Uint8Array): Promise<Collected> {
-    return this.#inTurn(async () => {
+    return this.#collecting.run(async () => {
       const total = { removed: 0, removedBytes: 0, inUse: 0 };
       const [table, row] = this.#store.need(app, digest);
       const files =
@@ -241,12 +241,6 @@ export class Collector {
     this.removedTotal += rows.length;
     for (const row of rows) total.removedBytes += table.sizes[row]!;
     await this.#store.remove(table, rows);
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#last.then(work);
-    this.#last = result.catch(() => {});
-    return result;
   }
 }
 

@@ -5,8 +5,10 @@
  * A part is acknowledged without waiting for a sync. A power loss may shorten or damage the file. The upload then
  * resumes at an earlier offset, or fails its digest check and starts over.
  */
+
 import { formatDigest, type Hasher, hexOf, newHasher } from '../../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
+import { Mutex } from '../../../base/mutex.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { hashFile, makeSubfolder } from '../../../runtime/whole-file.js';
 import { isMissing } from './artifact-files.js';
@@ -51,8 +53,8 @@ interface Upload {
   /** True if the latest call of `UploadTarget.admit` found room for the whole artifact. */
   isAdmitted: boolean;
   usedMs: number;
-  /** Resolves when all steps queued so far have ended. A *step* is one operation, such as storing a part. */
-  last: Promise<unknown>;
+  /** Runs the steps one at a time. A *step* is one operation, such as storing a part. */
+  readonly mutex: Mutex;
   /** Number of steps that are queued or running. */
   steps: number;
 }
@@ -129,7 +131,7 @@ export class Uploads {
   #add(app: string, path: string, size: number): Upload {
     const upload: Upload = {
       ...{ app, path, size, stored: 0, syncedBytes: 0, hasher: undefined, isAdmitted: false },
-      ...{ usedMs: this.#runtime.clock.monotonicMs(), last: Promise.resolve(), steps: 0 },
+      ...{ usedMs: this.#runtime.clock.monotonicMs(), mutex: new Mutex(), steps: 0 },
     };
     this.#uploads.set(app, (this.#uploads.get(app) ?? new Map<string, Upload>()).set(path, upload));
     return upload;
@@ -158,16 +160,14 @@ export class Uploads {
    */
   #inTurn<T>(upload: Upload, step: (upload: Upload) => Promise<T>): Promise<T> {
     upload.steps++;
-    const result = upload.last
-      .then(() => step(upload))
+    return upload.mutex
+      .run(() => step(upload))
       .finally(() => {
         if (--upload.steps > 0 || upload.stored > 0 || upload.isAdmitted) return;
         const uploads = this.#uploads.get(upload.app);
         if (uploads?.get(upload.path) === upload) uploads.delete(upload.path);
         if (uploads?.size === 0) this.#uploads.delete(upload.app);
       });
-    upload.last = result.catch(() => {});
-    return result;
   }
 
   async #put(upload: Upload, part: Part, target: UploadTarget): Promise<number | undefined> {

@@ -6,7 +6,9 @@
  * offsets are copied to new files, and then it is covered, and deleted. Two fields of the `HistoryState` in each block
  * protect a leader that doesn't have the newer files yet: `revised` and `unknown_below`.
  */
+
 import { loggedText } from '../../../base/logged-error.js';
+import { Mutex } from '../../../base/mutex.js';
 import { poolBytes } from '../../../base/pool-sizes.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { FileError } from '../../../runtime/files.js';
@@ -57,8 +59,7 @@ export class BlockFolder {
   readonly #times: CacheOf<'readTimes'>;
   /** The lookups for a million runs need 20 MiB, plus 6 MiB for each label. */
   readonly #lookups: CacheOf<'readLookup'>;
-  /** Resolves when all calls of `inTurn` so far have ended. */
-  #changing: Promise<unknown> = Promise.resolve();
+  readonly #changing = new Mutex();
   #isStopped = false;
 
   /** With replicas, `added` is called for each new file. */
@@ -108,14 +109,12 @@ export class BlockFolder {
 
   /** Runs `change` after all earlier changes to the files have finished, unless the folder has stopped by then. */
   inTurn(change: () => Promise<void>): Promise<void> {
-    const result = this.#changing.then(() => (this.#isStopped ? undefined : change()));
-    this.#changing = result.catch(() => {});
-    return result;
+    return this.#changing.run(() => (this.#isStopped ? undefined : change()));
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await this.#changing;
+    await this.#changing.idle();
   }
 
   /** Offset ranges below `end` that no readable file has. Another broker may have them. Always empty without replicas. */

@@ -7,8 +7,10 @@
  * 4. If a majority has the new files, the ids of the erased runs are forgotten. If a broker lacks them, the new files
  *    are listed in `BlockFolder.revised`, which keeps that broker from reading its old ones.
  */
+
 import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { Mutex } from '../../../base/mutex.js';
 import { FileError } from '../../../runtime/files.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { elapse } from '../../../runtime/waiting.js';
@@ -39,8 +41,7 @@ export class Sweeper {
   readonly #mirror: HistoryMirror | undefined;
   readonly #store: SweptStore;
   readonly #stopping: AbortSignal;
-  /** Resolves when all sweeps so far have ended. */
-  #sweeping: Promise<unknown> = Promise.resolve();
+  readonly #sweeping = new Mutex();
   #isForgetting = false;
 
   constructor(
@@ -60,9 +61,7 @@ export class Sweeper {
 
   /** Without `release`, the artifacts are remembered for a later sweep. */
   sweep(hidden: Hidden, release?: Release): Promise<void> {
-    const result = this.#sweeping.then(() => this.#sweep(hidden, release));
-    this.#sweeping = result.catch(() => {});
-    return result;
+    return this.#sweeping.run(() => this.#sweep(hidden, release));
   }
 
   /** Sweeps in the background for as long as the ids of erased runs are too many. */

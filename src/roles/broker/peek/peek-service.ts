@@ -1,5 +1,6 @@
 import { ErrorCode, invalid, TaskdError } from '../../../base/errors.js';
 import { peekedRecordsMax } from '../../../base/limits.js';
+import { Mutex } from '../../../base/mutex.js';
 import { integerIn } from '../../../base/option-values.js';
 import { parseDelayedId } from '../../../model/delay-level.js';
 import { checkName } from '../../../model/job-definition.js';
@@ -26,7 +27,7 @@ export class PeekService {
   readonly #topics: ClusterShard;
   readonly #partitions: Partitions;
   readonly #delay: DelayLevels;
-  #last: Promise<void> = Promise.resolve();
+  readonly #answering = new Mutex();
 
   constructor(runtime: Runtime, topics: ClusterShard, partitions: Partitions, delay: DelayLevels) {
     this.#runtime = runtime;
@@ -70,7 +71,7 @@ export class PeekService {
       const found = await read(reader, this.#topicNamed(name));
       call.reply({ ...found, isPartial: reader.isPartial });
     };
-    this.#last = this.#last.then(answer).catch((error: unknown) => call.fail(error));
+    void this.#answering.run(answer).catch((error: unknown) => call.fail(error));
   }
 
   #topicNamed(name: string): TopicInfo {

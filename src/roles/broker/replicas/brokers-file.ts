@@ -7,7 +7,9 @@
  * other brokers. An older copy of the folder has a lower stamp, so the other brokers refuse a broker whose stamp has
  * gone backwards.
  */
+
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { Mutex } from '../../../base/mutex.js';
 import type { Files } from '../../../runtime/files.js';
 import { readFile, replaceFile } from '../../../runtime/whole-file.js';
 import { brokersName } from '../../../storage/log/data-folder.js';
@@ -66,7 +68,7 @@ export class Stamps {
   #stored: BrokersFile;
   readonly #seen: number[];
   #hasChanged = false;
-  #saving: Promise<unknown> = Promise.resolve();
+  readonly #saving = new Mutex();
 
   constructor(files: Files, folder: string, file: BrokersFile) {
     this.#files = files;
@@ -100,7 +102,7 @@ export class Stamps {
    * with `changes`.
    */
   save(step: number, changes: Partial<Pick<BrokersFile, 'count' | 'isDrained'>> = {}): Promise<void> {
-    const saved = this.#saving.then(async () => {
+    return this.#saving.run(async () => {
       const stored = this.#stored;
       const count = changes.count ?? stored.count;
       const seen = Array.from({ length: count }, (_, i) => this.seenOf(i + 1));
@@ -115,11 +117,9 @@ export class Stamps {
       this.#stored = file;
       this.#hasChanged = this.#seen.some((stamp, i) => stamp !== file.seen[i]);
     });
-    this.#saving = saved.catch(() => {});
-    return saved;
   }
 
   async idle(): Promise<void> {
-    await this.#saving;
+    await this.#saving.idle();
   }
 }

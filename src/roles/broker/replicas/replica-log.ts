@@ -12,6 +12,7 @@
 
 import { readU64 } from '../../../base/bytes.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../../base/errors.js';
+import { Mutex } from '../../../base/mutex.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { elapse } from '../../../runtime/waiting.js';
 import type { LogStore } from '../../../storage/log/log-store.js';
@@ -70,8 +71,8 @@ export class ReplicaLog {
   /** Entries read from disk, by the offset passed to `read`. The value is undefined while the read is in progress. */
   #cold = new Map<number, BatchEntry[] | undefined>();
   #busy: Promise<void> | undefined;
-  /** Resolves when the tasks that have overtaken the queue have ended. */
-  #overtaking: Promise<void> = Promise.resolve();
+  /** Runs the tasks that have overtaken the queue. */
+  readonly #overtaking = new Mutex();
   #isRestarting = false;
   #wake: (() => void) | undefined;
   #isStopped = false;
@@ -160,7 +161,7 @@ export class ReplicaLog {
     this.#steps = [];
     this.#replies = [];
     this.#wake?.();
-    await Promise.all([this.#busy, this.#overtaking]);
+    await Promise.all([this.#busy, this.#overtaking.idle()]);
   }
 
   #listen(log: PartitionLog): PartitionLog {
@@ -180,8 +181,8 @@ export class ReplicaLog {
     if (this.#isRestarting || this.#steps.some(({ kind }) => kind === 'restart')) return;
     for (const step of this.#steps) {
       if (step.kind !== 'task') continue;
-      this.#overtaking = this.#overtaking
-        .then(() => (this.#isStopped ? undefined : step.run()))
+      void this.#overtaking
+        .run(() => (this.#isStopped ? undefined : step.run()))
         .catch((error: unknown) => this.#fail(error));
     }
     this.#steps = this.#steps.filter(({ kind }) => kind !== 'task');
@@ -285,7 +286,7 @@ export class ReplicaLog {
    * the old log. This method copies it to the new log.
    */
   async #restart({ offset, term: startTerm, membership }: LogStart): Promise<void> {
-    await this.#overtaking;
+    await this.#overtaking.idle();
     const { keeper } = this.log;
     const { term, raft, snapshotEnd } = keeper.state;
     const snapshot = await keeper.loadSnapshot(Number.POSITIVE_INFINITY);

@@ -4,9 +4,11 @@
  * Nothing about past wipes is stored. A wipe finds its work in the files, so repeating it is harmless, and each start of a
  * leader repeats it once. In a cluster that has never erased a run or set a retention, nothing is done.
  */
+
 import type { MetricSet } from '../../../base/counters.js';
 import { doubledMs } from '../../../base/doubling.js';
 import { loggedText } from '../../../base/logged-error.js';
+import { Mutex } from '../../../base/mutex.js';
 import type { Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { HistoryService } from '../history/history-service.js';
@@ -44,7 +46,7 @@ export class Wipes {
   /** True if the last wipe was an automatic repetition. One follows every other wipe, to remove the late records of erased runs. */
   #isSettled = false;
   #failures = 0;
-  #running: Promise<unknown> = Promise.resolve();
+  readonly #running = new Mutex();
   /** The wipe that has not begun yet. */
   #next: Promise<string[]> | undefined;
   #timer: Timer | undefined;
@@ -74,11 +76,10 @@ export class Wipes {
   /** Resolves after a wipe that begins after this call. Calls that wait together share one. */
   wipe(): Promise<string[]> {
     if (this.#next === undefined) {
-      this.#next = this.#running.then(() => {
+      this.#next = this.#running.run(() => {
         this.#next = undefined;
         return this.#wipe({ isAutomatic: false });
       });
-      this.#running = this.#next.catch(() => {});
     }
     return this.#next;
   }
@@ -115,7 +116,7 @@ export class Wipes {
     const stepMs = this.#failures === 0 ? delayMs : Math.min(delayMs, obstacleCheckMs);
     this.#timer = this.#runtime.clock.timer(stepMs, () => {
       if (stepMs < delayMs && this.#work.isObstacleGone?.() !== true) this.#plan(delayMs - stepMs);
-      else this.#running = this.#running.then(() => this.#wipe({ isAutomatic: true })).catch(() => {});
+      else void this.#running.run(() => this.#wipe({ isAutomatic: true }));
     });
   }
 }
