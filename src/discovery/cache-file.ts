@@ -1,3 +1,4 @@
+import { BoundedMap } from '../base/bounded-map.js';
 import { readU32, writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
 import { invalid } from '../base/errors.js';
@@ -149,7 +150,7 @@ interface CachedList {
  */
 export class CachedLists {
   /** The lists, keyed by `targetKey`. They are ordered from the least to the most recently updated. */
-  readonly #lists = new Map<string, CachedList>();
+  readonly #lists = new BoundedMap<string, CachedList>(cachedListsMax, 'drop oldest');
 
   find(target: WatchTarget): readonly Instance[] | undefined {
     return this.#lists.get(targetKey(target))?.instances;
@@ -157,12 +158,7 @@ export class CachedLists {
 
   put(target: WatchTarget, instances: readonly Instance[]): void {
     const key = targetKey(target);
-    this.#lists.delete(key);
-    this.#lists.set(key, { target, instances });
-    for (const oldest of this.#lists.keys()) {
-      if (this.#lists.size <= cachedListsMax) break;
-      this.#lists.delete(oldest);
-    }
+    this.#lists.setNewest(key, { target, instances });
   }
 
   /**

@@ -3,6 +3,7 @@
  * source.ts). A group is a live log file together with its rotated files (see listing.ts). `Sources` also limits the
  * number of open files, and tracks which sources must be saved.
  */
+import { BoundedMap } from '../base/bounded-map.js';
 import type { Logger } from '../base/logger.js';
 import type { Clock } from '../runtime/clock.js';
 import {
@@ -43,8 +44,8 @@ export class Sources {
   truncations = 0;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #summaries = new Map<string, GzipSummary | 'incomplete'>();
-  readonly #warned = new Set<string>();
+  readonly #summaries = new BoundedMap<string, GzipSummary | 'incomplete'>(summariesMax, 'drop oldest');
+  readonly #warned = new BoundedMap<string, true>(warningsMax, 'clear');
   #lastNumber = 0;
 
   constructor(clock: Clock, logger: Logger, saved: Iterable<SavedSource>) {
@@ -154,7 +155,6 @@ export class Sources {
     // the writer finishes the file very quickly, the mtime could stay the same, and the cache would keep calling the
     // file incomplete.
     if (summary !== 'incomplete' || this.#clock.wallMs() - place.modifiedMs > 1_000) this.#summaries.set(key, summary);
-    if (this.#summaries.size > summariesMax) this.#summaries.delete(this.#summaries.keys().next().value!);
     return summary === 'incomplete' ? summary : openGzip(place, summary);
   }
 
@@ -162,8 +162,7 @@ export class Sources {
   warn(path: string, problem: unknown): void {
     const text = problem instanceof Error ? `it can't be read (${problem.message})` : String(problem);
     if (this.#warned.has(path + text)) return;
-    if (this.#warned.size >= warningsMax) this.#warned.clear();
-    this.#warned.add(path + text);
+    this.#warned.set(path + text, true);
     this.#logger.warn({ path }, `a path is skipped for now: ${text}`);
   }
 

@@ -1,5 +1,6 @@
 /** The executors of one gateway: admits and finds them, and routes their callbacks. */
 
+import { BoundedMap } from '../base/bounded-map.js';
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { inParallel } from '../base/in-parallel.js';
 import { loggedText } from '../base/logged-error.js';
@@ -62,9 +63,9 @@ export class Gateway {
   readonly #reports: KeptReports;
   readonly #executors = new Map<string, Entry>();
   /** Why the cluster has refused an executor. The executor's next registration gets this as its answer. */
-  readonly #refusals = new Map<string, string>();
+  readonly #refusals = new BoundedMap<string, string>(executorsMax, 'clear');
   /** The addresses whose last connection broke before `steadyBeats`. */
-  readonly #unsteady = new Set<string>();
+  readonly #unsteady = new BoundedMap<string, true>(executorsMax, 'clear');
   readonly #leaving = new Set<Promise<void>>();
   /** By app: the workers that the last search has listed. */
   #listed = new Map<string, ReadonlySet<string>>();
@@ -244,7 +245,6 @@ export class Gateway {
         return new StandInDriver(runtime, link, { ...profile, ...options, codec: quietJson });
       },
       refused: (why) => {
-        if (this.#refusals.size >= executorsMax) this.#refusals.clear();
         this.#refusals.set(keyOf(registration), `the gateway's token needs the right work:${app}: ${why}`);
       },
       left: () => {
@@ -261,8 +261,7 @@ export class Gateway {
   #mayHaveEnded(href: string, beats: number): boolean {
     const wasUnsteady = this.#unsteady.delete(href);
     if (beats >= steadyBeats) return true;
-    if (this.#unsteady.size >= executorsMax) this.#unsteady.clear();
-    this.#unsteady.add(href);
+    this.#unsteady.set(href, true);
     return !wasUnsteady;
   }
 

@@ -1,4 +1,5 @@
 /** Decides which conditions cause an alarm, and who gets its messages. */
+import { BoundedMap } from '../base/bounded-map.js';
 import { dayMs } from '../base/typed-numbers.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { failingPercent } from './processor-figures.js';
@@ -137,7 +138,7 @@ const foundMax = 10_000;
 /** Looks up rules by alarm kind, app and job. The first matching rule wins. */
 export class AlarmRules {
   readonly #rules: readonly AlarmRule[];
-  readonly #found = new Map<string, AlarmRule | undefined>();
+  readonly #found = new BoundedMap<string, AlarmRule | undefined>(foundMax, 'clear');
   /**
    * The lowest threshold for `slow` among all rules, or undefined if no rule covers `slow`. A rule with `slowShare`
    * counts as 0, because its limit depends on the run.
@@ -171,7 +172,6 @@ export class AlarmRules {
         jobs.some((pattern) => matchesPattern(job, pattern)),
     );
     const rule = first?.receivers.length === 0 ? undefined : first;
-    if (this.#found.size >= foundMax) this.#found.clear();
     this.#found.set(key, rule);
     return rule;
   }

@@ -3,6 +3,7 @@
  * option fails at once.
  */
 
+import { BoundedMap } from '../base/bounded-map.js';
 import { formatDigest, parseDigest } from '../base/digest.js';
 import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
@@ -233,9 +234,9 @@ export function checkName(name: unknown, what: string): asserts name is string {
   if (/[\u0000-\u001f\u007f]/.test(name)) throw invalid(`${what} has a control character: use printable ones`);
 }
 
-/** Names of processors that passed the check, so that each name is checked only once. */
-const goodProcessors = new Set<string>();
 const goodProcessorsMax = 1_000;
+/** Names of processors that passed the check, so that each name is checked only once. */
+const goodProcessors = new BoundedMap<string, true>(goodProcessorsMax, 'clear');
 
 /** Throws INVALID if `name` is not allowed as the processor name of a new run. */
 export function checkNewProcessor(name: string): void {
@@ -248,8 +249,7 @@ export function checkNewProcessor(name: string): void {
   checkName(name, 'the processor');
   const problem = newNameProblem(name);
   if (problem !== '') throw invalid(`the processor ${problem}`);
-  if (goodProcessors.size >= goodProcessorsMax) goodProcessors.clear();
-  goodProcessors.add(name);
+  goodProcessors.set(name, true);
 }
 
 /** Throws INVALID for invalid settings. Returns null if there are none. @internal */

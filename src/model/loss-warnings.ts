@@ -1,4 +1,5 @@
 /** Warns of what JSON changes in a value, once for each place. */
+import { BoundedMap } from '../base/bounded-map.js';
 import type { Logger } from '../base/logger.js';
 import { type Change, placeName } from '../base/value-changes.js';
 import type { Clock } from '../runtime/clock.js';
@@ -39,7 +40,7 @@ export function varyingText(what: string, processor: string, changes: readonly C
 export class LossWarnings {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #logger: Pick<Logger, 'warn'>;
-  readonly #warned = new Set<string>();
+  readonly #warned = new BoundedMap<string, true>(placesMax, 'drop oldest');
   #periodEndMs = 0;
   #periodPlaces = 0;
 
@@ -69,8 +70,7 @@ export class LossWarnings {
       this.#periodEndMs = now + periodMs;
     }
     if (++this.#periodPlaces > periodPlacesMax) return false;
-    if (this.#warned.size === placesMax) this.#warned.delete(this.#warned.values().next().value!);
-    this.#warned.add(place);
+    this.#warned.set(place, true);
     return true;
   }
 }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../base/bounded-map.js';
 import { assert, isTaskdError } from '../base/errors.js';
 import { CronFields } from './cron-fields.js';
 import { readFormat1 } from './cron-format-1.js';
@@ -24,7 +25,7 @@ const plansMax = 10_000;
 /** Nothing fires after the year 9999. */
 const lastSec = 253_402_300_799;
 
-const plans = new Map<string, CronPlan>();
+const plans = new BoundedMap<string, CronPlan>(plansMax, 'drop oldest');
 
 /**
  * Returns the plan of a cron expression in a zone (see `readZone`; an empty zone is UTC). Throws INVALID if the
@@ -44,7 +45,6 @@ export function planCron(expression: string, zone: string, dialect: CronDialect)
   const offsets = dialect === 'format-1' ? ZoneOffsets.of(zone === '' ? 'UTC' : zone) : readZone(zone).zone;
   const fields = compile(expression, dialect);
   const plan = fields.isFixedTime ? new TimesOfDayPlan(fields, offsets) : new EveryMatchPlan(fields, offsets);
-  if (plans.size >= plansMax) plans.delete(plans.keys().next().value!);
   plans.set(key, plan);
   return plan;
 }

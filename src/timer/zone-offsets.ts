@@ -1,3 +1,4 @@
+import { BoundedMap } from '../base/bounded-map.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { daysFromCivil } from './civil-date.js';
 
@@ -31,7 +32,7 @@ const sampleSec = 3 * daySec;
 const blocksMax = 256;
 const zonesMax = 1_024;
 
-const zones = new Map<string, ZoneOffsets>();
+const zones = new BoundedMap<string, ZoneOffsets>(zonesMax, 'clear');
 
 /**
  * The UTC offsets of one zone of the IANA database. They come from `Intl`, so they depend on the ICU data of the
@@ -42,7 +43,7 @@ export class ZoneOffsets implements Zone {
   /** The name that `Intl` uses for the zone. If an alias was passed to `of`, this name differs from it. */
   readonly intlName: string;
   readonly #format: Intl.DateTimeFormat;
-  readonly #blocks = new Map<number, ZoneSegment[]>();
+  readonly #blocks = new BoundedMap<number, ZoneSegment[]>(blocksMax, 'clear');
 
   private constructor(format: Intl.DateTimeFormat) {
     this.#format = format;
@@ -77,7 +78,6 @@ export class ZoneOffsets implements Zone {
       );
     }
     const zone = new ZoneOffsets(format);
-    if (zones.size >= zonesMax) zones.clear();
     zones.set(name, zone);
     return zone;
   }
@@ -87,7 +87,6 @@ export class ZoneOffsets implements Zone {
     let block = this.#blocks.get(number);
     if (block === undefined) {
       block = this.#find(number * blockSec);
-      if (this.#blocks.size >= blocksMax) this.#blocks.clear();
       this.#blocks.set(number, block);
     }
     let i = 0;

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../base/bounded-map.js';
 import { invalid, isTaskdError } from '../base/errors.js';
 import { loggedText } from '../base/logged-error.js';
 import type { Logger } from '../base/logger.js';
@@ -83,7 +84,7 @@ export class WorkerEmitter {
     fatal: [],
   };
   /** For each processor, when its last failure was logged. */
-  readonly #loggedMs = new Map<string, number>();
+  readonly #loggedMs = new BoundedMap<string, number>(processorsMax, 'clear');
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
@@ -179,7 +180,6 @@ export class WorkerEmitter {
     const { processorName: processor, runId: run } = attempt;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - (this.#loggedMs.get(processor) ?? Number.NEGATIVE_INFINITY) < failureLogMs) return;
-    if (this.#loggedMs.size >= processorsMax) this.#loggedMs.clear();
     this.#loggedMs.set(processor, nowMs);
     this.#logger.warn(
       { processor, run, attempt: attempt.attempt, error: describeThrown(error, errorTextMax, 0) },

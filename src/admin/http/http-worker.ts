@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type BatchSettings, stepsInBatch } from '../../model/batches.js';
@@ -160,7 +161,7 @@ export class HttpWorker {
   readonly #reported = new Map<number, Attempt>();
   /** The runs that have started and have not been reported or lost, by lease token. */
   readonly #runs = new Map<number, HeldRun>();
-  readonly #wakers = new Map<number, Waker>();
+  readonly #wakers = new BoundedMap<number, Waker>(wakersMax, 'drop oldest');
   readonly #usesSteps: boolean;
   readonly #announcesSteps: boolean;
   readonly #undoesSteps: boolean;
@@ -399,7 +400,6 @@ export class HttpWorker {
     await this.withSteps(token, (execution) => execution.checkSuspension(throttle));
     const run = this.#removeForReport(token);
     this.#wakers.set(token, wakerOf(run));
-    if (this.#wakers.size > wakersMax) this.#wakers.delete(this.#wakers.keys().next().value!);
     run.execution!.steps.knows(knownEntries);
     run.execution!.suspend(throttle);
     await this.#stored(run);

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { BoundedMap } from '../../base/bounded-map.js';
 import type { Logger } from '../../base/logger.js';
 import { networkOf } from '../../runtime/by-host.js';
 import { HttpProblem, problemOf } from './problems.js';
@@ -19,7 +20,10 @@ const logMs = 1_000;
 export class SignInLimiter {
   readonly #logger: Logger;
   readonly #nowMs: () => number;
-  readonly #failures = new Map<string, { readonly endsMs: number; readonly secrets: Set<string> }>();
+  readonly #failures = new BoundedMap<string, { readonly endsMs: number; readonly secrets: Set<string> }>(
+    rememberedMax,
+    'drop oldest',
+  );
   #loggedMs = Number.NEGATIVE_INFINITY;
 
   /** `nowMs` is a monotonic clock. */
@@ -48,9 +52,7 @@ export class SignInLimiter {
     let failures = this.#failures.get(host);
     if (failures === undefined || failures.endsMs <= nowMs) {
       failures = { endsMs: nowMs + periodMs, secrets: new Set() };
-      this.#failures.delete(host);
-      this.#failures.set(host, failures);
-      if (this.#failures.size > rememberedMax) this.#failures.delete(this.#failures.keys().next().value!);
+      this.#failures.setNewest(host, failures);
     }
     const digest = createHash('sha256').update(secret).digest('base64');
     if (failures.secrets.has(digest)) return;

@@ -3,6 +3,7 @@
  * git, a file counts as unchanged if its size, timestamps and inode are the same.
  */
 
+import { BoundedMap } from '../../base/bounded-map.js';
 import { digestAt, digestBytes, digestOf, hexOf } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { artifactBytesMax, folderEntriesMax } from '../../model/artifact-limits.js';
@@ -17,7 +18,7 @@ const noDigest = new Uint8Array(0);
 type Known = ReadonlyMap<string, Uint8Array>;
 
 export class LocalTrees {
-  readonly #byRoot = new Map<string, Known>();
+  readonly #byRoot = new BoundedMap<string, Known>(rootsMax, 'drop oldest');
 
   /**
    * Returns the entry for `root`, a file or folder, followed by the entries inside it. Also caches the digests in
@@ -49,9 +50,7 @@ export class LocalTrees {
       if (stamp !== '') known.set(stamp, digest);
       entries.push({ path, kind, digest, size, target });
     }
-    this.#byRoot.delete(root);
-    this.#byRoot.set(root, known);
-    if (this.#byRoot.size > rootsMax) this.#byRoot.delete(this.#byRoot.keys().next().value!);
+    this.#byRoot.setNewest(root, known);
     if (cacheFile && hasNew) await writeCache(cacheFile, known).catch(() => {});
     return entries;
   }

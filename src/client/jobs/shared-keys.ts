@@ -1,4 +1,5 @@
 /** Idempotency keys belong to the app, so a run of one processor can have the key that a call gives for another. */
+import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 
@@ -14,7 +15,7 @@ export function keyTaken(task: string, id: string, other: string): TaskdError {
 /** Warns once for each pair of processors. @internal */
 export class SharedKeyWarnings {
   readonly #logger: Pick<Logger, 'warn'>;
-  readonly #pairs = new Set<string>();
+  readonly #pairs = new BoundedMap<string, true>(pairsMax, 'clear');
 
   constructor(logger: Pick<Logger, 'warn'>) {
     this.#logger = logger;
@@ -24,8 +25,7 @@ export class SharedKeyWarnings {
   warn(app: string, processor: string, id: string, other: string): void {
     const pair = JSON.stringify([app, processor, other]);
     if (this.#pairs.has(pair)) return;
-    if (this.#pairs.size >= pairsMax) this.#pairs.clear();
-    this.#pairs.add(pair);
+    this.#pairs.set(pair, true);
     this.#logger.warn({ app, processor, run: id }, keyTaken(processor, id, other).message);
   }
 }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { connectionsMax, drainMs, preHelloConnectionsMax } from '../../base/limits.js';
 import { ByHost } from '../../runtime/by-host.js';
@@ -48,7 +49,7 @@ export class RpcServer extends Routes {
   /** Connections that haven't completed the hello, the protocol's handshake. */
   readonly #pending = new ByHost<Channel>();
   /** Time of the last wrong-protocol warning, by host. */
-  readonly #guessed = new Map<string, number>();
+  readonly #guessed = new BoundedMap<string, number>(guessPeersMax, 'clear');
   /** Warnings about closed and refused connections. */
   readonly #cuts: RateLimitedLog;
   readonly #audit: AuditLog | undefined;
@@ -262,7 +263,6 @@ export class RpcServer extends Routes {
     const nowMs = this.#runtime.clock.monotonicMs();
     const lastMs = this.#guessed.get(host);
     if (lastMs !== undefined && nowMs - lastMs < wrongProtocolLogMs) return;
-    if (this.#guessed.size >= guessPeersMax) this.#guessed.clear();
     this.#guessed.set(host, nowMs);
     this.#runtime.logger.warn({ peer: host, guess }, `a peer does not speak taskd's protocol; it looks like ${guess}`);
   }

@@ -10,6 +10,7 @@
 
 import type { LookupAddress, LookupAllOptions } from 'node:dns';
 import type { LookupFunction } from 'node:net';
+import { BoundedMap } from '../../base/bounded-map.js';
 import { clearTimeout, setTimeout } from './real-timers.js';
 
 /** The number of names whose last answer is kept. */
@@ -22,7 +23,7 @@ export class HostLookups {
   /** The running lookup of each name. */
   readonly #running = new Map<string, Promise<LookupAddress[]>>();
   /** The last answer for each name, oldest first. */
-  readonly #answers = new Map<string, LookupAddress[]>();
+  readonly #answers = new BoundedMap<string, LookupAddress[]>(namesMax, 'drop oldest');
 
   constructor(resolve: Resolve) {
     this.#resolve = resolve;
@@ -53,9 +54,7 @@ export class HostLookups {
     const running = this.#resolve(host, options)
       .then(
         (found) => {
-          answers.delete(host);
-          answers.set(host, found);
-          if (answers.size > namesMax) answers.delete(answers.keys().next().value!);
+          answers.setNewest(host, found);
           return found;
         },
         (error: NodeJS.ErrnoException) => {

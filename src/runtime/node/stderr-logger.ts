@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../base/bounded-map.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { Logger } from '../../base/logger.js';
 import { performanceNow } from './real-timers.js';
@@ -39,7 +40,7 @@ export class StderrLogger implements Logger {
     write: (line: string, entry: LogEntry) => void = toStandardError,
     nowMs: () => number = performanceNow,
     bindings: object = {},
-    told: Map<string, Told> = new Map<string, Told>(),
+    told: Map<string, Told> = new BoundedMap(rememberedMax, 'clear'),
   ) {
     this.#write = write;
     this.#nowMs = nowMs;
@@ -72,7 +73,6 @@ export class StderrLogger implements Logger {
       before.more++;
       return;
     }
-    if (this.#told.size >= rememberedMax) this.#told.clear();
     this.#told.set(line, { atMs: nowMs, more: 0 });
     this.#write(
       `${line}${before === undefined || before.more === 0 ? '' : ` (repeated ${before.more} times since it was last shown)`}\n`,

@@ -9,6 +9,7 @@
  * ```
  */
 
+import { BoundedMap } from '../../base/bounded-map.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, type ResultWait, timedWaits } from '../../model/result-waits.js';
@@ -266,7 +267,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       if (report.accepted != null) source.flow.acceptance.add(report.accepted);
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
         host.suspended.set(leaseToken, source);
-        if (host.suspended.size > suspendedMax) host.suspended.delete(host.suspended.keys().next().value!);
         source.flow.throttle = throttle;
         const awaited = (report.awaitedStep ?? undefined) as PayingStep | undefined;
         source.flow.link.suspend(report.knownEntries!, report.isReady === true, awaited);
@@ -362,7 +362,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       called: () => {},
       emitted: () => {},
       failed: () => {},
-      suspended: new Map(),
+      suspended: new BoundedMap(suspendedMax, 'drop oldest'),
       runsTotal: 0,
       killedFor: undefined,
       wasInterrupted: false,

@@ -1,3 +1,5 @@
+import { BoundedMap } from '../../../base/bounded-map.js';
+
 /** A deleted name is forgotten once no client has asked for it for this long. */
 export const deletedNameKeptMs = 30_000;
 /** Limit on the names kept. Above it, the least recently requested name is evicted. */
@@ -10,15 +12,10 @@ const namesMax = 1_000;
  */
 export class DeletedNames {
   /** By name: when the topic was deleted, or when a client last asked for it. The oldest time comes first. */
-  readonly #requestedMs = new Map<string, number>();
+  readonly #requestedMs = new BoundedMap<string, number>(namesMax, 'drop oldest');
 
   deleted(name: string, nowMs: number): void {
-    this.#requested(name, nowMs);
-    if (this.#requestedMs.size <= namesMax) return;
-    for (const first of this.#requestedMs.keys()) {
-      this.#requestedMs.delete(first);
-      return;
-    }
+    this.#requestedMs.setNewest(name, nowMs);
   }
 
   /** Forgets the name, because the topic was created again. */
@@ -34,12 +31,7 @@ export class DeletedNames {
     const requestedMs = this.#requestedMs.get(name);
     if (requestedMs === undefined) return false;
     if (nowMs - requestedMs >= deletedNameKeptMs) this.#requestedMs.delete(name);
-    else this.#requested(name, nowMs);
+    else this.#requestedMs.setNewest(name, nowMs);
     return this.#requestedMs.has(name);
-  }
-
-  #requested(name: string, nowMs: number): void {
-    this.#requestedMs.delete(name);
-    this.#requestedMs.set(name, nowMs);
   }
 }

@@ -7,6 +7,7 @@
  * can't process a record, it stores the record in one of these topics, and reads it again later.
  */
 
+import { BoundedMap } from '../../../base/bounded-map.js';
 import type { TaskdError } from '../../../base/errors.js';
 import { isClusterName } from '../../../base/rights.js';
 import { isDelayTopic } from '../../../model/delay-level.js';
@@ -82,7 +83,7 @@ const rememberedMax = 10_000;
  */
 export class TopicRights {
   readonly #nameOf: (topicId: number) => string | undefined;
-  readonly #allowed: Readonly<Record<TopicUse, WeakMap<Principal, Set<number>>>> = {
+  readonly #allowed: Readonly<Record<TopicUse, WeakMap<Principal, Map<number, true>>>> = {
     produce: new WeakMap(),
     consume: new WeakMap(),
   };
@@ -103,11 +104,11 @@ export class TopicRights {
     const problem = isDelayed ? undefined : useProblem(principal, use, name);
     if (problem !== undefined) throw problem;
     let allowed = this.#allowed[use].get(principal);
-    if (allowed === undefined || allowed.size >= rememberedMax) {
-      allowed = new Set();
+    if (allowed === undefined) {
+      allowed = new BoundedMap(rememberedMax, 'clear');
       this.#allowed[use].set(principal, allowed);
     }
-    allowed.add(topicId);
+    allowed.set(topicId, true);
   }
 
   checkAll(

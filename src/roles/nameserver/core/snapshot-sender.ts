@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../base/bounded-map.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { instanceMessage } from '../instance.js';
 import type { Ghosts } from './ghosts.js';
@@ -41,7 +42,7 @@ interface OutgoingSnapshot {
 export class SnapshotSender {
   readonly #tombstones: Tombstones;
   readonly #ghosts: Ghosts;
-  readonly #snapshots = new Map<number, OutgoingSnapshot>();
+  readonly #snapshots = new BoundedMap<number, OutgoingSnapshot>(sendingMax, 'drop oldest');
   #lastId = 0;
 
   constructor(tombstones: Tombstones, ghosts: Ghosts) {
@@ -102,7 +103,6 @@ export class SnapshotSender {
       const isSame = other.to === to && other.head.owner === head.owner && other.head.remains === head.remains;
       if (isSame) this.#snapshots.delete(other.id);
     }
-    if (this.#snapshots.size >= sendingMax) this.#snapshots.delete(this.#snapshots.keys().next().value!);
     this.#snapshots.set(id, sending);
     return this.#window(sending, 0, liveMs);
   }

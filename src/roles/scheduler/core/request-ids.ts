@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../base/bounded-map.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 
 /**
@@ -13,18 +14,16 @@ const fromUtf8 = new TextDecoder();
  * A command whose id is already known is a repeat, and has no effect.
  */
 export class RequestIds {
-  readonly #max: number;
-  readonly #offsets: Map<string, number> = new Map<string, number>();
+  readonly #offsets: BoundedMap<string, number>;
 
   constructor(max: number = requestIdsMax) {
-    this.#max = max;
+    this.#offsets = new BoundedMap(max, 'drop oldest');
   }
 
   /** Adds the id of the record at `offset`. Returns false if an earlier record has the same id. */
   add(id: Uint8Array, offset: number): boolean {
     const key = fromUtf8.decode(id);
     if (this.#offsets.has(key)) return false;
-    if (this.#offsets.size >= this.#max) this.#offsets.delete(this.#offsets.keys().next().value!);
     this.#offsets.set(key, offset);
     return true;
   }

@@ -5,6 +5,7 @@
  * A value's *own limits* are replayed state. Which accounts exist is not, so replay may read nothing but their limits.
  */
 
+import { BoundedMap } from '../../../../base/bounded-map.js';
 import { LargeMap } from '../../../../base/large-map.js';
 import { eachOf, isBreak, type Sliced } from '../../../../base/sliced.js';
 import { SortedSet } from '../../../../base/sorted-set.js';
@@ -47,7 +48,7 @@ export class Accounts implements Section<taskd.SavedAccount.$Properties> {
   readonly #values = new WeakMap<Budget, Values>();
   readonly #checks = new DueHeap<Check>();
   /** A lease looks its value up many times. */
-  readonly #hashes = new Map<string, string>();
+  readonly #hashes = new BoundedMap<string, string>(hashesMax, 'clear');
 
   constructor(state: { readonly queues: ReadyQueues; readonly logClock: LogClock }) {
     this.#state = state;
@@ -61,7 +62,6 @@ export class Accounts implements Section<taskd.SavedAccount.$Properties> {
   hashOf(value: string): string {
     let hash = this.#hashes.get(value);
     if (hash !== undefined) return hash;
-    if (this.#hashes.size === hashesMax) this.#hashes.clear();
     this.#hashes.set(value, (hash = keyHash(value)));
     return hash;
   }

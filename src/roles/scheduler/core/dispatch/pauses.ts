@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../base/bounded-map.js';
 import { workerNameIn } from '../../../../base/worker-name.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 
@@ -14,7 +15,7 @@ export class Pauses {
   /** The paused processors, and `wholeApp` if that is paused. */
   readonly names: Set<string> = new Set<string>();
   /** The append time of each name's last resume, oldest first. */
-  readonly #resumedMs = new Map<string, number>();
+  readonly #resumedMs = new BoundedMap<string, number>(pausedProcessorsMax + 1, 'drop oldest');
   /** When each pause in `names` began. A checkpoint of release 0.3.0 doesn't say. */
   readonly beganMs: Map<string, number> = new Map<string, number>();
   /** When each worker's pause began, by the id or name in its WorkerPause. */
@@ -66,9 +67,7 @@ export class Pauses {
   resume(name: string, appendMs: number): void {
     this.names.delete(name);
     this.beganMs.delete(name);
-    this.#resumedMs.delete(name);
-    this.#resumedMs.set(name, appendMs);
-    if (this.#resumedMs.size > pausedProcessorsMax + 1) this.#resumedMs.delete(this.#resumedMs.keys().next().value!);
+    this.#resumedMs.setNewest(name, appendMs);
   }
 
   /** Since when the processor's runs may start. Infinite while it is paused, and 0 if it never was. */

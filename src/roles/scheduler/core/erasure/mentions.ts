@@ -3,6 +3,7 @@
  * submission, which a later one can replace, a duplicate, or a restart. Its artifact is released when the run is erased or expires,
  * and not earlier, because a client may rely on the artifact's lease.
  */
+import { BoundedMap } from '../../../../base/bounded-map.js';
 import { digestsIn, hexOf } from '../../../../base/digest.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 
@@ -26,7 +27,7 @@ export function datedDigestsIn(value: Uint8Array, appendMs: number): DatedDigest
 
 export class Mentions {
   /** By run and digest, oldest first. */
-  readonly #all = new Map<string, Mention>();
+  readonly #all = new BoundedMap<string, Mention>(mentionsMax, 'drop oldest');
 
   add(appId: number, run: number, value: Uint8Array, appendMs: number): void {
     for (const hex of digestsIn(value)) this.#set({ appId, run, hex, appendMs });
@@ -51,7 +52,6 @@ export class Mentions {
 
   #set(mention: Mention): void {
     const key = `${mention.run} ${mention.hex}`;
-    this.#all.delete(key);
-    if (this.#all.set(key, mention).size > mentionsMax) this.#all.delete(this.#all.keys().next().value!);
+    this.#all.setNewest(key, mention);
   }
 }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../base/bounded-map.js';
 import { murmur2 } from '../../../../base/murmur2.js';
 import { searchText } from '../../../../base/search-text.js';
 import { SetMap } from '../../../../base/set-map.js';
@@ -253,7 +254,7 @@ export class JobTable {
   readonly #byApp: Map<number, Map<string, Job>> = new Map<number, Map<string, Job>>();
   /** The keys of each app's map in `#byApp`. */
   readonly #sortedNames: Map<number, SortedSet<string>> = new Map<number, SortedSet<string>>();
-  readonly #settings: Map<string, taskd.JobPut> = new Map<string, taskd.JobPut>();
+  readonly #settings = new BoundedMap<string, taskd.JobPut>(sharedSettingsMax, 'clear');
   readonly #byIndex: (Job | undefined)[] = [undefined];
   readonly #byGeneration: Map<number, Job> = new Map<number, Job>();
   readonly #free: number[] = [];
@@ -496,7 +497,6 @@ export class JobTable {
     const key = JSON.stringify(settings);
     let put = this.#settings.get(key);
     if (put === undefined) {
-      if (this.#settings.size === sharedSettingsMax) this.#settings.clear();
       this.#settings.set(key, (put = new taskd.JobPut(settings)));
     }
     return put;
