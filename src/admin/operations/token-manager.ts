@@ -23,7 +23,7 @@ export interface NewToken {
   readonly view: TokenView;
   /** Contains the signed token, which is the secret. The server doesn't store the signed token. */
   readonly connectionString: string;
-  /** The same token for HTTP clients. Absent if the server that issued it has no admin port, or is of release 0.1.0. */
+  /** The same token for HTTP clients. Absent if the server that issued it has no admin port. */
   readonly httpString?: string;
 }
 

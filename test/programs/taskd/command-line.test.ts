@@ -37,7 +37,7 @@ t.test('`--help` and `--version` print their text and exit with 0', async (t) =>
   t.equal(help.code, 0);
   t.match(help.out, /Examples:[\s\S]*taskd standalone[\s\S]*Exit codes:/);
   t.match(parse('standalone', '--help').out, /--shards/);
-  t.match(parse('--version'), { code: 0, out: /^\d+\.\d+\.\d+\n$/ });
+  t.match(parse('--version'), { code: 0, out: /^\d+\.\d+\.\d+(-dev)?\n$/ });
 });
 
 t.test('the error for a wrong flag is one line', async (t) => {

@@ -116,7 +116,7 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   form: namedEnum('SignalForm', ['json', 'bytes', 'undecodable'])
     .optional()
     .describe(
-      'How that signal was sent. "undecodable": a codec has made something other than JSON, so the code must get an error. Absent for senders up to 0.4.0',
+      'How that signal was sent. "undecodable": a codec has made something other than JSON, so the code must get an error. Absent if that is not known',
     ),
   valueBase64: z.string().optional().describe('With the form "bytes": the exact bytes, unless they are large'),
   isAccepted: z
