@@ -22,7 +22,7 @@ export interface PythonClass {
   readonly answer: Answer;
   /**
    * The positional parameters, without and with defaults. Only these are in `repr`. Don't add to `required`: all other
-   * fields are keyword-only and have defaults, so older servers may omit them.
+   * fields are keyword-only and have defaults, so a new field breaks no test that creates such an object.
    */
   readonly required: string;
   readonly optional?: string;

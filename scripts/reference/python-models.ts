@@ -18,7 +18,7 @@ interface PythonKind {
   readonly type: string;
   /** The function that converts a value of JSON. It returns None for None. */
   readonly convert?: string;
-  /** Stands for a value that an older server doesn't send. */
+  /** The default in the class, which also stands for an absent field. */
   readonly zero?: string;
   /** `zero` also stands for "no value", so the attribute is never None. */
   readonly isAlwaysSet?: true;

@@ -44,10 +44,10 @@ def now() -> float:
 
 
 def run(token: int = 1, **fields: Any) -> Json:
-    """Returns a run of the processor `work`, as the server hands it out. `is_old`: one of release 0.4.0."""
+    """Returns a run of the processor `work`, as the server hands it out."""
     ids = {"id": f"0:{token}", "leaseToken": token, "idempotencyBase": str(UUID(int=token))}
-    ids |= {} if fields.pop("is_old", False) else {"stableId": str(UUID(int=token + 1_000))}
-    return {**ids, "processor": "work", "attempt": 1, **dict.fromkeys(("job", "deadline", "arguments")), **fields}
+    ids |= {"stableId": str(UUID(int=token + 1_000)), "app": "shop", "processor": "work"}
+    return {**ids, "attempt": 1, "attemptsMax": 14, **dict.fromkeys(("job", "deadline", "arguments")), **fields}
 
 
 class FakeServer:
@@ -111,7 +111,7 @@ class FakeServer:
             return {name: [{"roomBytes": 2**24}] * len(items) for name, items in body.items()} | answer
         kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")
         step = {"name": body.get("name"), "kind": kind, "state": "succeeded", "value": body.get("result")}
-        lists: Json = {name: [] for name in ("runs", "unstored", "refused", "stop", "finishStep")}
+        lists: Json = {name: [] for name in ("runs", "unstored", "refused", "stop", "timedOut", "finishStep")}
         return {"id": "laptop~1", "mayBegin": True, "roomBytes": 2**24, **step, **lists, **answer}
 
 

@@ -107,7 +107,7 @@ def test_a_run_has_the_fields_of_its_answer(ask: Ask) -> None:
     assert (run.part, run.fire, run.raw["ofNewerServers"]) == (taskd.PartOf("1:1", 0, 2), None, 1)
 
 
-def test_an_older_server_may_omit_newer_fields(ask: Ask) -> None:
+def test_an_absent_field_has_its_default(ask: Ask) -> None:
     run = ask(lambda client: client.get("1:2"), RUN_JSON)
     assert (run.settings, run.uses, run.delays, run.stops, run.ordered, run.parts) == ({}, {}, [], 0, False, None)
     budgets = [{**BUDGET, "inUse": 4} | more for more in ({}, {"isExhausted": True})]
@@ -167,12 +167,6 @@ def test_an_erasure_names_the_runs_that_are_not_undone(ask: Ask) -> None:
     assert (count, count.undo_incomplete) == (4, ["1:2", "1:3"])
 
 
-def test_a_cancel_with_force_names_an_older_server(ask: Ask) -> None:
-    refusal = {"code": "INVALID", "message": "POST /runs/{id}/cancel doesn't take the field force, so nothing was done"}
-    with pytest.raises(taskd.InvalidRequest, match="older release, which lacks 'force'"):
-        ask(lambda client: client.cancel("1:2", force=False), (400, {"error": refusal}))
-
-
 def test_events(ask: Ask) -> None:
     output, line = texts("type attempt value cursor step passage"), {**texts("text attempt"), "progress": 0}
     first, second, end = ask(
@@ -183,12 +177,6 @@ def test_events(ask: Ask) -> None:
     )
     assert first == taskd.RunEvent(run=end.run, **output)
     assert second == taskd.RunEvent("progress", end.run, time=day(1), **line)
-
-
-def test_a_watch_does_without_the_output_of_an_older_server(ask: Ask) -> None:
-    running, ended = ({**RUN_JSON, "state": each} for each in ("RUNNING", "DEAD"))
-    events = ask(lambda client: client.watch("1:2"), running, {"lines": [], "next": None}, (404, {}), running, ended)
-    assert [each.type for each in events] == ["state", "end"]
 
 
 def test_the_fields_of_a_context() -> None:

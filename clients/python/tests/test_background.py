@@ -11,8 +11,7 @@ from conftest import Taskd, free_port, until
 from simulated import URL, FakeServer, now, simulate
 
 import taskd
-from taskd._http import AsyncHttp, Server
-from taskd._late_processors import find_processors
+from taskd._http import AsyncHttp
 
 
 def worker_at(url: str, **options: Any) -> taskd.Worker:
@@ -59,21 +58,6 @@ def test_a_waiting_start_says_why_and_ends_at_once(failure: Exception | None, ca
         simulate(main())
     notices = [each for each in caplog.messages if "still waiting to start" in each]
     assert [cause in each and URL in each for each in notices] == [True, True]
-
-
-@pytest.mark.parametrize("is_connected", [False, True])
-def test_a_missing_app_is_not_taken_for_an_old_server(is_connected: bool, caplog: Any) -> None:
-    async def send(*_: object) -> None:
-        raise taskd.NotFound("missing")
-
-    async def main() -> None:
-        found = find_processors(AsyncHttp(Server(URL)), "shop", (), lambda _: print, lambda: is_connected)
-        with pytest.raises(asyncio.TimeoutError):
-            await asyncio.wait_for(anext(found), 10)
-
-    with patch.object(AsyncHttp, "send", send):
-        simulate(main())
-    assert ("update it" in caplog.text) == is_connected
 
 
 def test_the_end_of_a_logged_wait_is_logged(caplog: Any) -> None:

@@ -245,10 +245,9 @@ def test_a_refusal_in_a_shared_request_harms_only_its_run(refusal: Exception, gi
     assert (succeeded(server), server.exchanged("givenUp")) == ([1, 3], given_up)
 
 
-@pytest.mark.parametrize(("refusal", "later"), [(taskd.InvalidRequest(), []), (taskd.NotFound(), [(1, 1), (2, 1)])])
-def test_the_items_of_a_refused_request_go_alone(refusal: Exception, later: list[Any]) -> None:
-    server = emit_together("a", "b", updates=[refusal])
-    assert (places(server.bodies("output")), succeeded(server)) == ([(1, 0), (2, 0), *later], [1, 2])
+def test_the_items_of_a_refused_request_go_alone() -> None:
+    server = emit_together("a", "b", updates=[taskd.InvalidRequest()])
+    assert (places(server.bodies("output")), succeeded(server)) == ([(1, 0), (2, 0)], [1, 2])
 
 
 def test_a_shared_request_is_repeated_after_a_new_login() -> None:

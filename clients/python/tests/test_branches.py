@@ -161,15 +161,6 @@ def test_a_drain_ends_a_longer_stay() -> None:
     assert (list(map(round, server.times("suspensions"))), len(server.bodies("wakes"))) == ([5], 1)
 
 
-def test_an_older_server_is_asked_for_a_longer_stay() -> None:
-    def wakes(busy_ms: int) -> list[Any]:
-        fields = {**NEW, "is_old": True, "busyMs": busy_ms}
-        server = execute(lambda ctx: gather(ctx.wait_for("a"), asyncio.Event().wait()), fields, waits=[OPEN])
-        return [each.get("busyMs") for each in server.bodies("wakes")]
-
-    assert [wakes(each) for each in (0, 12_000, 30_000)] == [[2_500], [30_000], [None]]
-
-
 @JOINS
 def test_a_failure_during_a_longer_stay_is_a_late_one(join: Any) -> None:
     def work(ctx: taskd.AsyncContext) -> Any:
@@ -336,13 +327,6 @@ def test_stays_do_not_use_up_the_time_of_an_attempt() -> None:
     assert left_at < 6
 
 
-def test_a_run_that_moves_to_an_older_server_is_given_up_and_does_not_fail() -> None:
-    answers = [taskd.Unavailable("away"), taskd.InvalidRequest("there is no field inOrder")]
-    server = FakeServer(exchange=[{"runs": [run(**NEW)]}], workers=[{}, {"running": [1]}], steps=answers)
-    server.serve(lambda ctx: ctx.step("a", str))
-    assert (server.exchanged("givenUp"), server.exchanged("reports")) == ([1], [])
-
-
 @pytest.mark.parametrize("is_awaited", [False, True])
 def test_an_endless_task_keeps_no_slot_and_no_lock(is_awaited: bool) -> None:
     ends = []
@@ -413,12 +397,6 @@ def test_a_wait_that_ended_before_a_step_wins_although_its_news_come_later() -> 
     answers: Any = {"steps": [{"index": 2, "place": 2}], "changes": [{"steps": [slept], "entries": 3}]}
     server = execute(lambda ctx: first(ctx.sleep("a", 1), ctx.step("b", str)), NEW, sleeps=[OPEN], **answers)
     assert server.report == {"result": None}
-
-
-def test_without_places_the_outcome_that_the_code_has_seen_wins() -> None:
-    ended = {"state": "succeeded", "value": 7}
-    steps = [{**ended, "name": "a", "kind": "sleep"}, {**ended, "name": "b", "kind": "step", "isSeen": True}]
-    assert execute(lambda ctx: first(ctx.sleep("a", 1), ctx.step("b", str)), {"steps": steps}).report == {"result": 7}
 
 
 def test_a_step_that_has_lost_is_not_begun_again(client: taskd.Client, worker: taskd.Worker) -> None:

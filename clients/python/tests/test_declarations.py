@@ -1,4 +1,4 @@
-"""What a worker declares, what a client says about a run's settings, and what older servers get."""
+"""What a worker declares, and what a client says about a run's settings."""
 
 import asyncio
 import json
@@ -6,7 +6,7 @@ import logging
 import os
 import subprocess
 import sys
-from types import SimpleNamespace
+from collections.abc import AsyncIterator
 from typing import Any
 from unittest.mock import patch
 
@@ -17,8 +17,6 @@ from test_tasks import Line, offline, send, sent_by
 
 import taskd
 from taskd._http import AsyncHttp
-from taskd._older_releases import lacking_field
-from taskd._transport import Transport
 from taskd.testing import run_processor
 
 
@@ -31,10 +29,6 @@ def serve(worker: taskd.Worker, **answers: list[Any]) -> FakeServer:
     with patch.object(AsyncHttp, "send", server._send):
         simulate(main())
     return server
-
-
-def lacks(field: str) -> Any:
-    return lacking_field(f"the body is invalid: there is no field {field}")
 
 
 def test_the_declaration_of_a_task() -> None:
@@ -112,31 +106,18 @@ def test_a_bad_declaration_stops_the_start(worker: taskd.Worker, settings: dict[
         pass
 
 
-def test_a_declaration_that_an_updated_server_refuses_stops_no_worker(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_late_declaration_that_is_refused_stops_no_worker(caplog: pytest.LogCaptureFixture) -> None:
+    async def find_one(*_: object) -> AsyncIterator[Any]:
+        yield await asyncio.sleep(1, {"send": send})
+        await asyncio.Event().wait()
+
     worker = taskd.Worker("mail", url=URL)
-    worker.task(send, priority=10)
-    answers: list[Any] = [lacks("tasks"), {}, taskd.InvalidRequest('task "send": priority'), {}]
-    server = serve(worker, workers=answers, exchange=[taskd.Unavailable()])
-    assert [bool(each.get("tasks")) for each in server.bodies("workers")] == [True, False, True, False]
+    worker.processor(send, name="early")
+    worker._finder, worker._declarer = lambda name: send, {"send": {"priority": 10}}.get
+    with patch("taskd._worker.find_processors", find_one):
+        server = serve(worker, workers=[{}, taskd.InvalidRequest('task "send": priority'), {}])
+    assert [bool(each.get("tasks")) for each in server.bodies("workers")] == [False, True, False]
     assert any('task "send": priority' in each for each in caplog.messages)
-
-
-def test_an_older_server_gets_no_declarations_and_no_polls() -> None:
-    worker = taskd.Worker("mail", url=URL)
-    worker.task(send, attempts_max=1, key=lambda to: to)
-    server = serve(worker, workers=[lacks("tasks or undoesSteps"), lacks("tasks")])
-    assert server.bodies("workers")[-1].keys() & {"tasks", "defaults"} == {"defaults"}
-    assert not server.bodies("preparations")
-
-
-def test_an_older_server_gets_the_jobs_once_in_a_sync(caplog: pytest.LogCaptureFixture) -> None:
-    worker = taskd.Worker("mail", url=URL, job_set="web")
-    worker.task(send, every=60, arguments="ops")
-    logins: list[Any] = [lacks("jobSet or jobs"), {}] * 2
-    server = serve(worker, workers=logins, exchange=[taskd.Unavailable()])
-    assert [len(each.keys() & {"jobSet", "jobs"}) for each in server.bodies("workers")] == [2, 0, 2, 0]
-    assert server.bodies("jobs") == [{"jobs": server.bodies("workers")[0]["jobs"], "set": "web"}]
-    assert "none is removed" in caplog.text
 
 
 def test_only_the_settings_of_the_task_are_listed() -> None:
@@ -151,31 +132,6 @@ def test_only_the_settings_of_the_task_are_listed() -> None:
     body = sent_by(lambda client: client.submit(task, "ann", labels={"a": "b"}, uses={"smtp": 1}, timeout=None))
     assert (body["ownLabels"], body["ownUses"], body["switchedOff"]) == (["a"], ["smtp"], ["timeoutMs"])
     assert "fromTask" not in sent_by(lambda client: client.submit("mail", "send", attempts_max=3))
-
-
-def test_an_older_server_gets_no_origins() -> None:
-    bodies = []
-
-    def request(_: object, endpoint: object, message: bytes, timeout: float) -> SimpleNamespace:
-        bodies.append(body := json.loads(message.partition(b"\r\n\r\n")[2]))
-        refusal = {"error": {"code": "INVALID", "message": "the body is invalid: there is no field fromTask"}}
-        if "runs" in body:
-            outcomes = [refusal if "fromTask" in each else {"id": each["arguments"]} for each in body["runs"]]
-            return SimpleNamespace(status=200, body=json.dumps({"outcomes": outcomes}))
-        is_refused = "fromTask" in body
-        return SimpleNamespace(
-            status=400 if is_refused else 201, body=json.dumps(refusal if is_refused else {"id": "1"})
-        )
-
-    task = offline(attempts_max=2, overlap="skip")
-    with patch.object(Transport, "request", request):
-        client = taskd.Client(URL, retry_for=0)
-        assert [client.submit(task, "ann", overlap=None) for _ in range(2)] == ["1", "1"]
-        assert bodies[1:] == [{"processor": "send", "arguments": "ann", "attemptsMax": 2, "key": "send"}] * 2
-        runs: Any = [{"processor": "send", "arguments": each} for each in "abc"]
-        runs[1] |= task._run_options("b", {})
-        assert taskd.Client(URL).submit_many("mail", runs) == ["a", "b", "c"]
-        assert [each["arguments"] for each in bodies[-1]["runs"]] == ["b", "c"], "they keep their order"
 
 
 def test_summary_and_after_take_tasks() -> None:
@@ -217,15 +173,14 @@ def test_a_batch_above_its_concurrency_gets_a_warning(caplog: pytest.LogCaptureF
 
 
 @pytest.mark.parametrize("arguments", [{"to": "ann", "cc": "bob"}, {"tenant": "acme"}, {"to": 7}])
-def test_a_refusal_is_told_unless_the_server_is_older(arguments: Any) -> None:
+def test_a_refusal_is_told(arguments: Any) -> None:
     worker = taskd.Worker("mail", url=URL)
 
     @worker.task
     async def work(ctx: taskd.AsyncContext, to: str, tenant: str = "own") -> None: ...
 
-    server = serve(worker, exchange=[{"runs": [run(arguments=arguments)]}], reports=[lacks("refusesArguments")])
-    reports = server.bodies("reports") + server.exchanged("reports")
-    assert [(each["final"], each.get("refusesArguments")) for each in reports] == [(True, True), (True, None)]
+    report = serve(worker, exchange=[{"runs": [run(arguments=arguments)]}]).report
+    assert (report["final"], report["refusesArguments"]) == (True, True)
 
 
 def test_the_refusal_of_a_submit_is_no_refusal_of_the_run() -> None:

@@ -113,14 +113,6 @@ def test_a_wipe_outlasts_its_requests() -> None:
         assert taskd.Client(url).wipe("a") == ["Kafka"]
 
 
-def test_an_older_server_does_not_pass_for_a_missing_run() -> None:
-    body = b'{"error":{"code":"NOT_FOUND","message":"there is no /api/v1/runs/1/erase: see /api/v1/openapi.json"}}'
-    older = answering(OK.replace(b"200", b"404") + b"\r\n" + body)
-    with mock(older) as url, pytest.raises(taskd.TaskdError, match="older release") as raised:
-        taskd.Client(url).erase("1")
-    assert not isinstance(raised.value, taskd.NotFound)
-
-
 def test_runs_are_counted_and_selected_by_one_filter(client: taskd.Client, app: str) -> None:
     for tenant in ["a", "b", "b", "c"]:
         client.submit(app, "unserved", labels={"tenant": tenant})

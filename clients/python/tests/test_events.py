@@ -97,12 +97,9 @@ def test_stops(observed: Observed, client: taskd.Client, app: str) -> None:
     until(lambda: client.get(once).state == "DEAD")
 
 
-@pytest.mark.parametrize(
-    ("answer", "deadline", "error"),
-    [({"timedOut": [1]}, None, "timed out"), ({}, "2001-01-01T00:00:00Z", "timed out"), ({}, None, "cancelled")],
-)
-def test_why_a_run_must_stop(answer: Any, deadline: str | None, error: str) -> None:
-    server = FakeServer(exchange=[{"runs": [run(deadline=deadline)]}, {}, {"stop": [1], **answer}])
+@pytest.mark.parametrize(("timed_out", "error"), [([1], "timed out"), ([], "cancelled")])
+def test_why_a_run_must_stop(timed_out: list[int], error: str) -> None:
+    server = FakeServer(exchange=[{"runs": [run()]}, {}, {"stop": [1], "timedOut": timed_out}])
     assert server.serve(lambda ctx: asyncio.sleep(90)).report["error"].endswith(error)
 
 

@@ -10,7 +10,6 @@ from simulated import URL, FakeServer, execute, now, run, simulate
 
 import taskd
 from taskd._http import AsyncHttp, Request
-from taskd._older_releases import LackingField
 
 
 async def pause(ctx: Any, seconds: float = 0) -> float:
@@ -36,17 +35,17 @@ def test_the_default_login(options: Any, slots: int, prefetch: int) -> None:
     assert FakeServer().serve(pause, **options).bodies("workers") == [profile | abilities]
 
 
-def test_a_refused_login_is_final_whatever_it_quotes() -> None:
+def test_a_refused_login_is_final() -> None:
     with pytest.raises(taskd.InvalidRequest):
-        FakeServer(workers=[taskd.InvalidRequest('the tag "older release" is invalid')]).serve(pause)
+        FakeServer(workers=[taskd.InvalidRequest("the tag is invalid")]).serve(pause)
 
 
 def test_a_login_outlasts_outages_but_not_a_revoked_token() -> None:
-    outages = [taskd.Unavailable(), taskd.OutcomeUnknown(), LackingField()]
+    outages = [taskd.Unavailable(), taskd.OutcomeUnknown()]
     server = FakeServer(workers=[*outages, {}, taskd.NotFound(), taskd.NotAllowed()], exchange=[taskd.Unavailable()])
     with pytest.raises(taskd.NotAllowed):
         server.serve(pause)
-    assert server.times("workers") == [0, 0.5, 1, 1.5, 1.6, 2.1]
+    assert server.times("workers") == [0, 0.5, 1, 1.1, 1.6]
 
 
 @pytest.mark.parametrize(("timeout", "seconds"), [(None, 25), (0, 0), (timedelta(seconds=7), 7), (90, 50)])
@@ -98,7 +97,6 @@ def test_a_new_login_keeps_only_the_runs_that_the_server_has_kept() -> None:
     ("error", "tries", "logins"),
     [
         (coded(taskd.Unavailable, "BUSY"), 31, 1),
-        (coded(taskd.Unavailable, "UNSUPPORTED_VERSION"), 1, 1),
         (coded(taskd.NotFound, "NOT_FOUND"), 1, 1),
         (coded(taskd.NotFound, "SUPERSEDED"), 11, 11),
         (coded(taskd.Unavailable, "DRAINING"), 40, 11),

@@ -145,16 +145,10 @@ def test_the_error_of_a_child() -> None:
     assert execute(work, calls=[failed]).report == {"result": ["a", "why", "3:4", "RangeError('far')"]}
 
 
-@pytest.mark.parametrize(
-    ("fields", "text", "is_final"),
-    [
-        ({"stepsError": "the steps are unreadable"}, "the steps are unreadable", False),
-        ({"steps": [{"name": "a", "kind": "sleep", "state": "succeeded"}]}, "stored as a sleep, not a step", True),
-    ],
-)
-def test_no_step_executes_if_the_stored_ones_do_not_fit(fields: Any, text: str, is_final: bool) -> None:
-    report = execute(lambda ctx: ctx.step("a", str), fields).report
-    assert text in report["error"] and report["final"] is is_final
+def test_no_step_executes_if_the_stored_ones_do_not_fit() -> None:
+    stored = {"name": "a", "kind": "sleep", "state": "succeeded"}
+    report = execute(lambda ctx: ctx.step("a", str), {"steps": [stored]}).report
+    assert "stored as a sleep, not a step" in report["error"] and report["final"]
 
 
 def test_a_pause_holds_back_a_child_but_no_nested_step() -> None:
@@ -164,7 +158,7 @@ def test_a_pause_holds_back_a_child_but_no_nested_step() -> None:
 
     server = execute(work, starts=[{}, {"mayBegin": False}])
     assert [each["name"] for each in server.bodies("steps")] == ["inner", "outer"]
-    assert (server.bodies("calls"), server.bodies("suspensions")) == ([], [{"leaseToken": 1}])
+    assert (server.bodies("calls"), server.bodies("suspensions")) == ([], [{"leaseToken": 1, "knownEntries": 0}])
 
 
 def test_a_step_that_undoes_work_passes_the_cancel_on() -> None:

@@ -1,4 +1,4 @@
-"""The mailbox without a real server: in the test kit, and with the answers of older servers."""
+"""The mailbox without a real server: in the test kit, and with a fake one."""
 
 import asyncio
 from collections.abc import Callable
@@ -12,7 +12,6 @@ from test_mailbox import TEA, async_cart, cart_of, plain_cart
 
 import taskd
 from taskd._http import Http
-from taskd._older_releases import LackingField
 from taskd.testing import Signal, arun_processor, run_processor
 
 
@@ -105,43 +104,18 @@ def test_wrong_code(code: Callable[[Any], object], text: str) -> None:
         run_processor(flow)
 
 
-def _coded(error: taskd.TaskdError, code: str) -> taskd.TaskdError:
-    error.code = code
-    return error
-
-
-@pytest.mark.parametrize(
-    "refusal", [taskd.TaskdError("update it"), _coded(taskd.Unavailable("update it"), "UNSUPPORTED_VERSION")]
-)
-@pytest.mark.parametrize("code", [lambda ctx: ctx.wait_for(["a"]), lambda ctx: ctx.set_status(1)])
-def test_an_older_server_fails_the_attempt_of_a_new_call(refusal: Exception, code: Callable[[Any], Any]) -> None:
-    report = execute(code, {"entries": 0}, **{"wait-groups": [refusal], "statuses": [refusal]}).report
-    assert report["error"].endswith("update it") and not report["final"]
-
-
-def test_an_older_server_refuses_a_restart() -> None:
-    async def flow(ctx: taskd.AsyncContext) -> object:
-        return await ctx.restart()
-
-    server = execute(flow, {"entries": 0}, reports=[LackingField("restart")])
-    [report] = server.exchanged("reports")
-    assert "doesn't know restart" in report["error"] and not report["final"]
-
-
-def test_a_race_still_works_on_an_older_server() -> None:
+def test_the_waits_of_a_refused_group_are_sent_alone() -> None:
     async def flow(ctx: taskd.AsyncContext) -> Any:
         tasks = [asyncio.create_task(ctx.wait_for(name)) for name in "ab"]
         winners, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return winners.pop().result()
 
     answers: dict[str, Any] = {
-        "wait-groups": [taskd.TaskdError("update it")],
+        "wait-groups": [taskd.InvalidRequest("too large")],
         "waits": [{"state": "waiting", "index": 0}, {"value": 2, "index": 1}],
-        "reports": [LackingField("unreadWaits")],
     }
     server = execute(flow, {"entries": 0}, **answers)
-    assert server.bodies("reports") == [{"leaseToken": 1, "result": 2, "unreadWaits": ["a"]}]
-    assert server.exchanged("reports") == [{"leaseToken": 1, "result": 2}]
+    assert server.report == {"result": 2, "unreadWaits": ["a"]}
 
 
 def test_an_outage_after_the_signal_is_no_refusal() -> None:

@@ -10,10 +10,8 @@ from typing import Any
 import pytest
 from conftest import Taskd, until
 from simulated import URL, FakeServer, execute, run
-from test_connections import answering, mock
 
 import taskd
-from taskd._older_releases import lacking_field
 from taskd.testing import run_batch, run_processor
 
 HOUR = timedelta(hours=1)
@@ -52,12 +50,6 @@ def test_the_values_of_a_budget(client: taskd.Client, app: str) -> None:
     for missing in (None, ""):
         with pytest.raises(taskd.InvalidRequest, match="for_ is"):
             budgets.remove(app, "plan", for_=missing)
-
-
-def test_an_older_server_refuses_a_value() -> None:
-    refusal = b'HTTP/1.1 400 No\r\n\r\n{"error":{"code":"X","message":"the query is invalid: there is no field for"}}'
-    with mock(answering(refusal)) as url, pytest.raises(taskd.InvalidRequest, match="older release, which lacks 'for'"):
-        taskd.Client(url).budgets.put("a", "plan", for_="acme", concurrency=1)
 
 
 @kinds
@@ -281,15 +273,6 @@ def test_a_throttle_keeps_a_paid_step_from_beginning() -> None:
         {"leaseToken": 1, "name": "b", "ends": True, "used": {"model": 0}},
     ]
     assert (len(server.bodies("throttles")), len(server.bodies("suspensions"))) == (1, 1)
-
-
-@pytest.mark.parametrize("older", ["server", "scheduler"])
-def test_a_step_that_pays_fails_at_an_older_release(older: str) -> None:
-    unsupported = taskd.Unavailable("a scheduler of an older release is running")
-    unsupported.code = "UNSUPPORTED_VERSION"
-    refusal = lacking_field("there is no field uses or enclosing") if older == "server" else unsupported
-    server = execute(lambda ctx: ctx.step("ask", str, uses={"model": 1}), starts=[refusal])
-    assert "older release" in server.report["error"] and not server.bodies("steps")
 
 
 def test_a_throttle_holds_only_its_own_value() -> None:

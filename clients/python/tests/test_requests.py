@@ -32,8 +32,8 @@ KEY = taskd.RunKey("a", "k")
 Call = Callable[[Any], Any]
 
 
-def refusal(status: int, message: str = "why", retry_after: bytes = b"") -> SimpleNamespace:
-    body = json.dumps({"error": {"code": "CODE", "message": message}})
+def refusal(status: int, retry_after: bytes = b"") -> SimpleNamespace:
+    body = json.dumps({"error": {"code": "CODE", "message": "why"}})
     return SimpleNamespace(status=status, body=body, headers={b"retry-after": retry_after})
 
 
@@ -130,18 +130,18 @@ def test_zeros_nulls_and_fractions_arrive(net: Network) -> None:
         (calling("signal", KEY, "s"), "POST /apps/a/idempotency-keys/k/signals", ""),
         (calling("signal", "r", "s", idempotency_key="k"), "POST /runs/r/signals", "repeats"),
         (calling("get", "r"), "GET /runs/r", "repeats"),
-        (calling("watch", "r"), "GET /runs/r?waitMs=0", "repeats"),
+        (calling("watch", "r"), "GET /runs/r", "repeats"),
         (calling("cancel", "r"), "POST /runs/r/cancel", ""),
-        (calling("erase", "r"), "POST /runs/r/erase", "repeats recent slow"),
-        (calling("search", states=["A", "B"]), "GET /runs?state=A%2CB&withValues=true&limit=100", "repeats recent"),
+        (calling("erase", "r"), "POST /runs/r/erase", "repeats slow"),
+        (calling("search", states=["A", "B"]), "GET /runs?state=A%2CB&withValues=true&limit=100", "repeats"),
         (calling("bulk_runs", "a", "purge"), "POST /apps/a/bulk/runs", "repeats slow"),
-        (calling("retention", "a"), "GET /apps/a/retention", "repeats recent"),
-        (calling("set_retention", "a"), "PUT /apps/a/retention", "repeats recent"),
-        (calling("wipe", "a"), "POST /apps/a/wipe", "repeats recent slow"),
+        (calling("retention", "a"), "GET /apps/a/retention", "repeats"),
+        (calling("set_retention", "a"), "PUT /apps/a/retention", "repeats"),
+        (calling("wipe", "a"), "POST /apps/a/wipe", "repeats slow"),
         (calling("remove_app", "a"), "DELETE /apps/a", ""),
         (calling("remove_app", "a", erase=True), "DELETE /apps/a?erase=true", "repeats slow"),
-        (calling("tasks", "a"), "GET /apps/a/tasks", "repeats recent"),
-        (calling("get_task", "a", "t"), "GET /apps/a/tasks/t", "repeats recent"),
+        (calling("tasks", "a"), "GET /apps/a/tasks", "repeats"),
+        (calling("get_task", "a", "t"), "GET /apps/a/tasks/t", "repeats"),
         (calling("put_job", "a", "j", "p"), "PUT /apps/a/jobs/j", "repeats"),
         (calling("put_job", "a", "j", "p", expected_version=0), "PUT /apps/a/jobs/j", ""),
         (calling("update_job", "a", "j"), "PATCH /apps/a/jobs/j", "repeats"),
@@ -150,19 +150,18 @@ def test_zeros_nulls_and_fractions_arrive(net: Network) -> None:
         (calling("jobs", "a"), "GET /apps/a/jobs", "repeats"),
         (calling("run_job", "a", "j"), "POST /apps/a/jobs/j/run", ""),
         (calling("delete_job", "a", "j"), "DELETE /apps/a/jobs/j", ""),
-        (calling("budgets.put", "a", "b", concurrency=1), "PUT /apps/a/budgets/b", "repeats recent"),
-        (calling("budgets.get", "a", "b"), "GET /apps/a/budgets/b", "repeats recent"),
-        (calling("budgets.get", "a", "b", for_="c &"), "GET /apps/a/budgets/b?for=c%20%26", "repeats recent"),
-        (calling("budgets.values", "a", "b"), "GET /apps/a/budgets/b/values?after=&limit=1000", "repeats recent"),
-        (calling("budgets.list", "a"), "GET /apps/a/budgets", "repeats recent"),
-        (calling("budgets.remove", "a", "b"), "DELETE /apps/a/budgets/b", "recent"),
+        (calling("budgets.put", "a", "b", concurrency=1), "PUT /apps/a/budgets/b", "repeats"),
+        (calling("budgets.get", "a", "b"), "GET /apps/a/budgets/b", "repeats"),
+        (calling("budgets.get", "a", "b", for_="c &"), "GET /apps/a/budgets/b?for=c%20%26", "repeats"),
+        (calling("budgets.values", "a", "b"), "GET /apps/a/budgets/b/values?after=&limit=1000", "repeats"),
+        (calling("budgets.list", "a"), "GET /apps/a/budgets", "repeats"),
+        (calling("budgets.remove", "a", "b"), "DELETE /apps/a/budgets/b", ""),
     ],
 )
 def test_each_call(net: Network, call: Call, line: str, traits: str) -> None:
-    """A call `repeats` after a lost answer, is too `recent` for release 0.2, or is `slow` and gets more time."""
-    with pytest.raises(taskd.TaskdError) as raised:
-        net.ask(call, refusal(404, "there is no /api/v1/x"), retry_for=timedelta(seconds=7))
-    assert raised.type is (taskd.TaskdError if "recent" in traits else taskd.NotFound)
+    """A call `repeats` after a lost answer, or is `slow` and gets more time."""
+    with pytest.raises(taskd.NotFound):
+        net.ask(call, refusal(404), retry_for=timedelta(seconds=7))
     assert (net.sent("line"), net.sent("timeout")) == ([line], [27 if "slow" in traits else 7])
     with pytest.raises(taskd.NotFound if "repeats" in traits else taskd.OutcomeUnknown):
         net.ask(call, refusal(504), refusal(404))
@@ -248,16 +247,6 @@ def test_each_step_of_a_bulk_action_is_repeated(net: Network) -> None:
     assert net.ask(calling("bulk_runs", "a", "replay"), *answers) == 2
 
 
-def test_what_an_older_server_lacks(net: Network) -> None:
-    older = {key: ANYTHING[key] for key in ANYTHING.keys() - {"labels", "cursor"}}
-    assert attrgetter("labels", "is_erased", "cursor")(net.ask(calling("get", "r"), older)) == ({}, False, None)
-    assert net.ask(calling("get_job", "a", "j"), older).labels == {}
-    for field in ("ordered", "overlap", "uses"):
-        error = {"code": "INVALID", "message": f"there is no field other or {field}"}
-        with pytest.raises(taskd.SubmitManyFailed, match=f"older release, which lacks '{field}'"):
-            net.ask(calling("submit_many", "a", [{"processor": "p"}]), {"outcomes": [{"error": error}]})
-
-
 def test_the_headers(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TASKD_TOKEN", " other\n")
     monkeypatch.setenv("TASKD_HTTP", "not used")
@@ -295,11 +284,3 @@ def test_strings_are_parsed(monkeypatch: pytest.MonkeyPatch) -> None:
     ):
         with pytest.raises(taskd.InvalidRequest, match=why):
             endpoints_of(url)
-
-
-def test_a_sync_does_without_the_field_that_an_older_server_lacks(net: Network) -> None:
-    task = taskd.declare_task("a", name="t")(lambda ctx: None)
-    lacks = refusal(400, "the body is invalid: there is no field unscheduled")
-    none: Any = {name: [] for name in ("created", "changed", "unchanged", "removed")}
-    assert net.ask(lambda client: client.sync_jobs("a", iter([task])), lacks, none) == taskd.Synced([], [], [], [])
-    assert [each.get("unscheduled") for each in net.sent("body")] == [["t"], None]

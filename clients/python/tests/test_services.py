@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 from conftest import Taskd, until
-from test_connections import answering, mock
 
 import taskd
 from taskd._http import AsyncHttp, Request
@@ -195,16 +194,3 @@ def test_no_overlap_and_a_rate_without_a_duration(client: taskd.Client, worker: 
     assert len({first, second, third}) == 3
     with pytest.raises(taskd.InvalidRequest, match="a count and a duration"):
         client.budgets.put(app, "model", rate=100)  # type: ignore[arg-type]
-
-
-def test_an_older_server() -> None:
-    def refusing(status: int, message: str) -> Any:
-        return answering(b'HTTP/1.1 %d No\r\n\r\n{"error":{"code":"X","message":"%b"}}' % (status, message.encode()))
-
-    with mock(
-        refusing(400, "the body is invalid: there is no field ordered"), refusing(404, "there is no /api/v1/")
-    ) as url:
-        with pytest.raises(taskd.InvalidRequest, match="older release, which lacks 'ordered'"):
-            taskd.Client(url).submit("a", "p", key="k", ordered=True)
-        with pytest.raises(taskd.TaskdError, match="older release"):
-            taskd.Client(url).budgets.get("a", "model")

@@ -4,7 +4,6 @@ import asyncio
 import logging
 import os
 import pickle
-import re
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -20,7 +19,6 @@ from simulated import URL, FakeServer, simulate
 
 import taskd
 from taskd._http import AsyncHttp, Http
-from taskd._older_releases import lacking_field, lacks_path
 from taskd.testing import run_batch, run_processor
 
 YEARLY = "0 3 1 1 *"
@@ -302,23 +300,6 @@ def test_a_copy_stays_a_task() -> None:
     assert sent_by(lambda client: copy.submit("a")).items() >= {"attemptsMax": 2, "priority": 1}.items()
     with pytest.raises(taskd.InvalidRequest):
         copy.submit(1)
-
-
-def test_an_older_server_gets_no_defaults(caplog: pytest.LogCaptureFixture) -> None:
-    async def main() -> None:
-        worker = taskd.Worker("mail", url=URL)
-        worker.task(send, attempts_max=1, timeout=2)
-        asyncio.get_running_loop().call_later(100, worker.drain)
-        await worker.serve()
-
-    refusal = lacking_field("the body is invalid: there is no field defaults")
-    server = FakeServer(workers=[refusal, {}, refusal, {}], exchange=[taskd.Unavailable()])
-    with patch.object(AsyncHttp, "send", server._send):
-        simulate(main())
-    defaults = {"send": {"attemptsMax": 1, "timeoutMs": 2_000}}
-    assert [each.get("defaults") for each in server.bodies("workers")] == [defaults, None, defaults, None]
-    assert len([each for each in caplog.messages if re.search("runs of send .* older release", each)]) == 1
-    assert lacks_path(405, "/api/v1/apps/mail/jobs supports only GET")
 
 
 def slots_of(server: Taskd, app: str) -> list[int]:

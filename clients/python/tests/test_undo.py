@@ -13,7 +13,6 @@ from conftest import Taskd, until
 from simulated import FakeServer, execute, raising, run
 
 import taskd
-from taskd._older_releases import lacking_field
 from taskd.testing import UndoIncomplete, run_processor
 
 NEW = {"entries": 0}
@@ -271,22 +270,6 @@ def test_the_timeout_of_a_step_holds_for_its_undo() -> None:
     [stored] = server.bodies("steps")
     assert "TimeoutError: the step 'taskd.undo room' has not ended within its timeout of 3 s" in stored["error"]
     assert (server.times("steps"), stored["retryAfterMs"]) == ([3], 1_000)
-
-
-@pytest.mark.parametrize(
-    ("use", "what"),
-    [
-        (lambda ctx: ctx.step("a", str, undo=str), "the undo of 'a'"),
-        (lambda ctx: ctx.call("a", "p", undo=str), "the undo of 'a'"),
-        (lambda ctx: ctx.stable_id, "stable_id"),
-    ],
-)
-def test_an_older_server_is_named(use: Any, what: str) -> None:
-    refusal = lacking_field("there is no field undoesSteps")
-    server = FakeServer(workers=[refusal], exchange=[{"runs": [run(is_old=True, **NEW)]}]).serve(use)
-    assert ["undoesSteps" in each for each in server.bodies("workers")] == [True, False]
-    assert f"older release, which lacks {what}" in server.report["error"] and not server.report["final"]
-    assert server.bodies("starts") == []
 
 
 def test_only_force_skips_the_undoing(client: taskd.Client, worker: taskd.Worker) -> None:

@@ -60,7 +60,7 @@ class Acceptance:
 
     def fields(self, operation: str) -> Json:
         """Returns what this request's body must add. A "starts" may store nothing, so its fields are sent again."""
-        if operation not in _CARRYING or not self._lease.knows_undo:
+        if operation not in _CARRYING:
             return {}
         self._compare_arguments()
         waits = self._waits[:]

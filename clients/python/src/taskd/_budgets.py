@@ -109,11 +109,11 @@ def _query(fields: Json) -> str:
 
 def _put(app: str, name: str, value: str | EllipsisType, **options: object) -> Request:
     fields = fields_of({key: each for key, each in options.items() if each is not None})
-    return Request("PUT", _path(app, name, value), fields, repeatable=True, is_recent=True)
+    return Request("PUT", _path(app, name, value), fields, repeatable=True)
 
 
 def _get(path: str) -> Request:
-    return Request("GET", path, repeatable=True, is_recent=True)
+    return Request("GET", path, repeatable=True)
 
 
 def _values(app: str, name: str, after: str) -> Request:
@@ -121,4 +121,4 @@ def _values(app: str, name: str, after: str) -> Request:
 
 
 def _remove(app: str, name: str, value: str | EllipsisType) -> Request:
-    return Request("DELETE", _path(app, name, value), is_recent=True)
+    return Request("DELETE", _path(app, name, value))

@@ -407,7 +407,7 @@ class Client:
         Each job stores the name `set`. With `prune`, the jobs of that set that are no longer declared are removed.
 
         It makes all changes or none. Raises `InvalidRequest` for a bad task, and `Conflict` for a job of another set.
-        More than 5,000 changes or 3 MiB are stored one by one, as all are by a server of release 0.4.0.
+        More than 5,000 changes or 3 MiB are stored one by one.
         """
         return sync_result(self._send(sync_request(app, tasks, set, prune=prune)))
 

@@ -18,7 +18,7 @@ from ._annotations import result_type
 from ._arrival import CheckedName, ValueChanged, Way, check_arguments
 from ._branches import watched
 from ._costs import checked_used, checked_uses
-from ._errors import Interrupted, InvalidRequest, StepFailed, unsupported
+from ._errors import Interrupted, InvalidRequest, StepFailed
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
 from ._messages import AsyncMessage, Message, signal_value
@@ -82,9 +82,9 @@ class _BaseContext:
         """The run's children inherit them."""
         self.attempt: int = self.raw["attempt"]
         """Counted from 1."""
-        self.attempts_max: int = self.raw.get("attemptsMax", 0)
-        """How many attempts the run may use. 0 if the server is 0.3.0 or older."""
-        self.is_last_attempt: bool = 0 < self.attempts_max <= self.attempt
+        self.attempts_max: int = self.raw["attemptsMax"]
+        """How many attempts the run may use."""
+        self.is_last_attempt: bool = self.attempts_max <= self.attempt
         """The run becomes a dead letter if this attempt fails. `NonRetryable` and `start_within` can end it earlier."""
         self.fire: datetime | None = time_of(self.raw.get("fire"))
         """The time in the job's schedule that the run is for."""
@@ -96,8 +96,6 @@ class _BaseContext:
 
         It changes with `restart`, and in the replay of a run that was undone.
         """
-        if not self._lease.knows_undo:
-            raise unsupported("stable_id")
         return str(self.raw["stableId"])
 
     @cached_property
@@ -410,7 +408,7 @@ class Context(_BaseContext):
         submitted, and not when the run resumes. Each call has a child of its own, so it must switch off a task's
         `idempotency_key`, and the `overlap` "skip", with None.
         """
-        child = _call(processor, arguments, app, options, self.raw.get("app"))
+        child = _call(processor, arguments, app, options, self.raw["app"])
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
         value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable, undo=declared))
         return self._conversion(name, returns, processor)(value)
@@ -565,7 +563,7 @@ class AsyncContext(_BaseContext):
         returns: Any = None,
         **options: Unpack[CallOptions],
     ) -> Any:
-        child = _call(processor, arguments, app, options, self.raw.get("app"))
+        child = _call(processor, arguments, app, options, self.raw["app"])
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
         calling = self._journal.wait("call", name, child, cancellable=cancellable, undo=declared)
         value = await (calling if cancellable else self._journal.branches.despite_groups(calling))
@@ -607,7 +605,7 @@ def _call(
     arguments: Any,
     app: str | None,
     options: Mapping[str, Any],
-    own_app: str | None,
+    own_app: str,
 ) -> Json | Exception:
     """Returns a task's refusal instead of raising it, because a call that is stored must not depend on the check."""
     if isinstance(processor, Processor):

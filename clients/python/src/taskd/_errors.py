@@ -154,13 +154,6 @@ class Throttled(Exception):
         return "the service takes no calls now"
 
 
-def unsupported(what: str) -> Unavailable:
-    """Not final, because the next attempt may find a newer server."""
-    error = Unavailable(f"the server runs an older release, which lacks {what}: update it")
-    error.code = "UNSUPPORTED_VERSION"
-    return error
-
-
 def _seconds_of_retry_after(text: str) -> float | None:
     with contextlib.suppress(ValueError):
         return float(text)

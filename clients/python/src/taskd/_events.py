@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import difflib
-import functools
 import inspect
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -121,7 +120,7 @@ def _end_of(lease: Lease, operation: str, body: Json) -> tuple[Event, Any, bool]
     run, error = lease.run, lease.error
     if lease.cause in ("lease-lost", "worker-stops"):
         # A run with a single attempt never starts twice.
-        return "stopped", lease.cause, run.get("attemptsMax") == 1
+        return "stopped", lease.cause, run["attemptsMax"] == 1
     if operation == "suspensions" or "throttle" in body:
         return "suspended", throttled_in(cause_of(error)), False
     if "error" not in body:
@@ -135,11 +134,4 @@ def _end_of(lease: Lease, operation: str, body: Json) -> tuple[Event, Any, bool]
     if error is None or (lease.cause == "timed-out" and isinstance(cause_of(error), asyncio.CancelledError)):
         stopped = AttemptStopped("timed-out" if lease.cause == "timed-out" else "crashed", body["error"])
         stopped.__cause__, error = error, stopped
-    if "attemptsMax" not in run:
-        _warn_of_old_server()
-    return "failed", error, bool(body.get("final")) or 0 < run.get("attemptsMax", 0) <= run["attempt"]
-
-
-@functools.cache
-def _warn_of_old_server() -> None:
-    logger.warning("the server doesn't say which attempt is the last, so listeners and Sentry can't tell: update it")
+    return "failed", error, bool(body.get("final")) or run["attemptsMax"] <= run["attempt"]

@@ -36,7 +36,6 @@ from ._late_branches import note_suspended
 from ._lease import BatchLease, Ending, Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
-from ._older_releases import LackingField
 from ._output import emitter_of
 from ._places import is_plain
 from ._processor import Processor
@@ -49,8 +48,6 @@ from ._values import json_text
 _ERROR_LENGTH_MAX = 4_000
 STOP_GRACE = 10.0
 _HAND_BACK_GRACE = 1.0
-_OPTIONAL = ("unreadWaits", "refusesArguments")
-"""A server that lacks these fields of a report counts no unread signals, and passes no run on."""
 
 Outcome = tuple[Any, BaseException | None]
 T = TypeVar("T")
@@ -260,7 +257,7 @@ async def _send_ending(lease: Lease, ending: Ending) -> None:
         return
     try:
         try:
-            await _post_ending(lease, *ending)
+            await lease.post(*ending)
         except InvalidRequest as refusal:
             if ending[0] != "reports":
                 raise
@@ -269,20 +266,6 @@ async def _send_ending(lease: Lease, ending: Ending) -> None:
         logger.warning("run %s: the server did not take the report: %s", lease.run["id"], refusal)
     except TaskdError as error:
         logger.warning("run %s could not be reported, and may be executed again: %s", lease.run["id"], error)
-
-
-async def _post_ending(lease: Lease, operation: str, body: Json) -> None:
-    try:
-        await lease.post(operation, body)
-    except LackingField:
-        if "restart" in body:  # Not final, because the next attempt may find a newer server.
-            await lease.post(
-                *failure(lease, TaskdError("a server of an older release doesn't know restart: update it"))
-            )
-        elif not body.keys().isdisjoint(_OPTIONAL):
-            await lease.post(operation, {name: each for name, each in body.items() if name not in _OPTIONAL})
-        else:
-            raise
 
 
 def failure(lease: Lease, error: BaseException) -> Ending:

@@ -26,7 +26,6 @@ from ._errors import (
     Unavailable,
 )
 from ._model import Json, encode
-from ._older_releases import has_task_fields, lacking_field, lacks_path, lacks_task_fields, without_task_fields
 from ._tracing import active_traceparent
 from ._transport import AsyncTransport, Transport
 
@@ -42,8 +41,6 @@ _ERRORS: dict[int, type[TaskdError]] = {
     503: Unavailable,
     504: OutcomeUnknown,
 }
-_OLDER_SECONDS = 10
-"""For this long after a server has refused the fields of tasks, it doesn't get them. Then it may have been updated."""
 
 
 @dataclass(frozen=True)
@@ -59,10 +56,6 @@ class Request:
     """When `ResultTimeout` ends the tries, by `time.monotonic`. An open request gets 2 s more."""
     held: float = 0
     """Seconds for which the request asks the server to wait. They don't count towards `retry_for`."""
-    is_recent: bool = False
-    """Old releases lack the path. Their 404 must not raise `NotFound`, which would deny that the object exists."""
-    is_optional: bool = False
-    """It is tried once, and the answer is None if that fails."""
     is_quota_final: bool = False
     """It is not repeated after `QUOTA`. Each repeat of a submit would store another refused run."""
     early_id: str | None = None
@@ -79,13 +72,12 @@ class Server:
     """The servers of a cluster. Requests go to `current` until it fails."""
 
     of_test: ClassVar[Server | None] = None
-    """Set by the fixture `taskd_server`. It gets the requests of all replaceable servers, also of older ones."""
+    """Set by the fixture `taskd_server`. It gets the requests of all replaceable servers, even of existing ones."""
 
     def __init__(self, url: str | Sequence[str] | None, *, is_replaceable: bool = False) -> None:
         self.endpoints = endpoints_of(url)
         self.current = self.endpoints[0]
         self.is_replaceable = is_replaceable
-        self.older_until: dict[Endpoint, float] = {}
 
     def leave(self, failed: Endpoint) -> None:
         # Requests that fail together move on only once.
@@ -120,11 +112,7 @@ class _Tries:
             least = self._retry_for / 10 if self._endpoint in self._failed else 1
             untried = max(1, len(self._server.endpoints) - len(self._failed)) if request.repeatable else 1
             timeout = min(timeout, request.held + max((self._end - now - request.held) / untried, least))
-        self._is_for_older = now < self._server.older_until.get(self._endpoint, -math.inf)
-        body = self._body
-        if self._is_for_older and has_task_fields(body):
-            body = encode(without_task_fields(body))
-        message = self._endpoint.message(request.method, request.path, body, active_traceparent())
+        message = self._endpoint.message(request.method, request.path, self._body, active_traceparent())
         return self._endpoint, message, timeout
 
     def value_of(self, response: Response) -> Any:
@@ -139,18 +127,13 @@ class _Tries:
         except (ValueError, KeyError, TypeError):
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
-        if self._request.is_recent and lacks_path(response.status, message):
-            raise TaskdError(f"{self._endpoint.address} runs an older release, which lacks this call: update it")
-        error = lacking_field(message) or _ERRORS.get(response.status, TaskdError)(message)
+        error = _ERRORS.get(response.status, TaskdError)(message)
         error.code = code
         raise error
 
     def pause_after(self, error: TaskdError) -> float:
         """Returns the seconds before the next try, or raises `error` if there is none."""
         response = self._response
-        if lacks_task_fields(error) and not self._is_for_older:
-            self._server.older_until[self._endpoint] = time.monotonic() + _OLDER_SECONDS
-            return 0
         if response is None or response.status in (502, 503, 504):
             self._server.leave(self._endpoint)
         if error.code == "QUOTA" and self._request.is_quota_final:
@@ -188,8 +171,6 @@ class Http:
             try:
                 return tries.value_of(self.transport.request(*tries.next()))
             except TaskdError as error:
-                if request.is_optional:
-                    return None
                 pause = tries.pause_after(error)
             time.sleep(pause)
 
@@ -205,7 +186,5 @@ class AsyncHttp:
             try:
                 return tries.value_of(await self.transport.request(*tries.next()))
             except TaskdError as error:
-                if request.is_optional:
-                    return None
                 pause = tries.pause_after(error)
             await asyncio.sleep(pause)

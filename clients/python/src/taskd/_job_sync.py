@@ -20,7 +20,7 @@ def sync_request(app: str, tasks: Iterable[Submittable[Any]], set_name: str | No
     body = {"jobs": jobs, "prune": prune} | ({} if set_name is None else {"set": set_name})
     if unscheduled := [each.name for each in tasks if each.name not in jobs]:
         body["unscheduled"] = unscheduled
-    return Request("PUT", path_of("apps", app, "jobs"), body, repeatable=True, is_recent=True)
+    return Request("PUT", path_of("apps", app, "jobs"), body, repeatable=True)
 
 
 def jobs_of(app: str, tasks: Iterable[Submittable[Any]]) -> Json:

@@ -35,9 +35,8 @@ from ._errors import (
     cause_of,
     mark_stored,
     throttled_in,
-    unsupported,
 )
-from ._lease import MAILBOX_OPERATIONS, Lease, logger
+from ._lease import Lease, logger
 from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
@@ -189,8 +188,6 @@ class Journal:
         if self._is_in_step():
             cause = f"{name!r} has an undo, but is inside the function of a step, which is not executed again"
             raise InvalidRequest(f"{cause}: give the undo to the outer step, or move {name!r} out of it")
-        if not self._lease.knows_undo:
-            raise unsupported(f"the undo of {name!r}")
         if variable := self._loop_variables.changed_in(undo.function):
             cause = f"the undo of {name!r} reads the variable {variable!r}, and will get its last value"
             self._lease.warn(f"{cause}: if a loop changes it, bind it, as in lambda result, {variable}={variable}: …")
@@ -278,7 +275,7 @@ class Journal:
         if undo and not isinstance(fields, Exception):
             fields = fields | {"hasUndo": True}
         if not (cancellable or isinstance(fields, Exception)):
-            fields = fields | self._newer({"cancellable": False})
+            fields = fields | {"cancellable": False}
         try:
             stored = await self._wait(ask, await self._claim(ask), fields)
         finally:
@@ -339,14 +336,12 @@ class Journal:
         if entry in self.turns.stored:
             self._patches[name] = bool(self.turns.stored[entry]["value"])
         elif name not in self._patches:
-            facts = {"reached": [self._name_of(each) for each, has_ended in self._trail if not has_ended]}
-            if self._lease.has_places:
-                # No earlier execution has been inside this try.
-                inside = [_current_try.get().name] if _in_step_of.get() is self else []
-                facts = {"reached": [], "trail": self._told_trail() + inside}
+            # No earlier execution has been inside this try.
+            inside = [_current_try.get().name] if _in_step_of.get() is self else []
+            body = {"name": name, "reached": [], "trail": self._told_trail() + inside}
             with self.turns.paused():
                 await self._commit()
-                self._patches[name] = (await self._post("patches", {"name": name, **facts}))["patched"]
+                self._patches[name] = (await self._post("patches", body))["patched"]
         self._trail[entry, False] = None
         return self._patches[name]
 
@@ -359,16 +354,16 @@ class Journal:
             seen.add(id(error))
             error = error.__cause__ or error.__context__
         thrown = {"failedStep": self._failures[id(error)][1]} if id(error) in self._failures else {}
-        return self._newer({"trail": self._told_trail(), **thrown})
+        return {"trail": self._told_trail(), **thrown}
 
     def success_fields(self) -> Json:
         """Returns the facts from which the server decides which signals are unread, also for a restart."""
         has_steps = self._trail or self._lease.run.get("steps")
         unread = self._signal_waits.unread(dict(self.turns.stored)) if has_steps else []
-        return self._newer({"unreadWaits": list(map(self._name_of, unread))}) if unread else {}
+        return {"unreadWaits": list(map(self._name_of, unread))} if unread else {}
 
     def suspension_fields(self) -> Json:
-        known = self._newer({"knownEntries": self.turns.known}) | self.acceptance.fields("suspensions")
+        known = {"knownEntries": self.turns.known} | self.acceptance.fields("suspensions")
         return known | (self.throttle.fields() if self.throttle else {})
 
     def emitted(self, value: object, name: str | None) -> Emitted:
@@ -517,8 +512,6 @@ class Journal:
             text = f"{name!r} has not begun, because the processor had ended: await each step, or cancel its task"
             logger.warning("run %s: %s", self.run_id, text)
             raise Interrupted(text)
-        if problem := self._lease.run.get("stepsError"):
-            raise Unavailable(problem)
 
     async def _claim(self, ask: Ask) -> Json:
         """Gives the ask its entry. Returns what an earlier execution has stored there, which may be empty."""
@@ -696,10 +689,6 @@ class Journal:
         """Returns the server's name for an entry. The two differ if a name is too long for its number."""
         return str(self.turns.stored.get(entry, {}).get("name", entry))[:NAME_LENGTH_MAX] or "?"
 
-    def _newer(self, fields: Json) -> Json:
-        """Leaves out fields that a server of release 0.3.0 would refuse."""
-        return fields if self._lease.has_places else {}
-
     async def _announce(self, ask: Ask, enclosing: tuple[Payment, ...] = ()) -> Payment | None:
         """Returns when the ask may begin, and has paid what it uses."""
         await self.turns.beginning(ask)
@@ -745,9 +734,7 @@ class Journal:
                 fields = _failure(error)
                 if isinstance(error_from(fields["errorFields"]), type(error)):
                     fields["errorFields"]["python"]["isCaught"] = True
-                    await self._store(
-                        "steps", entry, {"name": entry, **fields} | self._newer({"afterEntries": entries})
-                    )
+                    await self._store("steps", entry, {"name": entry, **fields, "afterEntries": entries})
                     mark_stored(error, entry)
                 else:  # The processor's `except` would miss the copy.
                     text = "run %s: a %s can't be copied, so the step %r will run again: give it retry=taskd.Retry(1)"
@@ -758,7 +745,7 @@ class Journal:
         self.turns.learn(entry, await self._post_in_order(operation, body))
 
     async def _post_in_order(self, operation: str, body: Json) -> Json:
-        return await self._post(operation, body | self._newer({"inOrder": True}))
+        return await self._post(operation, body | {"inOrder": True})
 
     async def _post(self, operation: str, body: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
@@ -768,8 +755,6 @@ class Journal:
         try:
             stored: Json = await asyncio.shield(request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
-            if error.code == "UNSUPPORTED_VERSION" and (operation in MAILBOX_OPERATIONS or "hasUndo" in body):
-                raise  # Another execution would get the same answer.
             if not self._lease.stopping.is_set():
                 self._lease.give_up(error)
             raise Interrupted(str(error)) from None

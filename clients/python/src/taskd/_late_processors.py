@@ -7,7 +7,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Container
 from typing import Any
 
-from ._errors import NotFound, TaskdError
+from ._errors import TaskdError
 from ._http import AsyncHttp, Request, path_of
 from ._lease import logger
 
@@ -20,20 +20,15 @@ _MISSING_MAX = 10_000
 
 
 async def find_processors(
-    http: AsyncHttp, app: str, known: Container[str], finder: Finder, is_connected: Callable[[], bool]
+    http: AsyncHttp, app: str, known: Container[str], finder: Finder
 ) -> AsyncIterator[dict[str, Callable[..., Any]]]:
     """Yields functions for the processors that have ready runs and are not `known`."""
     retry_times: dict[str, float] = {}
-    has_warned = False
     while True:
         await asyncio.sleep(_PAUSE_SECONDS)
-        has_app = is_connected()  # The first login creates it.
         try:
             answer = await http.send(Request("GET", path_of("apps", app, "processors")), 0)
-        except TaskdError as error:  # The session reports outages.
-            if isinstance(error, NotFound) and has_app and not has_warned:
-                has_warned = True
-                logger.warning("the server doesn't say which tasks wait, so only imported ones run: update it")
+        except TaskdError:  # The session reports outages, and its first login creates the app.
             continue
         found = {}
         for name in (each["name"] for each in answer["processors"] if each["ready"]):

@@ -21,10 +21,9 @@ _LINE_LENGTH_MAX = 8_192
 _BATCH_LENGTH = 100_000
 _REQUESTS_AT_ONCE_MAX = 32
 _GATHER_SECONDS = 0.04
-MAILBOX_OPERATIONS = ("wait-groups", "statuses", "replies")
 WORKER_DRAINS = "workerDrains"
 """The session adds this field to each answer to `changes`, so that it also reaches the child of a pool."""
-STORING = frozenset(("steps", "sleeps", "waits", "calls", "patches", *MAILBOX_OPERATIONS))
+STORING = frozenset(("steps", "sleeps", "waits", "calls", "patches", "wait-groups", "statuses", "replies"))
 
 StopCause = Literal["cancelled", "timed-out", "lease-lost", "worker-stops"]
 Ending = tuple[str, Json]
@@ -76,16 +75,6 @@ class Lease:
     def members(self) -> Sequence[Lease]:
         """The leases of the runs that the processor's call is for."""
         return (self,)
-
-    @property
-    def has_places(self) -> bool:
-        """False if the run comes from a server of release 0.3.0, which knows no order of outcomes and no wakes."""
-        return "entries" in self.run
-
-    @property
-    def knows_undo(self) -> bool:
-        """False if the run comes from a server of release 0.4.0 or older, which also counts no late failures."""
-        return "stableId" in self.run
 
     @property
     def is_undoing(self) -> bool:

@@ -62,7 +62,7 @@ def _query(path: str, search: RunSearch, **options: object) -> Request:
         query["state"] = ",".join(query.pop("states"))
     query.update((name, value) for name, value in options.items() if value is not None)
     texts = {name: str(value).lower() if isinstance(value, bool) else value for name, value in query.items()}
-    return Request("GET", f"{path}?{urlencode(texts, doseq=True, quote_via=quote)}", repeatable=True, is_recent=True)
+    return Request("GET", f"{path}?{urlencode(texts, doseq=True, quote_via=quote)}", repeatable=True)
 
 
 def search_page(search: RunSearch, after: str | None, *, with_values: bool) -> Request:
@@ -93,7 +93,7 @@ def count_of(raw: Json) -> RunCount:
 
 
 def erase_run(run_id: str) -> Request:
-    return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS, is_recent=True)
+    return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS)
 
 
 def erasure_of(raw: Json | None) -> Erased:
@@ -133,7 +133,7 @@ def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:
     answer: Json = {"next": {"waitMs": 1000 * _WIPE_SECONDS}}
     while answer["next"] is not None:
         answer = yield Request(
-            "POST", path_of("apps", app, "wipe"), answer["next"], repeatable=True, held=_WIPE_SECONDS, is_recent=True
+            "POST", path_of("apps", app, "wipe"), answer["next"], repeatable=True, held=_WIPE_SECONDS
         )
     return list(answer["left"])
 
@@ -146,10 +146,10 @@ def remove_app(app: str, *, erase: bool) -> Request:
 
 
 def get_retention(app: str) -> Request:
-    return Request("GET", path_of("apps", app, "retention"), repeatable=True, is_recent=True)
+    return Request("GET", path_of("apps", app, "retention"), repeatable=True)
 
 
 def put_retention(app: str, succeeded: Duration | None, failed: Duration | None) -> Request:
     times = {"succeededMs": succeeded, "failedMs": failed}
     body = {name: milliseconds(each) for name, each in times.items() if each is not None}
-    return Request("PUT", path_of("apps", app, "retention"), body, repeatable=True, is_recent=True)
+    return Request("PUT", path_of("apps", app, "retention"), body, repeatable=True)

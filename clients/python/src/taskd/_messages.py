@@ -60,7 +60,7 @@ def signal_value(
         raise InvalidRequest(
             f"signal {name!r} can't be decoded (it is not JSON): send it from a client without a codec"
         )
-    # Code for earlier releases expects bytes in the form that the server shows: as JSON, as text, or in base64.
+    # A wait for one name without `signals` gets bytes as the server shows them: as JSON, as text, or in base64.
     if "valueBase64" in stored and (types is not None or not (is_typed or isinstance(awaited, str))):
         value = base64.b64decode(stored["valueBase64"])
     if types is None:

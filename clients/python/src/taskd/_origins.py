@@ -10,7 +10,6 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 FROM_TASK = "from_task"
-ORIGIN_FIELDS = ("fromTask", "switchedOff", "ownLabels", "ownUses")
 
 _MERGED = {"labels": "ownLabels", "uses": "ownUses"}
 _INHERITABLE = {"attempts_max", "delays", "timeout", "priority", "key", "concurrency", "rate", "share", "ordered"}

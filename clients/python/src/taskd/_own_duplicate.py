@@ -17,6 +17,6 @@ _warned: weakref.WeakSet[Journal] = weakref.WeakSet()
 def warn_of_own_duplicate(app: str, run_id: str) -> None:
     """`run_id` is the id that the current code has got for a submission."""
     journal = calling_journal()
-    if journal and journal.run_id == run_id and journal._lease.run.get("app") == app and journal not in _warned:
+    if journal and journal.run_id == run_id and journal._lease.run["app"] == app and journal not in _warned:
         _warned.add(journal)
         journal._lease.warn(_WARNING)

@@ -76,7 +76,7 @@ async def _report(journal: Journal) -> None:
         if timed := sorted({each.run_id for each in waits - endless}):
             body["timedRuns"] = timed[:_TIMED_RUNS_MAX]
         if body != told or (any(body.values()) and lease.loop.time() - told_at >= _RENEWAL_SECONDS):
-            with contextlib.suppress(TaskdError):  # The run has ended, or the server is of an older release.
+            with contextlib.suppress(TaskdError):  # The run has ended.
                 await lease.post("awaited-runs", body, retry_for=0)
             told, told_at = body, lease.loop.time()
     del _waits[journal]

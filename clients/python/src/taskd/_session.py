@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import itertools
 import json
-import time
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -20,12 +19,10 @@ from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, Taskd
 from ._http import AsyncHttp, Request, path_of
 from ._job_sync import log_warnings
 from ._late_branches import wake_unfinished
-from ._lease import MAILBOX_OPERATIONS, WORKER_DRAINS, Lease, logger
+from ._lease import WORKER_DRAINS, Lease, logger
 from ._model import Json, encode
-from ._older_releases import LackingField
 from ._slots import AHEAD_MAX, Slots
 from ._throttle import Scope, scope_of, scopes_of
-from ._times import time_of
 from ._updates import Updates
 
 _BATCH_MAX = 200
@@ -37,13 +34,6 @@ _PATIENCE_SECONDS = 5
 # The same, if there is another server. Leases last for 10 s, and a login can take 5 s while a server hangs.
 _CLUSTER_PATIENCE_SECONDS = 2
 _LOGINS_PER_REQUEST_MAX = 10
-_NEWER = {"inOrder", "trail", "knownEntries", "accepted"}
-"""Fields that a server of an older release refuses."""
-_RECENT_OPERATIONS = ("payments", *MAILBOX_OPERATIONS)
-_OPTIONAL_IN_LOGIN = ("undoesSteps", "tasks", "jobSet", "defaults")
-"""An older server gets a login without these. A step with an undo then fails, and says why."""
-_SENT_ALONE = frozenset(("trail", "restart", "unreadWaits", "refusesArguments", "accepted"))
-"""An older server may refuse a report with one of these fields, and its execution must learn of that."""
 
 
 class _Changed(OutcomeUnknown):
@@ -61,8 +51,6 @@ class _Login:
         """The lease tokens of the ends to send, in order."""
         self.received: set[int] = set()
         """The ends that the server has in memory."""
-        self.inherited: set[int] = set()
-        """The runs that an earlier login has taken."""
         self.returned: list[int] = []
         self.suspects: set[int] = set()
         """The ends of a refused exchange. Each is sent alone, to find the bad report."""
@@ -86,7 +74,7 @@ class _Login:
 
     async def _send(self, operation: str, data: bytes) -> Any:
         if not self.ended.done():
-            request = Request("POST", f"{self.path}/{operation}", data, is_recent=operation in _RECENT_OPERATIONS)
+            request = Request("POST", f"{self.path}/{operation}", data)
             sending = asyncio.create_task(self._http.send(request, 0))
             try:
                 await asyncio.wait([sending, self.ended], return_when=asyncio.FIRST_COMPLETED)
@@ -118,7 +106,6 @@ class Session:
         self._patience = self._patience_min
         self._is_draining = False
         self._is_urgent = False
-        self._has_warned_of_defaults = False
         self._accepted_tasks: Json = {}
         """The declarations in the last login."""
         self.is_connected = False
@@ -137,7 +124,7 @@ class Session:
                 is_outage = isinstance(error, Unavailable | OutcomeUnknown)
                 has_new_tasks = self._profile.get("tasks", {}) != self._accepted_tasks
                 if isinstance(error, InvalidRequest) and has_new_tasks and not is_first:
-                    # The task was found late, or the server was updated. A bad declaration stops only a start.
+                    # The task was found late. A bad declaration stops only a start.
                     logger.error("going on without the new declarations: %s", error)
                     self._profile["tasks"] = self._accepted_tasks
                     continue
@@ -265,7 +252,7 @@ class Session:
             )
         except TaskdError as error:
             text = "run %s was suspended during work outside steps, and goes on only when one of its waits ends: %s"
-            logger.warning(text, lease.run["id"], error if lease.has_places else "update the server")
+            logger.warning(text, lease.run["id"], error)
 
     async def post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         """Sends a request for a run. Waits through outages, and for `retry_for` seconds while the server is busy."""
@@ -279,8 +266,7 @@ class Session:
 
     async def _post(self, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
         data = encode({"leaseToken": lease.token, **body})
-        is_batched = operation == "reports" and _SENT_ALONE.isdisjoint(body) and len(data) <= _BATCHED_BYTES_MAX
-        if is_batched and self._forget(lease):
+        if operation == "reports" and len(data) <= _BATCHED_BYTES_MAX and self._forget(lease):
             return self._add_end(lease, data)
         logins, end = 0, self._loop.time() + retry_for
         while self._leases.get(lease.token) is lease:
@@ -294,11 +280,8 @@ class Session:
                     continue
                 if _ends_login(error) and (logins := logins + 1) <= _LOGINS_PER_REQUEST_MAX:
                     login.end(error)
-                elif isinstance(error, Unavailable) and error.code != "UNSUPPORTED_VERSION" and self._loop.time() < end:
+                elif isinstance(error, Unavailable) and self._loop.time() < end:
                     await asyncio.sleep(1)
-                elif isinstance(error, InvalidRequest) and lease.token in login.inherited and _NEWER & body.keys():
-                    # This server may be older than the one that sent the run. A new execution adapts to it.
-                    raise Unavailable(str(error)) from None
                 else:
                     raise
             else:
@@ -313,10 +296,8 @@ class Session:
         body = {**self._profile, "prefetch": AHEAD_MAX if slots > 1 else 0}
         if self._login is not None:
             body = {**body, "resumes": {"id": self._login.id, "running": [*self._leases, *self._ends]}}
-        try:
-            answer = await self._send_login(body)
-        except LackingField:
-            raise Unavailable("the server is of an older release than this worker: update the server") from None
+        answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
+        self._accepted_tasks = body.get("tasks", {})
         if self._login is None:
             log_warnings(answer)
         logger.info("waiting for runs of %s as %s", self._app, answer["id"].rpartition("~")[0])
@@ -327,41 +308,13 @@ class Session:
             lease.abandon("the server has lost this worker")
         self._ends = {token: end for token, end in self._ends.items() if token in kept}
         login = self._login = _Login(self._http, answer["id"], slots, body["processors"])
-        login.unsent, login.inherited = dict.fromkeys(self._ends), kept
+        login.unsent = dict.fromkeys(self._ends)
         # Both may have changed during the request.
         self.resize(self._profile["slots"])
         self.offer(self._profile["processors"])
         self._hurry()
         self._logged_in.set()
         return login
-
-    async def _send_login(self, body: Json) -> Any:
-        """Each login offers all fields again, because the server may have been updated since the last one."""
-        try:
-            answer = await self._http.send(Request("POST", path_of("apps", self._app, "workers"), body, timeout=15), 0)
-        except LackingField as error:
-            if (lacked := error.field) not in _OPTIONAL_IN_LOGIN or lacked not in body:
-                raise
-        else:
-            self._accepted_tasks = body.get("tasks", {})
-            return answer
-        if lacked == "jobSet":
-            body = await self._without_jobs(body)
-        answer = await self._send_login({name: each for name, each in body.items() if name != lacked})
-        if lacked == "defaults" and not self._has_warned_of_defaults:
-            self._has_warned_of_defaults = True
-            text = "runs of %s that are started by name lack their task's attempts_max, delays and timeout: %s"
-            logger.warning(text, ", ".join(body["defaults"]), "the server runs an older release, so update it")
-        return answer
-
-    async def _without_jobs(self, login: Json) -> Json:
-        """Stores the jobs with a sync, for a server that takes none in a login. Only the first login does that."""
-        if self._login is None:
-            path, body = path_of("apps", self._app, "jobs"), {"jobs": login["jobs"], "set": login["jobSet"]}
-            await self._http.send(Request("PUT", path, body, repeatable=True, is_recent=True), 0)
-            effect = "the worker that starts last decides about the schedules, and none is removed"
-            logger.warning("the server runs an older release, so %s: update it", effect)
-        return {name: each for name, each in login.items() if name != "jobs"}
 
     def _forget(self, lease: Lease) -> bool:
         return self._leases.get(lease.token) is lease and bool(self._leases.pop(lease.token))
@@ -455,7 +408,7 @@ class Session:
         for token in self._leases.keys() & answer["stop"]:
             lease = self._leases[token]
             lease.may_finish_step = token in answer["finishStep"]
-            if token in answer["timedOut"] if "timedOut" in answer else _is_overdue(lease.run):
+            if token in answer["timedOut"]:
                 lease.stop("the attempt has timed out", "timed-out")
             else:
                 lease.stop("the run was cancelled", "cancelled")
@@ -474,13 +427,7 @@ class Session:
 
 def _is_single(lease: Lease) -> bool:
     """A run with a single attempt never starts twice."""
-    return any(each.run.get("attemptsMax") == 1 and not each.is_abandoned for each in lease.members)
-
-
-def _is_overdue(run: Json) -> bool:
-    """A server of release 0.3.0 doesn't say why a run must stop."""
-    deadline = time_of(run["deadline"])
-    return deadline is not None and deadline.timestamp() <= time.time()
+    return any(each.run["attemptsMax"] == 1 and not each.is_abandoned for each in lease.members)
 
 
 def _ends_login(error: TaskdError) -> bool:

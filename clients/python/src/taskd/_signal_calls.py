@@ -36,7 +36,7 @@ class Outgoing:
     """Only for a run that is named by its key."""
 
     def request(self) -> Request:
-        return self.post("messages", is_recent=True) if self.is_for_task else self.post("signals")
+        return self.post("messages" if self.is_for_task else "signals")
 
     def post(self, operation: str, **options: Any) -> Request:
         is_keyed = bool(self.body.get("idempotencyKey"))
@@ -94,7 +94,7 @@ class ReplyWait:
     def request(self) -> Request:
         held = max(0, min(_POLL_SECONDS if self._accepted else _FIRST_POLL_SECONDS, self._end - time.monotonic()))
         query = f"?waitMs={math.ceil(1000 * held)}"
-        options: Json = {"end": self._end, "held": held, "is_recent": True}
+        options: Json = {"end": self._end, "held": held}
         if self._accepted is None:
             return self._signal.post(f"asks{query}", **options)
         return Request("GET", path_of("replies", self._accepted["ticket"]) + query, repeatable=True, **options)

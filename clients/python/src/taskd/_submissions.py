@@ -11,7 +11,6 @@ from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnkn
 from ._http import Request, path_of
 from ._lease import logger
 from ._model import Json, RunOptions, encode, run_fields_of
-from ._older_releases import lacking_field, lacks_task_fields, without_task_fields
 from ._own_duplicate import warn_of_own_duplicate
 from ._submittable import Submittable
 
@@ -115,19 +114,14 @@ class ManySubmissions:
         self._keyless: set[int] = set()
         self._processors: dict[int, str] = {}
         unsent = Unavailable("the run was not sent, because the request for earlier runs has failed")
-        size, has_origins = 0, False
+        size = 0
         for index, run in enumerate(runs):
             try:
                 if isinstance(app, Submittable):
                     run = {"processor": app.name, **app._run_options(run, {})}
                 elif isinstance(run, Mapping):
                     check_arguments(run.get("processor"), run.get("arguments"))
-                body = body_of(run, self._app)
-                # An older server must refuse all runs from the first that it refuses, so that they keep their order.
-                if has_origins:
-                    body.setdefault("fromTask", [])
-                has_origins = "fromTask" in body
-                data = encode(body)
+                data = encode(body_of(run, self._app))
             except InvalidRequest as error:
                 self._outcomes.append(error)
                 continue
@@ -147,20 +141,12 @@ class ManySubmissions:
             yield Request("POST", self._path, body, repeatable=self._keyless.isdisjoint(batch))
 
     def answered(self, answer: Json) -> None:
-        batch, again = self._batches.pop(0), {}
-        for index, outcome in zip(batch, answer["outcomes"], strict=True):
+        for index, outcome in zip(self._batches.pop(0), answer["outcomes"], strict=True):
             if refusal := outcome.get("error"):
-                code, message = refusal["code"], refusal["message"]
-                error = lacking_field(message) or _ERRORS.get(code, Unavailable)(message)
-                error.code = code
-                if lacks_task_fields(error):
-                    again[index] = encode(without_task_fields(batch[index]))
-                else:
-                    self._outcomes[index] = error
+                error = self._outcomes[index] = _ERRORS.get(refusal["code"], Unavailable)(refusal["message"])
+                error.code = refusal["code"]
             else:
                 self._outcomes[index] = submitted_id(self._app, self._processors[index], outcome)
-        if again:
-            self._batches.insert(0, again)
 
     def failed(self, error: TaskdError) -> None:
         for index in self._batches.pop(0):

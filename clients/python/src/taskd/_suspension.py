@@ -171,13 +171,8 @@ class Suspension:
             self._lease.warn(f"the run gives up its slot while {what} is at work outside steps: {_REMEDY}")
 
     def _cut_off(self, awaited: set[Task], stayed: float) -> None:
-        if self._lease.knows_undo:
-            cause = f"{self._name_of(awaited)} was cancelled after {stayed:.1f} s of work outside steps"
-            self._wake(0, f"{self._logged(f'{cause}, because its run waits')}. {_ENDLESS_REMEDY}")
-        elif stayed < _WORK_SECONDS_MAX:  # An older server counts no late failures, but remembers the time.
-            self._wake(math.ceil(500 * min(5 * max(stayed, _LONG_STAY_SECONDS), _WORK_SECONDS_MAX)))
-        else:
-            self._give_up()
+        cause = f"{self._name_of(awaited)} was cancelled after {stayed:.1f} s of work outside steps"
+        self._wake(0, f"{self._logged(f'{cause}, because its run waits')}. {_ENDLESS_REMEDY}")
 
     def _name_of(self, branches: set[Task]) -> str:
         names = (getattr(each.get_coro(), "__qualname__", "a task") for each in branches)

@@ -236,11 +236,6 @@ class Task(Processor[P, R]):
         bare._options, bare._settings = {}, {"signals": self._settings.get("signals")}
         return bare
 
-    def _defaults(self) -> Json:
-        """Returns the part of the declaration that release 0.4.0 applies."""
-        names = ("attempts_max", "delays", "timeout")
-        return fields_of({name: each for name, each in self._of_run.items() if name in names})
-
     def _declared(self) -> Json:
         """Returns the declaration for the worker's login."""
         return declaration_of(self._app, self.name, self._of_run, self._signature.schema())

@@ -59,7 +59,7 @@ class Spans:
 class _RecordedSpans(Spans):
     def __init__(self, tracer: Any, run: Json) -> None:
         self._api, self._tracer, self._run = sys.modules["opentelemetry.trace"], tracer, run
-        attributes = _messaging("process", run.get("app", ""), run["processor"]) | {
+        attributes = _messaging("process", run["app"], run["processor"]) | {
             "messaging.message.id": run["id"],
             "taskd.run": run["id"],
             "taskd.attempt": run["attempt"],
@@ -82,7 +82,7 @@ class _RecordedSpans(Spans):
         return self._using(self._tracer.start_span(f"step {name}", attributes=attributes), ends=True)
 
     def call(self, name: str, child: Json) -> AbstractContextManager[object]:
-        app = child.get("app") or self._run.get("app", "")
+        app = child.get("app") or self._run["app"]
         attributes = self._attributes(name) | _messaging("send", app, child["processor"])
         span = self._tracer.start_span(f"call {name}", kind=self._api.SpanKind.PRODUCER, attributes=attributes)
         return self._using(span, ends=True)

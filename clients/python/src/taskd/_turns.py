@@ -73,11 +73,7 @@ class Turns:
         self._undoing = undoing
         self._lease, self._branches, self._suspension, self._commit = lease, branches, suspension, commit
         self._numbers = itertools.count()
-        # Release 0.3.0 states no places, but lists the steps in the order in which they ended. It tells of a wait
-        # only in the next execution, so what the code has seen comes first.
         steps = lease.run.get("steps", ())
-        if not lease.has_places:
-            steps = sorted(steps, key=lambda each: not each.get("isSeen"))
         self.stored: dict[str, Json] = {entry_of(each): {"place": next(self._numbers), **each} for each in steps}
         self.known: int = lease.run.get("entries", 0)
         """The number of the journal's entries that are known without a gap."""
@@ -115,9 +111,7 @@ class Turns:
 
     def learn(self, entry: str, stored: Json) -> None:
         """Takes the state of a step from an answer, unless a later one is known."""
-        if not self._lease.has_places:  # The worker may have moved to a newer server since it got the run.
-            stored = {**stored, "index": -1, "place": next(self._numbers)}
-        elif (index := stored.get("index")) is not None:
+        if (index := stored.get("index")) is not None:
             if index <= self.stored.get(entry, {}).get("index", -1):
                 return
             self.learn_index(index)
@@ -150,7 +144,7 @@ class Turns:
         """Waits for the turn of an error that is not stored. Returns the number of entries that come before it."""
         entries = max(self.known, self._handed_entries)
         if self._takes_turns(ask):
-            self._queue(ask, {"place": entries - 0.5 if self._lease.has_places else next(self._numbers)})
+            self._queue(ask, {"place": entries - 0.5})
             await self._turn_of(ask)
         return entries
 
@@ -365,7 +359,7 @@ class Turns:
             self._timer = self._lease.loop.call_later(seconds, self._plan)
 
     def _watch(self, delay: float) -> None:
-        if self._fetching is None and self._lease.has_places:
+        if self._fetching is None:
             self._fetching = self.start(self._fetch(delay))
 
     def _stop_watching(self) -> None:

@@ -11,7 +11,7 @@ import copy
 from collections import deque
 from collections.abc import Awaitable, Callable
 
-from ._errors import InvalidRequest, NotFound
+from ._errors import InvalidRequest
 from ._lease import BatchLease
 from ._model import Json
 
@@ -25,17 +25,14 @@ _Item = tuple[bytes, "asyncio.Future[Json | None]"]
 
 
 class Updates:
-    """Belongs to one login, because the next server may be of another release."""
-
     def __init__(self, post: Callable[[bytes], Awaitable[Json]]) -> None:
         self._post = post
         self._queues: dict[tuple[BatchLease, str], deque[_Item]] = {}
         self._senders: set[asyncio.Task[None]] = set()
-        self._has_route = True
 
     async def send(self, batch: BatchLease, operation: str, data: bytes) -> Json | None:
         """Returns the answer, or None if the caller must send `data` alone."""
-        if operation not in ("logs", "output") or len(data) > _ITEM_BYTES_MAX or not self._has_route:
+        if operation not in ("logs", "output") or len(data) > _ITEM_BYTES_MAX:
             return None
         if (batch, operation) not in self._queues:
             self._queues[batch, operation] = deque()
@@ -65,11 +62,7 @@ class Updates:
 
     async def _outcomes(self, operation: str, items: list[bytes]) -> list[Json | None]:
         try:
-            if self._has_route:
-                answer = await self._post(b'{"%b":[%b]}' % (operation.encode(), b",".join(items)))
-                return [None if "error" in each else each for each in answer[operation]]
-        except NotFound:  # The server is of release 0.3.0. A login that has ended would get 410.
-            self._has_route = False
+            answer = await self._post(b'{"%b":[%b]}' % (operation.encode(), b",".join(items)))
         except InvalidRequest:  # Nothing was stored. One item may be the cause, or a proxy's limit on sizes.
-            pass
-        return [None] * len(items)
+            return [None] * len(items)
+        return [None if "error" in each else each for each in answer[operation]]

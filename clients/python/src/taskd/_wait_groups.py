@@ -21,11 +21,6 @@ class _Member:
     operation: str
     body: Json
 
-    @property
-    def needs_group(self) -> bool:
-        """An older server would refuse these fields as it does wrong ones. It lacks the route for groups."""
-        return self.operation == "waits" and ("names" in self.body or "until" in self.body)
-
 
 class WaitGroups:
     def __init__(self, branches: Branches, turns: Turns, post: Callable[[str, Json], Awaitable[Json]]) -> None:
@@ -35,17 +30,16 @@ class WaitGroups:
 
     async def open(self, operation: str, body: Json) -> Json:
         """`operation` is "waits" or "sleeps". Returns the stored step."""
-        member = _Member(operation, body)
         if self._branches.root is not None and not self._branches.is_alone:
             if self._sending is None or len(self._gathered) == _GROUP_MAX:
                 self._gathered = []
                 self._turns.add_busy(1)
                 self._sending = self._turns.start(self._send_together(self._gathered))
                 self._sending.add_done_callback(self._sent)
-            self._gathered.append(member)
+            self._gathered.append(member := _Member(operation, body))
             if stored := (await asyncio.shield(self._sending)).get(member):
                 return stored
-        return await self._send_alone(member)
+        return await self._post(operation, body)
 
     async def _send_together(self, members: list[_Member]) -> dict[_Member, Json]:
         """Returns no steps if each member must be sent alone, which gives it an error of its own."""
@@ -54,18 +48,13 @@ class WaitGroups:
             self._sending = None
         try:
             return await self._send(members) if len(members) > 1 else {}
-        except TaskdError:  # One of them is wrong, or the server is of an older release.
+        except TaskdError:  # One of them is wrong.
             return {}
 
     def _sent(self, sending: asyncio.Task[dict[_Member, Json]]) -> None:
         self._turns.add_busy(-1)
         if not sending.cancelled():
             sending.exception()  # All its members may have been cancelled.
-
-    async def _send_alone(self, member: _Member) -> Json:
-        if member.needs_group:
-            return (await self._send([member]))[member]
-        return await self._post(member.operation, member.body)
 
     async def _send(self, members: list[_Member]) -> dict[_Member, Json]:
         waits, sleeps = ([each for each in members if each.operation == kind] for kind in ("waits", "sleeps"))

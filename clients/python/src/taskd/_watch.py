@@ -8,7 +8,6 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Generator
-from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
 
@@ -25,7 +24,6 @@ class _Output:
     def __init__(self, path: str, cursor: str | None) -> None:
         self._path, self._cursor = path, cursor
         self._is_expected = cursor is not None
-        self._may_wait = True
         self._read: list[Json] = []
 
     def so_far(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
@@ -38,27 +36,19 @@ class _Output:
             self._read, is_complete = page["values"], page["isComplete"]
             yield from self._events(run)
 
-    def wait(self, run: Run) -> Generator[Request | RunEvent, Any, bool]:
-        """Yields new values until the state should be read again. Returns False if it could not wait for them."""
+    def wait(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
+        """Yields new values until the state should be read again."""
         end = time.monotonic() + _POLL_MS / 1000
-        while self._is_expected or self._may_wait:
-            request = self._page(max(0, math.ceil(1000 * (end - time.monotonic()))))
-            # An older server has no output, but its runs can still be watched.
-            if (page := (yield replace(request, is_optional=not self._is_expected))) is None:
-                self._may_wait = False
-                break
-            self._read = page["values"]
+        while (left := end - time.monotonic()) > 0:
+            self._read = (yield self._page(math.ceil(1000 * left)))["values"]
             if not self._read or run.state != "RUNNING":  # The event of the new state goes first.
-                return True
+                return
             yield from self._events(run)
-            if time.monotonic() >= end:
-                return True
-        return False
 
     def _page(self, wait_ms: int) -> Request:
         after = "" if self._cursor is None else f"&after={quote(self._cursor, safe='')}"
         path = f"{self._path}/output?waitMs={wait_ms}{after}"
-        return Request("GET", path, repeatable=True, held=wait_ms / 1000, is_recent=True)
+        return Request("GET", path, repeatable=True, held=wait_ms / 1000)
 
     def _events(self, run: Run) -> Generator[RunEvent, Any, None]:
         values, self._read = self._read, []
@@ -71,7 +61,7 @@ def watch(run_id: str, cursor: str | None) -> Generator[Request | RunEvent, Any,
     """Yields events, and requests whose answers must be sent in."""
     path = path_of("runs", run_id)
     after: str | None = ""
-    shown, has_waited, output = None, True, _Output(path, cursor)
+    shown, output = None, _Output(path, cursor)
 
     def lines(run: Run) -> Generator[Request | RunEvent, Any, None]:
         nonlocal after
@@ -86,7 +76,7 @@ def watch(run_id: str, cursor: str | None) -> Generator[Request | RunEvent, Any,
                 return
 
     while True:
-        run = run_of((yield Request("GET", f"{path}?waitMs={0 if has_waited else _POLL_MS}", repeatable=True)))
+        run = run_of((yield Request("GET", path, repeatable=True)))
         # The lines of an attempt come after RUNNING, and before the next state.
         if run.state != "RUNNING":
             yield from output.so_far(run)
@@ -101,4 +91,4 @@ def watch(run_id: str, cursor: str | None) -> Generator[Request | RunEvent, Any,
         if run.state == "RUNNING":
             yield from output.so_far(run)
             yield from lines(run)
-        has_waited = yield from output.wait(run)
+        yield from output.wait(run)

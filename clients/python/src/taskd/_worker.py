@@ -435,8 +435,6 @@ class Worker:
             profile |= {"jobSet": self._job_set, "jobs": jobs_of(self._app, self.tasks) | self._more_jobs}
         for task in self.tasks:
             _warn_of_small_batches(task)
-        if defaults := {each.name: each._defaults() for each in self.tasks if each._defaults()}:
-            profile["defaults"] = defaults
         if batches := {name: each.batch for name, each in self._processors.items() if each.batch}:
             profile["batches"] = {
                 name: {
@@ -556,8 +554,7 @@ class Worker:
         self._emit("ready")
 
     async def _add_late(self, session: Session, finder: Finder) -> None:
-        found = find_processors(self._http, self._app, self._processors, finder, lambda: session.is_connected)
-        async for functions in found:
+        async for functions in find_processors(self._http, self._app, self._processors, finder):
             for name, function in functions.items():
                 self._processors[name] = Processor(function, name, self._destination)
             self._pool.replace(self._program())
@@ -596,6 +593,6 @@ def _lacked(processor: Processor[..., Any], run: Json) -> str | None:
     """Returns an option of the processor that the run would have if the processor were a task."""
     if isinstance(processor, Task):
         return None
-    if run.get("attemptsMax") == ATTEMPTS_DEFAULT != (processor._options.get("attempts_max") or ATTEMPTS_DEFAULT):
+    if run["attemptsMax"] == ATTEMPTS_DEFAULT != (processor._options.get("attempts_max") or ATTEMPTS_DEFAULT):
         return "attempts_max"
     return "timeout" if processor._options.get("timeout") and run["deadline"] is None else None

@@ -172,7 +172,7 @@ class Relay:
 
     def _post(self, app: str, route: str, body: Json | bytes | None = None) -> Any:
         path = path_of("apps", app, "outbox", route)
-        return self._http.send(Request("POST", path, body, repeatable=True, is_recent=True), 0)
+        return self._http.send(Request("POST", path, body, repeatable=True), 0)
 
     def _refuse(self, app: str, rows: Sequence[Row], error: str) -> None:
         self._table.mark_refused(self._execute, rows, error)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import traceback
 from datetime import datetime
 from typing import Any
@@ -15,7 +16,6 @@ from .._error_fields import class_path
 from .._errors import AttemptStopped, NotFound
 from .._http import Request, path_of
 from .._model import Json
-from .._older_releases import class_in_traceback
 from .._times import time_of
 from ._frameworks import framework_of
 from ._outbox import Stored
@@ -115,6 +115,14 @@ def django_time(time: str | datetime | None) -> datetime | None:
 
 
 def _stored_error(task: Task, attempt: Json) -> Any:
-    path = attempt.get("errorClass") or class_in_traceback(attempt["error"]) or _NO_EXCEPTION
+    path = attempt.get("errorClass") or _class_in_traceback(attempt["error"]) or _NO_EXCEPTION
     # Django's tracebacks end with a line break, which a run's error lacks.
     return framework_of(task).TaskError(exception_class_path=path, traceback=attempt["error"] + "\n")
+
+
+def _class_in_traceback(text: str) -> str | None:
+    """For a stored error without `errorClass`, as that of a run whose attempts the history has dropped."""
+    # A worker puts the exception first if it shortens a traceback.
+    before = r"\A" if "\n…" in text else r"^  File .*\n(?:  .*\n)*"
+    names: list[str] = re.findall(before + r"([\w.]+)(?::|$)", text, re.MULTILINE)
+    return None if not names else names[-1] if "." in names[-1] else f"builtins.{names[-1]}"

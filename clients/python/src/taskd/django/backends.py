@@ -134,7 +134,7 @@ def _with_id(run: Any, early_id: str) -> Any:
 
 
 def _check(client: Client, settings: bytes) -> None:
-    """Refuses bad settings while the transaction can still roll back. An outage or an older server doesn't refuse."""
+    """Refuses bad settings while the transaction can still roll back. An outage doesn't refuse."""
     try:
         _ask_to_check(client, settings)
     except InvalidRequest as refusal:
@@ -145,7 +145,7 @@ def _check(client: Client, settings: bytes) -> None:
 
 @functools.lru_cache(maxsize=1_024)
 def _ask_to_check(client: Client, settings: bytes) -> None:
-    client._http.send(Request("POST", "/runs/check", settings, timeout=_EXTRA_SECONDS, is_recent=True), 0)
+    client._http.send(Request("POST", "/runs/check", settings, timeout=_EXTRA_SECONDS), 0)
 
 
 class _TaskClass:
@@ -313,9 +313,10 @@ class TaskdBackend(_Backend):
         row = self.outbox._find(result_id) if self.outbox and is_early_id(result_id) else None
         if row and row.refusal is not None and "idempotencyKey" in row.run:  # A later task may have the same id.
             request = search_for(result_id, since=row.created)
-            page = self._client._http.send(replace(request, timeout=_EXTRA_SECONDS, is_optional=True), 0)
-            if page and any(early_id_of(run) and run["state"] != "REFUSED" for run in page["runs"]):
-                return None
+            with contextlib.suppress(TaskdError):
+                runs = self._client._http.send(replace(request, timeout=_EXTRA_SECONDS), 0)["runs"]
+                if any(early_id_of(run) and run["state"] != "REFUSED" for run in runs):
+                    return None
         return row
 
 

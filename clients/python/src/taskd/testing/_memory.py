@@ -149,12 +149,17 @@ class MemoryRun:
             return {"patched": self._steps[name]["value"]}
         if operation == "wait-groups":
             return {"steps": self._open_group(body)}
+        if operation == "waits":
+            return self._open_group({"waits": [body], "sleeps": []})[0]
         if operation == "statuses":
             self.mailbox.statuses.append(body["value"])
             return self.answer("steps", {"name": f"taskd.status #{body['number']}"})
         if operation == "replies":
             self.mailbox.reply(body["wait"], body["value"])
             return self.answer("steps", {"name": f"taskd.reply {body['wait']}"})
+        return self._add(operation, body)
+
+    def _add(self, operation: str, body: Json) -> Json:
         name = list_entry(body["number"]) if "names" in body else entry_name(body["name"], body.get("number", 1))
         if operation == "waits" and name in self._steps:
             return self._steps[name]
@@ -278,7 +283,7 @@ class MemoryRun:
 
     def _open_group(self, body: Json) -> list[Json]:
         """A wait with a list ends at once if its signal has arrived, so that a long inbox needs few executions."""
-        names = [self.answer(kind, each)["name"] for kind in ("waits", "sleeps") for each in body[kind]]
+        names = [self._add(kind, each)["name"] for kind in ("waits", "sleeps") for each in body[kind]]
         is_due = self._next_due_ms() <= self._now_ms and not (self.must_stop or self.is_cancelled)
         if is_due and names == [self._next_wait()] and "signals" in self._steps[names[0]]:
             self._end_next_wait()
