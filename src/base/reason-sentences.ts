@@ -1,6 +1,6 @@
 /**
  * The codes of all reasons, and their English. `sentenceOf` explains the marks. Codes and the names of fields are part
- * of the protocol. Older releases still match a few sentences: see model/older-reasons.ts.
+ * of the protocol.
  */
 import { type Reason, sentenceOf } from './reason.js';
 

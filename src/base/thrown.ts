@@ -19,7 +19,7 @@ export const retryErrorKey: symbol = Symbol.for('taskd.retryError');
 
 /**
  * True if `thrown` is an error with this name, or belongs to a subclass that has changed the name. `instanceof` would
- * miss an error that only has the name, or comes from release 0.2.0 or earlier.
+ * miss an error that only has the name.
  */
 export function isRetryError(thrown: unknown, name: RetryErrorName): boolean {
   try {

@@ -155,7 +155,7 @@ export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { LabelConditions, RunConditions } from './jobs/run-conditions.js';
 export type { CountBy, CountGroup, CountOptions, RunCount } from './jobs/run-count.js';
-export type { Erased, ErasedOrVoid } from './jobs/run-eraser.js';
+export type { Erased } from './jobs/run-eraser.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { RunDiscard, RunOutput, WatchOptions } from './jobs/run-output.js';
@@ -281,7 +281,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.shardLog = log;
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
-    this.payloads = new LargePayloads(schedulers, new Transfers(network.artifacts, options.deliveryTimeoutMs));
+    this.payloads = new LargePayloads(new Transfers(network.artifacts, options.deliveryTimeoutMs));
     this.#codec = codecOf(options, network.clock);
     const controls = new Controls(network.clock, schedulers);
     const logger: Pick<Logger, 'warn'> = { warn: (...line) => runtimeOf(options).logger.warn(...line) };

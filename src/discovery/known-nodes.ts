@@ -15,7 +15,6 @@ import {
   kafkaKey,
   ownServices,
   processKey,
-  startedKey,
 } from './instance.js';
 
 const nodesMax = 256;
@@ -25,12 +24,9 @@ interface Listing {
   readonly nodeId: string;
   /** One of its roles. Servers may share a node id if they have no role in common. */
   readonly role: string;
-  /** `Instance.incarnation`. All roles of a process have the same. */
-  readonly version: number;
-  /** The `incarnation` in its answers to a hello. Up to 0.3.0, only single brokers and artifact servers register it. */
+  /** The `incarnation` in its answers to a hello. */
   readonly process: string | undefined;
-  /** Undefined up to 0.3.0. */
-  readonly clusterId: string | undefined;
+  readonly clusterId: string;
 }
 
 /** Plain data, so that another thread can get a copy. */
@@ -63,15 +59,11 @@ export class KnownNodes {
     // A static instance has the incarnation 0, and its id need not be a node's.
     const own = instances.filter((each) => isOwn(each) && each.incarnation > 0);
     own.sort((a, b) => a.incarnation - b.incarnation);
-    for (const { instanceId: nodeId, incarnation: version, service, addresses, metadata } of own) {
+    for (const { instanceId: nodeId, service, addresses, metadata } of own) {
       const name = plainAddress(addresses[0]!);
-      const before = listed.get(name);
-      const ofOtherRole = before?.nodeId === nodeId && before.version === version ? before.process : undefined;
-      const process = metadata[processKey] ?? metadata[startedKey] ?? ofOtherRole;
-      const clusterId = processKey in metadata ? (metadata[clusterKey] ?? '') : undefined;
       // On Kafka, schedulers register as brokers too.
       const role = service === brokerService && kafkaKey in metadata ? 'scheduler' : service.slice('taskd.'.length);
-      put(listed, name, { nodeId, role, version, process, clusterId });
+      put(listed, name, { nodeId, role, process: metadata[processKey], clusterId: metadata[clusterKey] ?? '' });
     }
   }
 
@@ -119,7 +111,7 @@ export class KnownNodes {
 
   /**
    * Judges a server that has answered at a name, but that nothing proves. The node may have restarted and not registered
-   * yet, or be of an older release. `isListedUp`: a name server says that the listed process still runs. `isCertified`:
+   * yet. `isListedUp`: a name server says that the listed process still runs. `isCertified`:
    * the server has a certificate of the cluster.
    */
   isPlausible(address: Address, server: ServerInfo, isListedUp: boolean, isCertified: boolean): boolean {
@@ -138,9 +130,8 @@ export class KnownNodes {
   #hasIds(name: string, server: ServerInfo): boolean {
     const { listed, met } = this.facts;
     const listing = listed.get(name);
-    if (listing !== undefined && !isNodeOf(listing, server)) return false;
-    if (listing?.clusterId !== undefined) return listing.clusterId === server.clusterId;
-    if (listing?.process === String(server.incarnation) || brokersClusterId(server) === '') return true;
+    if (listing !== undefined) return isNodeOf(listing, server) && listing.clusterId === server.clusterId;
+    if (brokersClusterId(server) === '') return true;
     const ids = [...met.values()].map((each) => brokersClusterId(each.server));
     const known = [...ids, ...[...listed.values()].map(({ clusterId }) => clusterId)].filter(Boolean);
     return known.length === 0 || known.includes(server.clusterId);

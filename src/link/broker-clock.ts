@@ -53,10 +53,9 @@ export class BrokerClock {
 
   /**
    * Records `timeMs`, the broker's time in a response that has just arrived. `askedMs` is the local monotonic time at
-   * which the request was sent. Does nothing if `timeMs` is missing, as it is from brokers of older releases.
+   * which the request was sent.
    */
-  heard(timeMs: number | null | undefined, askedMs: number): void {
-    if (!timeMs) return;
+  heard(timeMs: number, askedMs: number): void {
     const { monoMs: nowMs, suspendedMs } = this.now();
     const brokerMs = timeMs - suspendedMs;
     const errorMs = (nowMs - askedMs) / 2;

@@ -1,6 +1,6 @@
 /** Searches the broker's history of ended runs. */
 
-import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
 import { type Run, runOf } from '../model/run.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { readRunDetail, searchHistory } from '../net/wire/methods.js';
@@ -12,21 +12,6 @@ export type Ask = Pick<TopicDirectory, 'ask'>;
 /** Ends a message about steps or large values that the history lacks. @internal */
 export const detailsRemedy =
   'steps and large values are removed first when the history is full, so raise --history-detail-size to keep them longer (in startServer, historyDetailSize)';
-
-/** Returns one page of results. */
-export async function askHistory(
-  brokers: Ask,
-  request: taskd.ISearchHistoryRequest,
-  deadline?: Deadline,
-): Promise<taskd.SearchHistoryResponse> {
-  try {
-    return await brokers.ask(searchHistory, request, deadline);
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the broker runs an older release, which has no run history: update it';
-    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
-  }
-}
 
 /**
  * Looks up an old run that the scheduler has already evicted. Returns undefined if the history doesn't have it, or if
@@ -43,7 +28,7 @@ export async function entryFromHistory(
   do {
     let answer: taskd.SearchHistoryResponse;
     try {
-      answer = await askHistory(brokers, { id, countMax: 1, before }, deadline);
+      answer = await brokers.ask(searchHistory, { id, countMax: 1, before }, deadline);
     } catch (error) {
       if (mayRepeat(error) || isTaskdError(error, ErrorCode.DATA_LOSS, ErrorCode.CANCELLED)) throw error;
       return undefined;
@@ -108,12 +93,6 @@ export async function readPiece(
   index: number,
   deadline?: Deadline,
 ): Promise<taskd.RunDetail | undefined> {
-  try {
-    const { detail } = await brokers.ask(readRunDetail, { shard, run, index }, deadline);
-    return (detail as taskd.RunDetail | null) ?? undefined;
-  } catch (error) {
-    // An older broker stores no details.
-    if (isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) return undefined;
-    throw error;
-  }
+  const { detail } = await brokers.ask(readRunDetail, { shard, run, index }, deadline);
+  return (detail as taskd.RunDetail | null) ?? undefined;
 }

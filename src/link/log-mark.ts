@@ -6,7 +6,7 @@
  * record that it has seen. If that record is still in the log, so are all earlier records. The folder can only be
  * replaced while the broker is stopped, so each mark needs to be checked only once per broker start.
  */
-import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkedMarksMax } from '../base/limits.js';
 import type { Caller } from '../net/rpc/caller.js';
 import { checkMarks } from '../net/wire/methods.js';
@@ -19,7 +19,7 @@ export interface LogMark {
   /**
    * The start id of the broker process that last confirmed this mark. A broker picks a random start id each time it
    * starts. A replicated broker picks one when it begins to lead, unless the last leader has handed over to it.
-   * Undefined if the mark still needs checking, or 0 if the broker doesn't support the check.
+   * Undefined if the mark still needs checking.
    */
   startId: number | undefined;
 }
@@ -31,7 +31,7 @@ const checkMs = 3_000;
 
 /**
  * Asks the broker whether the marked records are still in their logs. If all are, updates each mark's `startId` and
- * resolves with true. Otherwise resolves with false. Also resolves with true if the broker doesn't support the check.
+ * resolves with true. Otherwise resolves with false.
  * @internal
  */
 export async function confirmMarks(
@@ -41,15 +41,9 @@ export async function confirmMarks(
 ): Promise<boolean> {
   for (let from = 0; from < marks.length; from += checkedMarksMax) {
     const part = marks.slice(from, from + checkedMarksMax);
-    let startId = 0;
-    try {
-      const { message } = await caller.call(method, { marks: part }, { deadlineMs: checkMs });
-      if (message.replaced) return false;
-      startId = message.startId;
-    } catch (error) {
-      if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    }
-    for (const mark of part) mark.startId = startId;
+    const { message } = await caller.call(method, { marks: part }, { deadlineMs: checkMs });
+    if (message.replaced) return false;
+    for (const mark of part) mark.startId = message.startId;
   }
   return true;
 }

@@ -1,5 +1,4 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
-import { olderWantedRight } from '../model/older-reasons.js';
 import { withWanted } from '../net/rpc/access.js';
 
 /**
@@ -15,11 +14,9 @@ export async function needing<T>(
   try {
     return await step;
   } catch (error) {
-    if (!isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
-    const wanted = error.hint || olderWantedRight(error.message);
-    if (wanted === undefined) throw error;
+    if (!isTaskdError(error, ErrorCode.FORBIDDEN) || error.hint === '') throw error;
     if (right === 'admin' || right === 'view') throw withWanted(error, right);
-    const name = /(?:^submit|consume):(.+?)(?: or view)?$/.exec(wanted)?.[1];
+    const name = /(?:^submit|consume):(.+?)(?: or view)?$/.exec(error.hint)?.[1];
     throw name === undefined ? error : withWanted(error, `${right}:${name}`);
   }
 }

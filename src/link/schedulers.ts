@@ -4,8 +4,7 @@ import type { Logger } from '../base/logger.js';
 import { lacksRoute } from '../base/no-route.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import { checkName } from '../model/job-definition.js';
-import { completeUpgrade } from '../model/releases.js';
-import { replayRulesFirst, replayRulesFloor, replayRulesNewest } from '../model/replay-rules.js';
+import { replayRulesFloor, replayRulesNewest } from '../model/replay-rules.js';
 import type { Verb } from '../net/rpc/access.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
@@ -17,7 +16,6 @@ import type { Paging } from '../runtime/paging.js';
 import { elapse, wokenWithin } from '../runtime/waiting.js';
 import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
-import { explainOlderScheduler } from './older-schedulers.js';
 import { RulesWait } from './rules-wait.js';
 
 /** Where an app is stored. The app's id and its home shard never change. */
@@ -32,14 +30,9 @@ export interface App {
   readonly jobsTopicId: number;
   /**
    * Identifies the record that created the app. It is used to detect that the log of apps was restored from an older
-   * copy. Undefined if the scheduler runs taskd's first release.
+   * copy.
    */
   readonly mark: LogMark | undefined;
-  /**
-   * Version of the *replay rules*, by which the shard interprets its records. The shard may have moved to a higher
-   * version since the app was looked up, but never to a lower one. 0 if the scheduler runs taskd's first release.
-   */
-  readonly rules: number;
 }
 
 /** The position of a command's record in the log of its shard. */
@@ -67,7 +60,7 @@ interface AppLookup {
   readonly verb?: Verb | undefined;
   /** Creates a missing app, instead of rejecting with NOT_FOUND. */
   readonly create?: boolean;
-  /** Waits while the shard is being loaded. Otherwise `App.rules` may be too low then. */
+  /** Waits while the shard is being loaded. Otherwise `Location.owner` may be a former owner then. */
   readonly needsRules?: boolean;
   readonly deadline?: Deadline | undefined;
 }
@@ -105,8 +98,6 @@ const replacedPauseMs = 100;
  */
 export const restartMsMin = 100;
 const markCheckMs = 2_000;
-/** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */
-const rulesMsMax = 12_000;
 /** The limit for one lookup of a `RulesWait`. */
 const rulesLookupMs = 1_000;
 const appsMax = 10_000;
@@ -126,7 +117,6 @@ export class Schedulers implements Paging {
   readonly #network: SchedulerNetwork;
   readonly #owners: Map<number, Address> = new Map<number, Address>();
   readonly #apps: Map<string, App> = new Map<string, App>();
-  readonly #rules: Map<number, number> = new Map<number, number>();
   readonly #rulesWaits: Map<string, RulesWait<Resolved>> = new Map<string, RulesWait<Resolved>>();
   readonly #changeMs: number;
   #rulesNeeded: number = replayRulesNewest;
@@ -196,15 +186,6 @@ export class Schedulers implements Paging {
     return this.#apps.get(name);
   }
 
-  /** The replay rules that a scheduler has last named for the shard, or 0. The shard may have newer ones by now. */
-  rulesOf(shard: number): number {
-    return this.#rules.get(shard) ?? 0;
-  }
-
-  noteRules(shard: number, rules: number): void {
-    this.#rules.set(shard, rules);
-  }
-
   /** Evicts the app from the cache, so that its next use looks it up again. */
   forget(name: string): void {
     this.#apps.delete(name);
@@ -243,10 +224,11 @@ export class Schedulers implements Paging {
       } catch (error) {
         if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw deadline?.outcomeOf(error) ?? error;
         const { clock } = this.#network;
-        endMs ??= this.#lastTryMs(callDeadlineMs, replacedPauseMs, deadline);
+        // Stop early enough for a pause and one more answer to fit into the deadline.
+        const leftMs = deadline === undefined ? callDeadlineMs : deadline.leftMs - 2 * replacedPauseMs;
+        endMs ??= clock.monotonicMs() + Math.min(callDeadlineMs, leftMs);
         if (clock.monotonicMs() >= endMs) throw error;
         this.#apps.clear();
-        this.#rules.clear();
         // Give the schedulers time to notice that the folder was replaced.
         await elapse(clock, replacedPauseMs);
       }
@@ -258,64 +240,9 @@ export class Schedulers implements Paging {
     return this.#apps.get(name) ?? (await this.locate(name, lookup)).app;
   }
 
-  /**
-   * Checks that the app's shard uses at least version `rules` of the replay rules, and rejects with NOT_READY
-   * otherwise. Call this before writing a record that older rules would misinterpret. The parameter `what` names the
-   * feature in the error message.
-   */
-  async requireRules(app: App, rules: number, what: string, deadline?: Deadline): Promise<void> {
-    if (app.rules >= rules || (await this.#again(app, deadline)).rules >= rules) return;
-    throw new TaskdError(
-      ErrorCode.NOT_READY,
-      `${what} needs newer schedulers, but a scheduler from an older release is still running: ${completeUpgrade}`,
-    );
-  }
-
-  /** True if the app's shard has these replay rules. Waits up to `rulesMsMax` if no scheduler has acquired the shard yet. */
-  async hasRules(app: App, rules: number, deadline?: Deadline): Promise<boolean> {
-    const { clock } = this.#network;
-    for (
-      const endMs = this.#lastTryMs(rulesMsMax, pauseMaxMs, deadline);
-      app.rules < rules;
-      await elapse(clock, pauseMaxMs)
-    ) {
-      app = await this.#again(app, deadline);
-      if (app.rules !== replayRulesFirst || clock.monotonicMs() >= endMs) break;
-    }
-    return app.rules >= rules;
-  }
-
-  /** Like `requireRules`, but first waits up to `rulesMsMax`, in case the shard is new or is upgrading its rules. */
-  async awaitRules(app: App, rules: number, what: string, deadline?: Deadline): Promise<void> {
-    const { clock } = this.#network;
-    for (
-      const endMs = this.#lastTryMs(rulesMsMax, pauseMaxMs, deadline);
-      app.rules < rules && app.rules > 0 && clock.monotonicMs() < endMs;
-    ) {
-      app = await this.#again(app, deadline);
-      if (app.rules < rules) await elapse(clock, pauseMaxMs);
-    }
-    await this.requireRules(app, rules, what, deadline);
-  }
-
-  /** Looks the app up again in the same shard. An extra shard can get new rules later than the home shard. */
-  async #again({ name, shard }: App, deadline: Deadline | undefined): Promise<App> {
-    const lookup = { deadline, needsRules: true };
-    const { app } = await this.locate(name, lookup);
-    return app.shard === shard ? app : (await this.locateIn(name, shard, lookup)).app;
-  }
-
-  /** Returns the shards that any app has ever used. `what` names the feature in the error for an older scheduler. */
-  async usedShards(what: string, deadline: Deadline): Promise<readonly number[]> {
-    const { apps, usedShards } = await this.ask(anyShard, listApps, {}, deadline);
-    if (usedShards.length > 0 || apps.length === 0) return usedShards;
-    const message = `${what} needs newer schedulers, but a scheduler from an older release is still running: update it`;
-    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message);
-  }
-
-  /** When to stop polling: after `waitMs`, or earlier so that a pause and one more answer fit into `deadline`. */
-  #lastTryMs(waitMs: number, pauseMs: number, deadline: Deadline | undefined): number {
-    return this.#network.clock.monotonicMs() + Math.min(waitMs, deadline ? deadline.leftMs - 2 * pauseMs : waitMs);
+  /** Returns the shards that any app has ever used. */
+  async usedShards(deadline: Deadline): Promise<readonly number[]> {
+    return (await this.ask(anyShard, listApps, {}, deadline)).usedShards;
   }
 
   /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
@@ -364,9 +291,7 @@ export class Schedulers implements Paging {
       shard: answer.shard,
       jobsTopicId: answer.jobsTopicId,
       mark: appendMs === 0 ? undefined : { topicId, partition: 0, offset, appendMs, startId: undefined },
-      rules: answer.rules,
     };
-    this.noteRules(app.shard, app.rules);
     const endpoint = answer.owner as taskd.Endpoint | null | undefined;
     const owner = endpoint?.host ? { host: endpoint.host, port: endpoint.port } : undefined;
     if (owner !== undefined) this.#owners.set(app.shard, owner);
@@ -374,10 +299,8 @@ export class Schedulers implements Paging {
   }
 
   /** Like `locate`, but for an extra shard of a split app. Doesn't update the cache of apps. */
-  async locateIn(name: string, shard: number, { verb, deadline, needsRules = false }: AppLookup): Promise<Location> {
-    const location = await this.#resolve({ app: name, verb: verb ?? '', shard, needsRules }, deadline);
-    // An older scheduler ignores `shard` and returns the home shard. The extra shard's owner is then unknown.
-    return location.app.shard === shard ? location : { app: { ...location.app, shard }, owner: undefined };
+  locateIn(name: string, shard: number, { verb, deadline, needsRules = false }: AppLookup): Promise<Location> {
+    return this.#resolve({ app: name, verb: verb ?? '', shard, needsRules }, deadline);
   }
 
   /** Marks a scheduler as unresponsive. Until it answers again, all other schedulers are tried first. */
@@ -436,8 +359,7 @@ export class Schedulers implements Paging {
             this.#network.report?.(next, error);
             if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
             else if (!isTaskdError(error)) throw error;
-            else if (!isRetriable(error) && error.code !== ErrorCode.DEADLINE)
-              throw explainOlderScheduler(method, error);
+            else if (!isRetriable(error) && error.code !== ErrorCode.DEADLINE) throw error;
             const problem = error as TaskdError;
             this.#noteFailure(deadline, problem);
             if (problem.code === ErrorCode.NOT_READY) unready = problem;

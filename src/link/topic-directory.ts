@@ -257,7 +257,7 @@ export class TopicDirectory {
         throw error;
       });
       if (method.id === describeTopics.id) {
-        this.clock.heard((message as taskd.IDescribeTopicsResponse).serverTimeMs, askedMs);
+        this.clock.heard((message as taskd.DescribeTopicsResponse).serverTimeMs, askedMs);
       }
       return message;
     });

@@ -6,7 +6,6 @@
 import { sharedValue } from '../base/package-copies.js';
 import { hasCode } from '../base/reason-sentences.js';
 import { responsibleHandler } from '../runtime/node/who-awaits.js';
-import { olderReason } from './older-reasons.js';
 import type { Run } from './run.js';
 
 /** The fields of a run that tell whether it waits for a slot of a certain worker. */
@@ -58,15 +57,8 @@ export function waitsForPlace({ waitReason }: AwaitedRun): boolean {
 }
 
 /** True if the run only lacks a slot at some worker. */
-export function waitsForSlot({ waitReason, waitsFor }: AwaitedRun): boolean {
-  return hasCode(
-    usualReason(waitReason) ?? olderReason(waitsFor),
-    'slot',
-    'batch',
-    'freeSlot',
-    'otherSlot',
-    'noWorker',
-  );
+export function waitsForSlot({ waitReason }: AwaitedRun): boolean {
+  return hasCode(usualReason(waitReason), 'slot', 'batch', 'freeSlot', 'otherSlot', 'noWorker');
 }
 
 /** True if the run can't start until the run with the id `runId` has ended. */

@@ -293,14 +293,8 @@ function retryOf(work: Work): taskd.RetryPolicy.$Properties | null {
   if (inherited === 0 && explicit === 0) return retry;
   const { ownLabels = none, ownUses = none, outdated = 0 } = origins ?? noOrigins;
   const { attemptsMax, delaysMs } = retry ?? noRetry;
-  const policy = { attemptsMax: attemptsMax!, delaysMs: delaysMs!, inherited, explicit, ownLabels, ownUses, outdated };
-  const mayBeLarge = ownUses.some((name) => name.length > 8);
-  if (!mayBeLarge || taskd.RetryPolicy.encode(policy).finish().length <= olderRetryBytesMax) return policy;
-  // Without their names, all budgets count as the caller's.
-  return { ...policy, inherited: inherited & ~Bit.uses, ownUses: none };
+  return { attemptsMax: attemptsMax!, delaysMs: delaysMs!, inherited, explicit, ownLabels, ownUses, outdated };
 }
-/** Before `replayRulesDeclarations`, a run with a larger RetryPolicy is refused. Only very long names of budgets reach this. */
-const olderRetryBytesMax = 1_024;
 const none: never[] = [];
 const noOrigins: Origins = { inherited: 0, explicit: 0 };
 const noRetry: taskd.RetryPolicy.$Properties = { attemptsMax: 0, delaysMs: none };

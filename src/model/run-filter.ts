@@ -55,12 +55,6 @@ export function needsHistory({ states, onlyDeadLetters, failure }: Filter): bool
   return !onlyDeadLetters && !failure && (!states?.length || states.some(isFinal));
 }
 
-/** True if the filter has a condition that servers of 0.3.0 would ignore. @internal */
-export function hasRecentConditions(filter: Filter): boolean {
-  const { labelChoices, worker, endedSinceMs, endedUntilMs, withoutErased, failure } = filter;
-  return Boolean(labelChoices?.length || worker || withoutErased || failure) || (endedSinceMs ?? endedUntilMs) != null;
-}
-
 /** True if the filter's conditions on the time of the end hold. `endedMs` is undefined for an unfinished run. @internal */
 export function endsInPeriod({ endedSinceMs, endedUntilMs }: Filter, endedMs: number | undefined): boolean {
   if (endedMs === undefined) return endedSinceMs == null && endedUntilMs == null;

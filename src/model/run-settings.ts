@@ -28,7 +28,7 @@ export interface RunSettings extends RunPolicy {
 export function settingsIn(view: taskd.RunView): RunSettings | undefined {
   if (view.isErased) return undefined;
   const { attemptsMax, delaysMs, timeoutMs, priority, idempotencyKey, idempotencyMs, links } = view;
-  // Releases up to 0.3.0 send no policy, but have some of its settings in the links.
+  // In the history of releases up to 0.3.0, a run has no policy, but some of its settings in the links.
   const policy = view.policy ?? (links?.key || links?.uses?.length ? { ...links, parts: 0 } : undefined);
   let settings: { -readonly [K in keyof RunSettings]: RunSettings[K] } | undefined;
   if (policy !== undefined) settings = runPolicyIn(policy);

@@ -124,7 +124,6 @@ export const chineseMessages: Readonly<Record<string, string>> = {
   'there is no topic "{name}"': '没有主题“{name}”',
   'there is no group "{name}"': '没有消费者组“{name}”',
   'there is nothing to cancel: {id} was delivered, was cancelled before, or never existed': '无法取消：{id} 已投递、已被取消，或从未存在',
-  "a broker of an older release can't list the latest or the delayed records: update it": '旧版本的 Broker 无法列出最新记录和延迟记录：请升级',
   'there is no calendar {name}': '没有日历 {name}',
   'the job {job} uses {name}: change the job first': '任务 {job} 正在使用 {name}：请先修改该任务',
   'the job was paused or resumed in the meantime: read it again': '任务在此期间被暂停或恢复：请重新加载',

@@ -7,11 +7,10 @@ import { parseDigest } from '../../base/digest.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { Deadline } from '../../link/deadline.js';
-import type { App, Schedulers } from '../../link/schedulers.js';
+import type { App } from '../../link/schedulers.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { historyPayloadBytesMax } from '../../model/history-limits.js';
 import type { Job } from '../../model/job.js';
-import { replayRulesArtifacts } from '../../model/replay-rules.js';
 import type { Run } from '../../model/run.js';
 import type { Transfers } from './transfers.js';
 
@@ -52,11 +51,9 @@ export class LargePayloads {
    * only its first bytes, and the method `job` doesn't add the arguments to the job.
    */
   loadedBytesMax: number = payloadBytesMax;
-  readonly #schedulers: Schedulers;
   readonly #transfers: Transfers;
 
-  constructor(schedulers: Schedulers, transfers: Transfers) {
-    this.#schedulers = schedulers;
+  constructor(transfers: Transfers) {
     this.#transfers = transfers;
   }
 
@@ -68,7 +65,6 @@ export class LargePayloads {
    * the artifact's lease, which postpones its expiry. Rejects with INVALID if the artifact is a folder or too large.
    */
   async stored<R extends WithArguments>(app: App, record: R, deadline?: Deadline): Promise<R> {
-    await this.#schedulers.requireRules(app, replayRulesArtifacts, 'storing arguments as an artifact', deadline);
     const given = record.argumentsArtifact;
     if (!given) {
       const argumentsArtifact = await this.#transfers.store(app.name, record.arguments!, deadline);

@@ -309,18 +309,11 @@ export class Transfers {
     payload?: readonly Uint8Array[],
   ): Promise<T> {
     const kind = method.size === 'data' ? 'bulk' : 'calls';
-    try {
-      return await this.#brokers.anyBroker(kind, limit, (caller, deadlineMs) =>
-        caller
-          .call(method, request, payload === undefined ? { deadlineMs } : { deadlineMs, payload })
-          .then((answer) => use(answer.message, answer.payload)),
-      );
-    } catch (cause) {
-      if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-      throw new TaskdError(cause.code, 'the broker runs an older release, which has no artifacts: update it', {
-        cause,
-      });
-    }
+    return await this.#brokers.anyBroker(kind, limit, (caller, deadlineMs) =>
+      caller
+        .call(method, request, payload === undefined ? { deadlineMs } : { deadlineMs, payload })
+        .then((answer) => use(answer.message, answer.payload)),
+    );
   }
 }
 

@@ -230,7 +230,7 @@ export class GroupSource implements PartitionSource {
     const { leaders, settings } = this.#parts;
     const { group, topics } = settings;
     const committed = new Map<string, taskd.FetchOffsetsResponse['offsets'][number]>();
-    // When the group began to consume each topic. Brokers of older releases don't say.
+    // When the group began to consume each topic.
     const subscribedMs = new Map<unknown, number>();
     for (let first = 0; first < partitions.length; first += commitPartitionsMax) {
       const request = { group, partitions: byTopic(partitions.slice(first, first + commitPartitionsMax)) };

@@ -1,10 +1,6 @@
-/**
- * Reads ended runs of one shard from the history, oldest first. The history is searched newest first, and may lack runs.
- * So a first pass only counts the runs, and notes the search pages that have them. These pages are then read in reverse.
- */
-import { notReady } from '../../base/errors.js';
-import { type Ask, askHistory } from '../../link/history-search.js';
+import type { Ask } from '../../link/history-search.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
+import { searchHistory } from '../../net/wire/methods.js';
 import { isBefore, type Position } from './cursor.js';
 
 /** Search from `before` to get the runs that are just before `end`. */
@@ -52,10 +48,7 @@ export class HistoryPages {
     { withPayloads }: { readonly withPayloads: boolean },
   ): AsyncIterable<{ before: number | null; runs: taskd.EndedRun[] }> {
     for (let left = end.count - from.count; left > 0 && !this.#isOver(); ) {
-      const answer = await askHistory(this.#brokers, { app: this.#app, before, withPayloads });
-      if (withPayloads && answer.runs.length > 0 && !answer.hasPayloads) {
-        throw notReady('the broker is of an older release, whose history serves no events: update it', 1_000);
-      }
+      const answer = await this.#brokers.ask(searchHistory, { app: this.#app, before, withPayloads });
       const runs: taskd.EndedRun[] = [];
       let isPast = false;
       for (const entry of answer.runs as taskd.EndedRun[]) {

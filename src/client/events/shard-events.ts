@@ -1,6 +1,6 @@
 /** Reads an app's ended runs in one shard, a page at a time: from its scheduler, or else from the history. */
 
-import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { type App, appFields, callDeadlineMs } from '../../link/schedulers.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -104,9 +104,7 @@ export class ShardEvents implements Place {
       // A scheduler that hasn't read of a new app yet also answers DATA_REPLACED, so `current` asks again.
       answer = await schedulers.current(() => schedulers.ask(shard, readEvents, request, callDeadlineMs, { tryMs }));
     } catch (error) {
-      if (isTaskdError(error, ErrorCode.DATA_REPLACED)) throw this.#replaced();
-      if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-      throw notReady('a scheduler is of an older release, which has no events: update it', 1_000);
+      throw isTaskdError(error, ErrorCode.DATA_REPLACED) ? this.#replaced() : error;
     }
     if (answer.isReplaced) throw this.#replaced();
     this.mark = answer.mark as taskd.LogMark;

@@ -3,7 +3,6 @@
 import { checkOptions, nearestName } from '../../base/options.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
-import { replayRulesTiming } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Controls } from './controls.js';
 import type { ShardLog } from './shard-log.js';
@@ -52,7 +51,6 @@ export class AppPauses {
     const what = `the ${verb} of the app`;
     const lookup = { verb: 'manage', create: !resume } as const;
     const answers = await this.#schedulers.changeApp(appName, lookup, async (app, deadline) => {
-      await this.#schedulers.awaitRules(app, replayRulesTiming, what, deadline);
       const value = taskd.AppPause.encode({ appId: app.appId, processor: processor ?? '', pause: !resume }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.APP_PAUSE, value, deadline);
       return this.#controls.confirm(verb, what, app, stored, deadline);

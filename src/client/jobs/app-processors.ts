@@ -149,7 +149,7 @@ export async function allProcessors(
   schedulers: Schedulers,
   deadline: Deadline = schedulers.queryDeadline(),
 ): Promise<ProcessorList> {
-  const shards = await schedulers.usedShards('a list of processors', deadline);
+  const shards = await schedulers.usedShards(deadline);
   const missing: number[] = [];
   const answers = await Promise.all(
     shards.map((shard) =>

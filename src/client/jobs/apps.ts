@@ -1,5 +1,4 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
@@ -9,7 +8,6 @@ import { type App, anyShard, appFields, type Schedulers } from '../../link/sched
 import { retentionMsMax, retentionMsMin } from '../../model/erasure.js';
 import type { Retention } from '../../model/generated/answers/outcomes.js';
 import { type AppLimits, limitFields, limitsIn } from '../../model/policy.js';
-import { replayRulesErasure, replayRulesPolicies } from '../../model/replay-rules.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, appStats, listApps, splitApp, wipeBrokers, wipeShard } from '../../net/wire/methods.js';
@@ -19,7 +17,7 @@ import type { EventSources } from '../events/shard-events.js';
 import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
 import { allProcessors, type ProcessorList, processorsOf } from './app-processors.js';
 import type { Controls } from './controls.js';
-import type { ErasedOrVoid } from './run-eraser.js';
+import type { Erased } from './run-eraser.js';
 import type { Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 import { type PausedWorker, type WorkerPauseResult, WorkerPauses } from './worker-pauses.js';
@@ -93,7 +91,7 @@ export interface AttachedWorker {
   readonly incarnation: number;
   /** Number of runs that the worker can execute at once. */
   readonly slots: number;
-  /** Number of slots in use. A scheduler of an older release can't tell: `slots` and `busy` then include the prefetch. */
+  /** Number of slots in use. */
   readonly busy: number;
   /** Maximum number of runs that can be leased to this worker at once: its slots and its prefetch. */
   readonly capacity: number;
@@ -307,7 +305,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     const what = 'the change of the retention';
     const fields = { succeededMs: succeededMs ?? 0, failedMs: failedMs ?? 0 };
     await this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
-      await this.#schedulers.awaitRules(app, replayRulesErasure, what, deadline);
       const value = taskd.AppRetention.encode({ appId: app.appId, retention: fields }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.APP_RETENTION, value, deadline);
       await this.#log.obeyed(app, what, stored, deadline);
@@ -321,7 +318,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * With `erase`, its runs are erased instead, and don't undo their steps: the answer lists those that leave work behind.
    * That also works for an app that was removed before. If the call fails, repeat it.
    */
-  remove(appName: string, options: RemoveAppOptions & { readonly erase: true }): Promise<ErasedOrVoid>;
+  remove(appName: string, options: RemoveAppOptions & { readonly erase: true }): Promise<Erased>;
   remove(appName: string, options?: RemoveAppOptions): Promise<void>;
   async remove(appName: string, options: RemoveAppOptions = {}): Promise<unknown> {
     // As a callback of `map` or `forEach`, this method gets an index instead of options.
@@ -329,22 +326,18 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     const { erase = false } = options;
     checkBoolean(erase, 'erase');
     const what = erase ? 'the erasure of the app' : 'the deletion of the app';
-    const rules = erase ? replayRulesErasure : replayRulesPolicies;
     const deletedAt = new Map<number, number>();
     await this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
       const value = taskd.AppDelete.encode({ appId: app.appId, ...(erase && { erase }) }).finish();
-      await this.#schedulers.awaitRules(app, rules, what, deadline);
       const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline);
-      for (const shard of erase ? extraShards : []) {
-        const extra = await this.#schedulers.locateIn(appName, shard, { deadline });
-        await this.#schedulers.awaitRules(extra.app, rules, what, deadline);
-      }
+      const extras = await Promise.all(
+        extraShards.map((shard) => this.#schedulers.locateIn(appName, shard, { deadline })),
+      );
       await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
-      for (const shard of [...extraShards, app.shard]) {
-        const place = { ...app, shard };
+      for (const place of [...extras.map((extra) => extra.app), app]) {
         const { stored } = await this.#log.command(place, what, taskd.RecordType.APP_DELETE, value, deadline);
-        deletedAt.set(shard, stored.offset);
+        deletedAt.set(place.shard, stored.offset);
         if (erase) await this.#log.obeyed(place, what, stored, deadline);
       }
     });
@@ -363,20 +356,15 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
       const deadline = this.#schedulers.queryDeadline();
       const { appId, jobsTopicId } = (await this.#schedulers.locate(appName, { verb: 'manage', deadline })).app;
       // Callers and children in other apps hold values of the app too, so any shard can have some.
-      const shards = await this.#schedulers.usedShards('a wipe', deadline);
+      const shards = await this.#schedulers.usedShards(deadline);
       const patiently = { tryMs: wipeMsMax, signal };
       const ofShards = await Promise.all(
         shards.map((shard) =>
           this.#schedulers.ask(shard, wipeShard, { shard, appId, jobsTopicId }, wipeMsMax, patiently),
         ),
       );
-      try {
-        const { left } = await this.#events.brokers.ask(wipeBrokers, { app: appName }, wipeMsMax);
-        return { left: [...ofShards.flatMap((answer) => answer.left), ...left] };
-      } catch (cause) {
-        if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-        throw new TaskdError(ErrorCode.UNKNOWN_METHOD, "a broker of an older release can't wipe: update it", { cause });
-      }
+      const { left } = await this.#events.brokers.ask(wipeBrokers, { app: appName }, wipeMsMax);
+      return { left: [...ofShards.flatMap((answer) => answer.left), ...left] };
     });
   }
 
@@ -495,9 +483,8 @@ function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[]
   for (const answer of answers) {
     const earlier = new Map(workers.map((worker) => [`${worker.incarnation} ${worker.workerId}`, worker]));
     for (const view of answer.workers as taskd.WorkerView[]) {
-      const { workerId, incarnation, capacity, leases, processors, peer, tags, zone } = view;
+      const { workerId, incarnation, slots, busy, capacity, leases, processors, peer, tags, zone } = view;
       const known = earlier.get(`${incarnation} ${workerId}`);
-      const { slots, busy } = view.slots === 0 ? { slots: capacity, busy: leases } : view;
       if (known !== undefined) known.leases += leases;
       else {
         const placement = { ...(tags.length === 0 ? {} : { tags }), ...(zone === '' ? {} : { zone }) };

@@ -7,7 +7,6 @@ import { type BudgetOptions, checkedBudgetPut, checkedFor } from '../../model/bu
 import type { Budget } from '../../model/generated/answers/budgets.js';
 import { checkName } from '../../model/job-definition.js';
 import { limitsIn } from '../../model/policy.js';
-import { replayRulesBudgets, replayRulesPayments } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import type { Controls } from './controls.js';
@@ -120,21 +119,13 @@ export class Budgets {
     const { budgets } = await this.#schedulers.queryApp(appName, (app, deadline) =>
       this.#schedulers.ask(app.shard, appSettings, { ...appFields(app), budget, ...ofValues }, deadline),
     );
-    // An older scheduler ignores the question about values, and describes the whole budget.
-    if (ofValues !== undefined && budgets.some(({ value }) => !value)) {
-      const why = 'a scheduler from an older release is still running: update it';
-      throw new TaskdError(ErrorCode.NOT_READY, `the values of a budget need newer schedulers, but ${why}`);
-    }
     return (budgets as taskd.BudgetView[]).map(budgetOf);
   }
 
   #change(appName: string, put: taskd.BudgetPut.$Properties & { name: string }): Promise<void> {
     const what = 'the change of the budget';
-    // An older scheduler would ignore `per`, and would apply the limits of a value to the whole budget.
-    const rules = put.value || put.limits?.per ? replayRulesPayments : replayRulesBudgets;
     const create = !put.remove && !put.value;
     return this.#schedulers.changeApp(appName, { verb: 'manage', create }, async (app, deadline) => {
-      await this.#schedulers.awaitRules(app, rules, what, deadline);
       const value = taskd.BudgetPut.encode({ ...put, appId: app.appId }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.BUDGET_PUT, value, deadline);
       await this.#controls.confirm({ budget: put.name }, what, app, stored, deadline);

@@ -24,7 +24,6 @@ export type { BulkProgress };
 
 /** Maximum number of concurrent changes. */
 const parallelMax = 200;
-const pageRuns = 10_000;
 const combinationsMax = 1_000;
 
 export const jobActions = ['pause', 'resume', 'remove'] as const;
@@ -178,21 +177,16 @@ export class Bulk {
     const filter = runFilterOf({ ...conditions, app, states });
     if (action === 'erase') checkErasable(selector);
     const isForDead = allowed === deadStates;
-    // Older servers have no search, or one that knows no groups of failures. Use the list for what it has always done.
-    const isListed =
-      !(filter.text || filter.parents || filter.onlyDeadLetters || hasRecentConditions({ ...filter, failure: 0 })) &&
-      (failure === undefined ? action !== 'erase' && filter.labels === undefined : isForDead);
     const unprepared = new Set<string>();
-    const pages = isListed
-      ? this.#listed(app, { states, job: filter.job ?? '', ...(failure === undefined ? {} : { failure }) })
-      : this.#runs.matching({ ...filter, onlyDeadLetters: isForDead || filter.onlyDeadLetters === true }, unprepared);
+    const onlyDeadLetters = isForDead || filter.onlyDeadLetters === true;
+    const pages = this.#runs.matching({ ...filter, onlyDeadLetters }, unprepared);
     const after = newerThan === undefined ? undefined : parseSearchCursor(newerThan);
     const found: Selected[] = [];
     let lastDiedMs = 0;
     const collect = async (): Promise<void> => {
       for await (const page of pages) {
         for (const run of page) {
-          if (run.isErased || run.endedMs >= diedUntilMs || !meets(run, filter)) continue;
+          if (run.isErased || run.endedMs >= diedUntilMs) continue;
           if (after !== undefined && comparePositions(positionOf(run.id, run.createdMs), after) <= 0) continue;
           found.push({ target: targetOf(run), createdMs: run.createdMs, isPart: run.part !== undefined });
           lastDiedMs = Math.max(lastDiedMs, run.endedMs);
@@ -221,16 +215,6 @@ export class Bulk {
     });
     const cursorAt = (index: number): string => formatSearchCursor(positionOf(ids[index]!, chosen[index]!.createdMs));
     return { ...noting(unprepared, selection), lastDiedMs, cursorAt };
-  }
-
-  async *#listed(app: string, filter: RunFilter): AsyncGenerator<readonly Run[], void, undefined> {
-    const limit = pageSize(this.#paging, pageRuns);
-    for (let rest = filter; ; ) {
-      const page = await this.#runs.list(app, { ...rest, limit });
-      yield page;
-      if (page.length < limit) return;
-      rest = { ...filter, before: page.at(-1)!.id };
-    }
   }
 
   #erasure(app: string, found: readonly Selected[], filter: taskd.RunFilter.$Properties, hasJobs: boolean): Selection {
@@ -379,17 +363,6 @@ function withoutNeutral({ app: _app, withErased: _erased, newerThan: _cursor, ..
 function selectsJobs(selector: RunSelector): boolean {
   const { job, labels, untilMs: _, ...others } = withoutNeutral(selector);
   return (job ?? labels) !== undefined && Object.keys(others).length === 0;
-}
-
-/** Checks the conditions that a list of runs doesn't. */
-function meets(run: Run, { sinceMs, untilMs, processor, key, labels }: taskd.RunFilter.$Properties): boolean {
-  return (
-    run.createdMs >= (sinceMs ?? 0) &&
-    run.createdMs < (untilMs ?? Number.POSITIVE_INFINITY) &&
-    (processor ?? run.processor) === run.processor &&
-    (key ?? run.key) === run.key &&
-    (labels ?? []).every(({ name, value }) => run.labels?.[name!] === value)
-  );
 }
 
 function matches(name: string, pattern: string): boolean {

@@ -4,7 +4,6 @@ import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
 import { calendarProblem } from '../../model/policy-rules.js';
-import { replayRulesCentre } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import { daysInMonth } from '../../timer/civil-date.js';
@@ -84,8 +83,6 @@ export class Calendars {
 
   #change(appName: string, put: taskd.CalendarPut.$Properties): Promise<void> {
     return this.#schedulers.changeApp(appName, { verb: 'manage', create: !put.remove }, async (app, deadline) => {
-      if (put.calendar?.workdays?.length)
-        await this.#schedulers.awaitRules(app, replayRulesCentre, 'a calendar with working days', deadline);
       const value = taskd.CalendarPut.encode({ ...put, appId: app.appId }).finish();
       await this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value, deadline);
     });

@@ -5,7 +5,6 @@ import { needing } from '../../link/needed-right.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import type { Labels } from '../../model/labels.js';
 import type { Payload } from '../../model/payload.js';
-import { replayRulesTasks } from '../../model/replay-rules.js';
 import { deadStates, type Run } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -129,11 +128,6 @@ export class DeadLetters {
       }
       const app = await this.#schedulers.app(letter.app, { deadline });
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
-      if (given.arguments !== null || given.labels.length > 0) {
-        // An extra shard can get new rules later than the home shard.
-        const target = shard === app.shard ? app : (await this.#schedulers.locateIn(app.name, shard, { deadline })).app;
-        await this.#schedulers.awaitRules(target, replayRulesTasks, 'a replay with arguments or labels', deadline);
-      }
       const fields = needsArtifact(given) ? await payloads.stored(app, given, deadline) : given;
       const value = taskd.RunReplay.encode({ ...fields, run, fromStep }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value, deadline);

@@ -18,7 +18,7 @@ export interface JobSearch extends AbortOptions {
   readonly app?: string;
   /**
    * Any part of the job's name, description, owner or processor. Case doesn't matter, and neither do full-width or
-   * decomposed forms of a character. Schedulers up to 0.4.0 don't look for it in the processor.
+   * decomposed forms of a character.
    */
   readonly text?: string;
   /** Only jobs that run exactly this processor. */
@@ -64,32 +64,22 @@ export async function searchPage(schedulers: Schedulers, search: JobSearch, byte
     // Most jobs of a page usually come from one shard. So ask each shard for its share first, and for more as needed.
     const share = Math.ceil(Math.min(limit, pageMax) / shards.length);
     /** For each shard: the jobs that were read and not yet taken, last first, and its next page's start and size. */
-    const sources = shards.map((shard) => ({
-      shard,
-      read: [] as taskd.JobView[],
-      after,
-      size: share,
-      more: true,
-      isUnfiltered: false,
-    }));
+    const sources = shards.map((shard) => ({ shard, read: [] as taskd.JobView[], after, size: share, more: true }));
     const jobs: Job[] = [];
     let bytes = 0;
     const readMore = async (source: (typeof sources)[number]): Promise<void> => {
       if (signal?.aborted) throw signal.reason;
       const { shard, after: last } = source;
-      const countMax = source.isUnfiltered ? pageMax : Math.min(limit - jobs.length, source.size);
+      const countMax = Math.min(limit - jobs.length, source.size);
       source.size = Math.min(source.size * pageGrowth, pageMax);
       const start = { afterApp: last.app, after: last.name };
       const request = { shard, jobsTopicId, app: app ?? '', text, processor: processor ?? '', failing, countMax };
       const answer = await schedulers.ask(shard, searchJobs, { ...request, ...start }, deadline);
       deadline.renew();
       const views = answer.jobs as taskd.JobView[];
-      // A scheduler of an older release ignores `processor`.
-      source.read = views.filter((view) => (processor ?? view.processor) === view.processor).reverse();
-      source.isUnfiltered ||= source.read.length < views.length;
+      source.read = views.toReversed();
       source.after = views.at(-1) ?? last;
       source.more = answer.more && views.length > 0;
-      if (source.more && source.read.length === 0) return readMore(source);
     };
     while (jobs.length < limit && bytes < bytesMax) {
       await Promise.all(sources.filter(({ read, more }) => more && read.length === 0).map(readMore));

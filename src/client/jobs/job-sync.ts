@@ -33,7 +33,7 @@ export interface SyncTarget {
   list(): Promise<readonly Job[]>;
   put(record: taskd.JobPut.$Properties): Promise<unknown>;
   remove(name: string): Promise<void>;
-  /** Makes all changes or none. False: the schedulers are too old for that, or the changes are too large for one record. */
+  /** Makes all changes or none. False: the changes are too large for one record. */
   change(puts: taskd.JobPut.$Properties[], removals: taskd.JobVersion.$Properties[]): Promise<boolean>;
 }
 
@@ -81,23 +81,6 @@ export async function syncJobs(
   const problem = 'these tasks have no schedule, but their jobs keep firing';
   target.logger.warn({ jobs: left }, `${problem}: remove the jobs, or give jobs.sync a set and prune: true`);
   return { ...synced, unscheduled: left };
-}
-
-/**
- * Stores a worker's job set in a cluster that takes none, as a scheduler would, but removes no job. `set` is undefined if the
- * cluster doesn't know that setting either. @internal
- */
-export async function storeSet(
-  target: SyncTarget,
-  definitions: ReadonlyMap<string, JobDefinition>,
-  set: string | undefined,
-): Promise<void> {
-  const read: Read = ({ name }) => unlessMissing(target.get(name!));
-  for (const [name, definition] of definitions) {
-    const job = await read({ name });
-    const isMember = set !== undefined && (job === undefined || job.set !== undefined);
-    await store(target, jobPut(0, name, { ...definition, ...(isMember && { set }) }, target.codec), job, read);
-  }
 }
 
 /** Makes all changes with one record. Returns undefined, and changes nothing, if the target can't do that. */

@@ -18,15 +18,7 @@ import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
 import { batchJobsMax } from '../../model/job-set.js';
 import type { Labels } from '../../model/labels.js';
-import { needsOf, rulesFor } from '../../model/needed-rules.js';
 import type { PayloadCodec } from '../../model/payload.js';
-import {
-  replayRulesCentre,
-  replayRulesDeclarations,
-  replayRulesDialects,
-  replayRulesPolicies,
-  replayRulesTasks,
-} from '../../model/replay-rules.js';
 import { formatRunId } from '../../model/run-id.js';
 import { scheduleWarning } from '../../model/schedule-warning.js';
 import { jobWithTask } from '../../model/task-work.js';
@@ -48,15 +40,7 @@ import {
 } from './job-change.js';
 import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
-import {
-  inTurns,
-  type Synced,
-  type SyncOptions,
-  type SyncTarget,
-  storeSet,
-  syncJobs,
-  unlessMissing,
-} from './job-sync.js';
+import { inTurns, type Synced, type SyncOptions, type SyncTarget, syncJobs, unlessMissing } from './job-sync.js';
 import type { ShardLog } from './shard-log.js';
 import { type StartFields, startFields } from './start-fields.js';
 
@@ -211,8 +195,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * the `arguments` of a schedule don't match the schema. It rejects with CONFLICT if a job with a task's name belongs to
    * another set. A job without a set is taken over. The errors of `put` apply too.
    *
-   * More than 5,000 changes or 3 MiB are stored one by one, and so are all while the cluster keeps to release 0.4.0 or older.
-   * The jobs before a failed one are then stored, and none is removed.
+   * More than 5,000 changes or 3 MiB are stored one by one. The jobs before a failed one are then stored, and none is
+   * removed.
    */
   async sync(appName: string, tasks: readonly DeclaredTask[], options: SyncOptions = {}): Promise<Synced> {
     checkName(appName, 'the app');
@@ -235,14 +219,6 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     unscheduled: readonly string[] = [],
   ): Promise<Synced> {
     return syncJobs(this.#syncTarget(appName), definitions, options, unscheduled);
-  }
-
-  /** See `storeSet`. @internal */
-  async storeSet(appName: string, set: string, definitions: ReadonlyMap<string, JobDefinition>): Promise<void> {
-    const hasSets = await this.#schedulers.changeApp(appName, { verb: 'manage' }, (app, deadline) =>
-      this.#schedulers.hasRules(app, replayRulesTasks, deadline),
-    );
-    await storeSet(this.#syncTarget(appName), definitions, hasSets ? set : undefined);
   }
 
   #syncTarget(appName: string): SyncTarget {
@@ -268,7 +244,6 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     deadline: Deadline,
   ): Promise<boolean> {
     if (records.length + removals.length > batchJobsMax) return false;
-    if (!(await this.#schedulers.hasRules(app, replayRulesDeclarations, deadline))) return false;
     const puts = await inTurns(records, async (record) =>
       needsArtifact(record) ? needing('manage', this.#payloads.stored(app, record, deadline)) : record,
     );
@@ -373,8 +348,6 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const given = startFields(options, this.#codec);
     const deadline = this.#schedulers.changeDeadline();
     const { app, stored } = await this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {
-      await this.#schedulers.requireRules(app, replayRulesDialects, 'jobs.run', deadline);
-      if (worker) await this.#schedulers.awaitRules(app, replayRulesCentre, 'running a job on one worker', deadline);
       const record = await this.#jobRun(app, name, given, deadline);
       const value = taskd.JobRun.encode({ ...record, worker: worker ?? null }).finish();
       return { app, stored: await this.#log.append(app, taskd.RecordType.JOB_RUN, value, deadline) };
@@ -397,10 +370,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     return { id: formatRunId(shard, run) };
   }
 
-  /** Uploads large arguments. Rejects if the shard would ignore the labels. */
+  /** Uploads large arguments. */
   async #jobRun(app: App, name: string, given: StartFields, deadline: Deadline): Promise<taskd.JobRun.$Properties> {
-    if (given.labels.length > 0)
-      await this.#schedulers.awaitRules(app, replayRulesTasks, "giving labels to a job's run", deadline);
     const record = { ...given, appId: app.appId, name };
     return needsArtifact(record) ? this.#payloads.stored(app, record, deadline) : record;
   }
@@ -484,7 +455,6 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const deadline = this.#schedulers.changeDeadline();
     const fires = await needing('submit', this.backfillFires(appName, name, period, deadline));
     return this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {
-      await this.#schedulers.awaitRules(app, replayRulesPolicies, 'jobs.backfill', deadline);
       const record = await this.#jobRun(app, name, given, deadline);
       if (fires.length * (record.arguments?.length ?? 0) > backfillBytesMax) {
         const problem = `the arguments of the ${fires.length} runs have more than ${backfillBytesMax} bytes together`;
@@ -625,12 +595,6 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   }
 
   async #put(app: App, name: string, record: taskd.JobPut.$Properties, deadline: Deadline): Promise<Job> {
-    if (record.dialect === taskd.CronDialect.CRON_DIALECT_QUARTZ) {
-      await this.#schedulers.requireRules(app, replayRulesDialects, "dialect 'quartz'", deadline);
-    }
-    if (record.policy != null || record.jobPolicy != null)
-      await this.#schedulers.awaitRules(app, rulesFor(record.policy), 'this job', deadline);
-    for (const { rules, client } of needsOf(record)) await this.#schedulers.awaitRules(app, rules, client, deadline);
     record.appId = app.appId;
     const value = taskd.JobPut.encode(
       needsArtifact(record) ? await needing('manage', this.#payloads.stored(app, record, deadline)) : record,

@@ -1,11 +1,11 @@
 /** Warns a processor that has submitted a duplicate of its own run. Such a submission creates no successor. */
 import { callingHandler } from '../../runtime/node/scope.js';
 
-/** What this needs of a worker's attempt. Other handlers, and attempts of older releases, lack these fields. */
+/** What this needs of a worker's attempt. Other handlers lack these fields. */
 interface Caller {
   readonly runId?: string;
   readonly app?: string;
-  readonly flow?: { warnOnce?(subject: string, text: string): void };
+  readonly flow?: { warnOnce(subject: string, text: string): void };
 }
 
 const warning =
@@ -15,5 +15,5 @@ const warning =
 /** Call this in the async context of a submission that has turned out to be a duplicate of the run `id`. */
 export function warnOfOwnDuplicate(app: string, id: string): void {
   const caller = callingHandler() as Caller | undefined;
-  if (caller?.runId === id && caller.app === app) caller.flow?.warnOnce?.('ownDuplicate', warning);
+  if (caller?.runId === id && caller.app === app) caller.flow?.warnOnce('ownDuplicate', warning);
 }

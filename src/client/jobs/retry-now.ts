@@ -1,8 +1,7 @@
-import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import { replayRulesTiming } from '../../model/replay-rules.js';
 import { deadStates, finalStates, type Run } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -21,23 +20,17 @@ export async function retryNow(
     const before = await needing('submit', find(deadline));
     if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
     const home = await schedulers.app(before.app, { deadline });
-    await schedulers.awaitRules(home, replayRulesTiming, 'runs.retryNow', deadline);
     const app = { ...home, shard };
     const value = taskd.RunHurry.encode({ run }).finish();
-    return { before, app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value, deadline) };
+    return { app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value, deadline) };
   }, deadline);
-  const { before, app, stored } = await schedulers.command(storing);
+  const { app, stored } = await schedulers.command(storing);
   try {
     await log.applied(app, `the retry of run ${id}`, stored, deadline);
   } catch (error) {
     throw isTaskdError(error, ErrorCode.CONFLICT) ? refusal(await find(deadline), error.message) : error;
   }
-  const after = await find(deadline).catch((error: unknown) => Promise.reject(deadline.outcomeOf(error)));
-  // An extra shard of a split app can get the new rules later than the home shard.
-  if (after.dueMs === before.dueMs && after.state === before.state && after.waitsFor === before.waitsFor) {
-    throw notReady('runs.retryNow is unavailable while a scheduler of an older release is running: update it', 1_000);
-  }
-  return after;
+  return find(deadline).catch((error: unknown) => Promise.reject(deadline.outcomeOf(error)));
 }
 
 function refusal({ id, state, waitsFor }: Run, why: string): TaskdError {

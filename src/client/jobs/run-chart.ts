@@ -1,5 +1,5 @@
 import type { AbortOptions } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import { dayMs } from '../../base/typed-numbers.js';
 import type { Ask } from '../../link/history-search.js';
@@ -64,7 +64,6 @@ export interface Chart {
 const optionNames: OptionNames<ChartOptions> = { app: true, job: true, processor: true, periodMs: true, signal: true };
 /** Short, because the other numbers are most needed when a scheduler is down. */
 const schedulerMsMax = 2_000;
-const olderScheduler = 'a scheduler runs an older release: update it';
 
 interface Query {
   readonly app: string;
@@ -87,10 +86,6 @@ export async function runChart(brokers: Ask, schedulers: Schedulers, options: Ch
   const query = { app, job, processor, periodMs };
   // Ask the history first. A run that ends between the two questions is then left out of the backlog, not counted twice.
   const pages = await historyPages(brokers, query, options.signal);
-  if (ignoresProcessor(pages, query)) {
-    const text = 'a server that reads the history runs an older release, which has no charts by processor: update it';
-    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, text);
-  }
   const { nowMs } = pages[0]!;
   const { shards, backlogProblem } = await unendedRuns(schedulers, query, nowMs);
 
@@ -109,22 +104,13 @@ export async function runChart(brokers: Ask, schedulers: Schedulers, options: Ch
   return { stepMs: span.stepMs, points, completeSinceMs, isHistoryOff, backlogProblem };
 }
 
-const ignoresProcessor = (answers: readonly { readonly hasProcessor: boolean }[], { processor }: Query): boolean =>
-  processor !== '' && answers.some(({ hasProcessor }) => !hasProcessor);
-
 async function historyPages(brokers: Ask, query: Query, signal?: AbortSignal): Promise<taskd.ChartHistoryResponse[]> {
-  try {
-    const pages = [await brokers.ask(chartHistory, query)];
-    for (let { nowMs, next } = pages[0]!; next != null; { next } = pages.at(-1)!) {
-      signal?.throwIfAborted();
-      pages.push(await brokers.ask(chartHistory, { ...query, nowMs, before: next }));
-    }
-    return pages;
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the server that has the history runs an older release, which has no charts: update it';
-    throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
+  const pages = [await brokers.ask(chartHistory, query)];
+  for (let { nowMs, next } = pages[0]!; next != null; { next } = pages.at(-1)!) {
+    signal?.throwIfAborted();
+    pages.push(await brokers.ask(chartHistory, { ...query, nowMs, before: next }));
   }
+  return pages;
 }
 
 /** Asks each shard that the apps use. */
@@ -139,13 +125,10 @@ async function unendedRuns(
     const used = new Set(wanted.flatMap((app) => [app.shard, ...app.extraShards, ...app.mergingShards]));
     const ask = (shard: number): Promise<taskd.ShardBacklogResponse> =>
       schedulers.ask(shard, shardBacklog, { ...query, shard, nowMs }, schedulerMsMax);
-    const shards = await Promise.all(Array.from(used, ask));
-    if (ignoresProcessor(shards, query)) return { shards: [], backlogProblem: olderScheduler };
-    return { shards, backlogProblem: null };
+    return { shards: await Promise.all(Array.from(used, ask)), backlogProblem: null };
   } catch (error) {
     if (!isTaskdError(error) || error.code === ErrorCode.CANCELLED) throw error;
-    const isOld = error.code === ErrorCode.UNKNOWN_METHOD;
-    return { shards: [], backlogProblem: isOld ? olderScheduler : error.message };
+    return { shards: [], backlogProblem: error.message };
   }
 }
 

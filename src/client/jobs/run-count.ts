@@ -1,7 +1,7 @@
 /** `runs.count`: asks the shards, and then the history for the ended runs that they have left to it. */
 
 import type { AbortOptions } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { invalid } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { RunCount } from '../../model/generated/answers/outcomes.js';
@@ -110,7 +110,7 @@ async function missedTasks(
       signal,
       isLate,
     });
-    for (const { value } of counted?.count.groups ?? []) tasks.add(value);
+    for (const { value } of counted.count.groups) tasks.add(value);
   }
   return [...tasks].sort();
 }
@@ -125,11 +125,10 @@ function groupingOf(given: CountBy | undefined): Pick<Query, 'by' | 'label'> {
   return { by: checkedGrouping({ by: 'label', label }), label };
 }
 
-/** Returns undefined if a server is too old to count. */
 async function byServers(
   { schedulers, brokers }: RunSources,
   { filter, by, label, limit, signal, isLate }: Query,
-): Promise<(Counted & { agreesWithSearch: boolean }) | undefined> {
+): Promise<Counted & { agreesWithSearch: boolean }> {
   const deadline = schedulers.queryDeadline();
   const ofShards = new Map<number, taskd.CountRunsResponse>();
   const ofHistory: taskd.CountRunsResponse[] = [];
@@ -143,30 +142,25 @@ async function byServers(
   };
   const asked = new Set<number>();
   let before: number | null = null;
-  try {
-    if (filter.app) {
-      await schedulers.queryApp(
-        filter.app,
-        (app) => {
-          asked.clear();
-          ofShards.clear();
-          asked.add(app.shard);
-          return ask(app.shard, app.jobsTopicId);
-        },
-        deadline,
-      );
-    } else await Promise.all((await schedulers.usedShards('a count of runs', deadline)).map((shard) => ask(shard)));
-    const shards = Array.from(ofShards, ([shard, { endedSinceMs }]) => ({ shard, endedSinceMs }));
-    const hasFound = (): boolean => [...ofShards.values(), ...ofHistory].some(({ total }) => total > 0);
-    for (let hasMore = needsHistory(filter); hasMore; hasMore = before !== null && !isLate(hasFound())) {
-      signal?.throwIfAborted();
-      deadline.renew();
-      ofHistory.push(await brokers.ask(countEndedRuns, { filter, by, label, shards, before }, deadline));
-      before = ofHistory.at(-1)!.next ?? null;
-    }
-  } catch (error) {
-    if (isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) return undefined;
-    throw error;
+  if (filter.app) {
+    await schedulers.queryApp(
+      filter.app,
+      (app) => {
+        asked.clear();
+        ofShards.clear();
+        asked.add(app.shard);
+        return ask(app.shard, app.jobsTopicId);
+      },
+      deadline,
+    );
+  } else await Promise.all((await schedulers.usedShards(deadline)).map((shard) => ask(shard)));
+  const shards = Array.from(ofShards, ([shard, { endedSinceMs }]) => ({ shard, endedSinceMs }));
+  const hasFound = (): boolean => [...ofShards.values(), ...ofHistory].some(({ total }) => total > 0);
+  for (let hasMore = needsHistory(filter); hasMore; hasMore = before !== null && !isLate(hasFound())) {
+    signal?.throwIfAborted();
+    deadline.renew();
+    ofHistory.push(await brokers.ask(countEndedRuns, { filter, by, label, shards, before }, deadline));
+    before = ofHistory.at(-1)!.next ?? null;
   }
   const earliest = (answers: Iterable<taskd.CountRunsResponse>): number =>
     Math.min(...Array.from(answers, ({ earliestEndMs }) => earliestEndMs ?? Number.POSITIVE_INFINITY));

@@ -16,7 +16,6 @@ import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { type App, appFields } from '../../link/schedulers.js';
 import { erasedRunsMax } from '../../model/erasure.js';
-import { replayRulesErasure } from '../../model/replay-rules.js';
 import { finalStates, type Run, type RunState } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
@@ -37,13 +36,6 @@ const pollMsMin = 20;
 const pollMsMax = 1_000;
 /** Maximum number of runs that are read at the same time. */
 const readsMax = 200;
-
-/**
- * The value is an `Erased`. It has the type `any`, because code that was written for earlier releases may expect a
- * `Promise<void>`, or replace the method with a function that returns one.
- */
-// biome-ignore lint/suspicious/noExplicitAny: see above
-export type ErasedOrVoid = any;
 
 /** What an erasure needs to know of a run. It may hold a million of these. @internal */
 export interface Target {
@@ -222,18 +214,16 @@ export class RunEraser {
   async eraseRemovedJobs(name: string, removedJobs: taskd.RemovedJobs.$Properties): Promise<void> {
     const { schedulers } = this.#sources;
     const { app } = await schedulers.locate(name, { verb: 'manage', deadline: this.deadline });
-    await schedulers.awaitRules(app, replayRulesErasure, 'the erasure of runs', this.deadline);
     await this.#store(app, { removedJobs });
   }
 
-  /** Checks that the token may erase in the run's app, and that its shard's replay knows how. */
+  /** Checks that the token may erase in the run's app. */
   async #placeOf({ id, app: name }: Target): Promise<App> {
     const { schedulers } = this.#sources;
     const { shard } = parseRunId(id);
     const key = `${shard} ${name}`;
     if (!this.#places.has(key)) {
       const { app } = await schedulers.locateIn(name, shard, { verb: 'manage', deadline: this.deadline });
-      await schedulers.awaitRules(app, replayRulesErasure, 'the erasure of runs', this.deadline);
       this.#places.set(key, app);
     }
     return this.#places.get(key)!;

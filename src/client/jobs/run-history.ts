@@ -2,10 +2,11 @@ import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
-import { type Ask, askHistory } from '../../link/history-search.js';
+import type { Ask } from '../../link/history-search.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import { type Run, type RunState, runOf, stateNumber } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
+import { searchHistory } from '../../net/wire/methods.js';
 
 /** Which ended runs to find. All given conditions must be true. */
 export interface HistoryFilter extends AbortOptions {
@@ -59,7 +60,7 @@ export async function historyPage(brokers: Ask, options: HistoryPageOptions): Pr
   }
   const { states = [], sinceMs, untilMs } = options;
   if (!Array.isArray(states)) throw invalid(`states is ${shown(states)}: give an array, such as ['DEAD']`);
-  const answer = await askHistory(brokers, {
+  const answer = await brokers.ask(searchHistory, {
     ...{ app: options.app ?? '', job: options.job ?? '', worker: options.worker ?? '', text: options.text ?? '' },
     states: states.map(stateNumber),
     sinceMs: sinceMs === undefined ? null : Math.ceil(instantMs(sinceMs, 'sinceMs')),

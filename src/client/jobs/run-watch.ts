@@ -137,7 +137,6 @@ export class RunWatch {
    */
   async #next(seen: Run, signal: AbortSignal): Promise<Run> {
     const { shard, run } = parseRunId(this.#id);
-    // An older scheduler ignores what we have seen, and answers only at the end. `find` then gets the state.
     const known = { seenState: stateNumber(seen.state), seenAttempt: seen.attempt, seenParts: endedParts(seen.parts) };
     if (known.seenParts > 0) await elapse(this.#clock, partsMs, signal);
     const request = {

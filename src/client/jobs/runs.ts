@@ -31,7 +31,6 @@ import {
   type UnsuccessfulRun,
   withValue,
 } from '../../model/run.js';
-import { cancelRecords } from '../../model/run-cancel.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import { namedMap } from '../../model/task-work.js';
@@ -46,7 +45,7 @@ import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import type { RunConditions } from './run-conditions.js';
 import { type CountOptions, notedPages, type RunCount, runCount } from './run-count.js';
-import { type Erased, type ErasedOrVoid, RunEraser } from './run-eraser.js';
+import { type Erased, RunEraser } from './run-eraser.js';
 import { RunFolders } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -232,7 +231,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     this.#log = log;
     this.#submitter = this.#submitterTo(log);
     this.#steps = new RunSteps(this.#sources);
-    this.signals = new Signals(this.#sources, log, this.#submitter);
+    this.signals = new Signals(this.#sources, log);
   }
 
   #submitterTo(log: ShardLog): Submitter {
@@ -525,12 +524,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       }
       if (states?.includes(state) === false) throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is ${state} now`);
       const app = await this.#schedulers.app(appName, { deadline });
-      const facts = { force, isCancelling: state === 'CANCELLING', rules: this.#schedulers.rulesOf(shard) };
-      const append = (value: Uint8Array) =>
-        this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
-      const [first, second] = cancelRecords(run, facts);
-      let stored = await append(first!);
-      if (second !== undefined) stored = await append(second);
+      const isSecond = state === 'CANCELLING' && force !== false;
+      const value = taskd.RunCancel.encode({ run, isSecond, force: force ?? null }).finish();
+      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
       return { stored, jobsTopicId: app.jobsTopicId };
     }, deadline);
     const { stored, jobsTopicId } = await this.#schedulers.command(storing);
@@ -550,7 +546,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * fails, repeat it. If the run has expired, this erases the descendants that are still kept. Rejects with NOT_FOUND if
    * the run is unknown and has none.
    */
-  async erase(id: string): Promise<ErasedOrVoid> {
+  async erase(id: string): Promise<Erased> {
     return this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]));
   }
 

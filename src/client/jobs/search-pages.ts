@@ -1,9 +1,7 @@
-/** Drives `SearchMerge`: finds the shards of a search, and asks them and the history. */
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import { type Run, runOf } from '../../model/run.js';
-import { hasRecentConditions, needsHistory } from '../../model/run-filter.js';
+import { needsHistory } from '../../model/run-filter.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { searchEndedRuns, searchRuns } from '../../net/wire/methods.js';
 import type { RunSources } from './run-lookup.js';
@@ -51,13 +49,6 @@ export async function* searchPages(
   const unprepared = new Set<string>();
 
   const pageOf = (answer: taskd.SearchRunsResponse): SourcePage<taskd.FoundRun> => {
-    if (!answer.knowsConditions && hasRecentConditions(filter)) {
-      const lacking = 'worker, failure, the time of the end, withErased, or lists of labels';
-      throw new TaskdError(
-        ErrorCode.UNKNOWN_METHOD,
-        `a server runs an older release, which can't filter by ${lacking}: update it`,
-      );
-    }
     hasHidden ||= answer.hasHidden;
     hasTasks ||= answer.hasTasks;
     for (const name of answer.unpreparedTasks) unprepared.add(name);
@@ -73,13 +64,7 @@ export async function* searchPages(
     if (!needsHistory(filter)) return { runs: [], next: undefined };
     const narrowed = sinceMs > (filter.sinceMs ?? 0) ? { ...filter, sinceMs } : filter;
     const request = { filter: narrowed, before: before ?? null, countMax, withPayloads };
-    try {
-      return pageOf(await brokers.ask(searchEndedRuns, request, deadline));
-    } catch (cause) {
-      if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-      const message = "the server that has the history runs an older release, which can't search runs: update it";
-      throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
-    }
+    return pageOf(await brokers.ask(searchEndedRuns, request, deadline));
   };
 
   if (filter.app) {
@@ -92,7 +77,7 @@ export async function* searchPages(
       deadline,
     );
   } else {
-    for (const shard of await schedulers.usedShards('a search of runs', deadline)) merge.addShard(shard);
+    for (const shard of await schedulers.usedShards(deadline)) merge.addShard(shard);
   }
   for (;;) {
     signal?.throwIfAborted();

@@ -3,7 +3,6 @@ import type { Deadline } from '../../link/deadline.js';
 import { dataReplaced, type LogMark } from '../../link/log-mark.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { authorHeaders } from '../../model/audit.js';
-import { replayRulesPolicies } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, awaitErasure } from '../../net/wire/methods.js';
 import { BatchClass } from '../../storage/batch/header.js';
@@ -122,7 +121,6 @@ export class ShardLog {
     value: Uint8Array,
     deadline: Deadline,
   ): Promise<{ readonly stored: Stored; readonly settings: taskd.AppSettingsResponse }> {
-    await this.#schedulers.awaitRules(app, replayRulesPolicies, what, deadline);
     const stored = await this.append(app, type, value, deadline);
     return { stored, settings: await this.applied(app, what, stored, deadline) };
   }

@@ -37,8 +37,7 @@ export interface SignalOptions<S = any> extends TaskSignalOptions {
    * submission with that key gives the same run, and its arguments are ignored. Takes the settings of `runs.submit`,
    * except `debounce`.
    *
-   * The run and the signal are stored together. While a scheduler of 0.4.0 or older runs, they are not: if the call fails,
-   * the run may then exist without the signal, so repeat the call.
+   * The run and the signal are stored together.
    */
   readonly submit?: S | undefined;
 }

@@ -2,25 +2,21 @@
  * Stores signals in the order of the calls, and then asks the shard's owner for their outcome. A signal's arrival in the
  * log decides its race with a timer, so the sender asks a scheduler first only if it lacks something for the record.
  */
-import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { lacksRoute } from '../../base/no-route.js';
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
-import { replayRulesDeclarations, replayRulesMailbox, replayRulesSteps } from '../../model/replay-rules.js';
-import type { Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { appSettings, awaitSignal, readSteps } from '../../net/wire/methods.js';
-import { outsideScope } from '../../runtime/node/scope.js';
+import { appSettings, awaitSignal } from '../../net/wire/methods.js';
 import { needsArtifact } from '../artifacts/large-payloads.js';
 import { KeyTurns, type Turn } from './key-turns.js';
 import type { ReplyTicket } from './replies.js';
 import type { RunSources } from './run-lookup.js';
 import type { LogPlace, ShardLog } from './shard-log.js';
 import type { KeyedRun, SignalMessage } from './signal-message.js';
-import { checkTakesSignals, explained, headOf, headRequest, holderOf } from './signal-targets.js';
-import type { Submitter } from './submitter.js';
+import { explained, headOf } from './signal-targets.js';
 
 /** @internal */
 export interface SendOptions {
@@ -46,8 +42,6 @@ interface Sending<V> extends SendOptions {
   readonly message: SignalMessage;
   readonly deadline: Deadline;
   readonly turn: Turn;
-  /** False if the call also works under rules before `replayRulesMailbox`. */
-  readonly needsMailbox: boolean;
   confirm(signal: StoredSignal): Promise<V>;
 }
 
@@ -63,8 +57,6 @@ interface StoredSignal {
   readonly starts?: string | undefined;
 }
 
-const mailboxCall = 'a signal with a reply, or to the flow of a task,';
-
 /** @internal */
 export class SignalSender {
   /** The HTTP API clears this. Its requests have no order, so one caller's upload must not delay the others. */
@@ -72,33 +64,30 @@ export class SignalSender {
   readonly #sources: RunSources;
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
-  readonly #submitter: Submitter;
   readonly #turns = new KeyTurns();
 
-  constructor(sources: RunSources, log: ShardLog, submitter: Submitter) {
+  constructor(sources: RunSources, log: ShardLog) {
     this.#sources = sources;
     this.#schedulers = sources.schedulers;
     this.#log = log;
-    this.#submitter = submitter;
   }
 
   /** Resolves once the signal is accepted. */
   async send(message: SignalMessage): Promise<void> {
     const confirm = (signal: StoredSignal): Promise<unknown> => {
       const { what, app, place, stored, deadline } = signal;
-      if (signal.starts !== undefined && app!.rules >= replayRulesDeclarations)
-        return this.#accepted(signal, undefined);
+      if (signal.starts !== undefined) return this.#accepted(signal, undefined);
       if (app !== undefined) return this.#log.applied(app, what, stored, deadline);
       const request = { shard: place.shard, jobsTopicId: place.jobsTopicId, atLeast: stored.offset };
       return this.#schedulers.confirm(what, place, stored, appSettings, request, deadline);
     };
-    await this.#schedulers.command(this.#inOrder(message, { needsMailbox: false, confirm }));
+    await this.#schedulers.command(this.#inOrder(message, { confirm }));
   }
 
   /** Like `send`, but says what has become of the signal. A promised message keeps its place among the calls. */
   deliver(message: SignalMessage | Promise<SignalMessage>, options: SendOptions): Promise<AcceptedSignal> {
     const confirm = (signal: StoredSignal): Promise<AcceptedSignal> => this.#accepted(signal, options.patientUntil);
-    return this.#schedulers.command(this.#inOrder(message, { ...options, needsMailbox: true, confirm }));
+    return this.#schedulers.command(this.#inOrder(message, { ...options, confirm }));
   }
 
   /** All signals pass one line until their shard is known, and then the line of that shard. */
@@ -138,7 +127,6 @@ export class SignalSender {
     );
     if (signal.app !== undefined) return sending.confirm(signal);
     try {
-      if (this.#schedulers.rulesOf(signal.place.shard) === 0) await this.#checkRules(id, signal);
       return await sending.confirm(signal);
     } catch (error) {
       throw await explained(this.#sources, message, error, deadline);
@@ -147,12 +135,10 @@ export class SignalSender {
 
   /** Stores a signal without a scheduler. Resolves with undefined if that isn't possible. */
   async #storeUnasked(id: string, sending: Sending<unknown>): Promise<StoredSignal | undefined> {
-    const { message, deadline, needsMailbox } = sending;
+    const { message, deadline } = sending;
     const { shard, run } = parseRunId(id);
-    const rules = this.#schedulers.rulesOf(shard);
-    const mayBeTooOld = needsMailbox ? rules < replayRulesMailbox : rules > 0 && rules < replayRulesSteps;
     // An artifact belongs to an app, and only a scheduler knows the app of a run.
-    if (mayBeTooOld || needsArtifact({ arguments: message.fields.value })) return undefined;
+    if (needsArtifact({ arguments: message.fields.value })) return undefined;
     const topic = await this.#sources.jobsTopic?.(deadline);
     if (topic === undefined || shard >= topic.partitions) return undefined;
     if ((this.#sources.folders.of(shard, run)?.jobsTopicId ?? topic.topicId) !== topic.topicId) return undefined;
@@ -161,28 +147,12 @@ export class SignalSender {
     return { what: `the signal to run ${id}`, app: undefined, place, stored, deadline };
   }
 
-  /** A scheduler from before signals ignores the record, and has no refusal for it. */
-  async #checkRules(id: string, { what, place, stored, deadline }: StoredSignal): Promise<void> {
-    try {
-      const request = headRequest(this.#sources, id);
-      const { rules } = await this.#schedulers.confirm(what, place, stored, readSteps, request, deadline);
-      this.#schedulers.noteRules(place.shard, rules);
-      checkTakesSignals(rules);
-    } catch (error) {
-      // The run may have taken the signal, and ended since.
-      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-    }
-  }
-
   async #storeAfterLookup(id: string, sending: Sending<unknown>): Promise<StoredSignal> {
     const { deadline } = sending;
     const { shard, run } = parseRunId(id);
-    const { app: name, rules } = await needing('submit', headOf(this.#sources, id, deadline));
-    this.#schedulers.noteRules(shard, rules);
-    checkTakesSignals(rules);
+    const { app: name } = await needing('submit', headOf(this.#sources, id, deadline));
     const home = await this.#schedulers.app(name, { deadline });
-    const app = { ...home, shard, rules };
-    if (sending.needsMailbox) await this.#schedulers.awaitRules(app, replayRulesMailbox, mailboxCall, deadline);
+    const app = { ...home, shard };
     const stored = await this.#append(app, { ...(await this.#fieldsOf(home, sending)), run }, sending);
     return { what: `the signal to run ${id}`, app, place: app, stored, deadline };
   }
@@ -190,12 +160,7 @@ export class SignalSender {
   #byKey<V>(target: KeyedRun, sending: Sending<V>): Promise<V> {
     const { message, deadline } = sending;
     return this.#schedulers.current(async () => {
-      let app = await this.#appOf(target, message, deadline);
-      if (sending.needsMailbox) await this.#schedulers.awaitRules(app, replayRulesMailbox, mailboxCall, deadline);
-      else if (app.rules < replayRulesMailbox) {
-        ({ app } = await this.#schedulers.locate(target.app, { verb: 'submit', needsRules: true, deadline }));
-        if (app.rules < replayRulesMailbox) return this.#findAndSend(target, sending);
-      }
+      const app = await this.#appOf(target, message, deadline);
       const { start: given } = message;
       const start = given && needsArtifact(given) ? await this.#sources.payloads.stored(app, given, deadline) : given;
       const key = { appId: app.appId, runKey: target.idempotencyKey, start: start ?? null };
@@ -213,32 +178,6 @@ export class SignalSender {
         throw await explained(this.#sources, message, error, deadline);
       }
     }, deadline);
-  }
-
-  /** Under older rules, a record can't name its run by a key. */
-  async #findAndSend<V>(target: KeyedRun, sending: Sending<V>): Promise<V> {
-    const { message, deadline } = sending;
-    const send = async (id: string): Promise<V> => sending.confirm(await this.#storeAfterLookup(id, sending));
-    const { start } = message;
-    if (start === undefined) return send(await needing('submit', holderOf(this.#sources, target, deadline)));
-    // A processor may signal its own run. That must not count as the submission of a duplicate.
-    const submit = (): Promise<Submitted> =>
-      outsideScope(() => this.#submitter.submitWithin(target.app, start, deadline));
-    for (let run = await submit(); ; ) {
-      if (!run.isDuplicate) deadline.mayHaveChanged = true;
-      try {
-        return await send(run.id);
-      } catch (error) {
-        if (!run.isDuplicate || !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) throw error;
-        // The run that had the key has ended. If that has freed the key, the signal goes to a new run.
-        const ended = run.id;
-        run = await submit();
-        if (run.id !== ended) continue;
-        if (run.state === undefined) throw error;
-        const problem = `run ${ended} has ended as ${run.state}, and still has the idempotency key`;
-        throw new TaskdError(error.code, `${problem}: use another key to start a new run`, { cause: error });
-      }
-    }
   }
 
   /** Uploads a large value. */

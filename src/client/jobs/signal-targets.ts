@@ -1,10 +1,9 @@
 /** Asks the scheduler about the run that a signal names: before the signal is stored, or to explain its refusal. */
-import { ErrorCode, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { entryFromHistory } from '../../link/history-search.js';
 import { appFields } from '../../link/schedulers.js';
-import { replayRulesSteps } from '../../model/replay-rules.js';
 import { runOf } from '../../model/run.js';
 import { formatRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -16,14 +15,9 @@ const { CONFLICT, NOT_FOUND } = ErrorCode;
 /** An index beyond the end of any journal. A request for it reads nothing from the log. */
 const noEntry = 2 ** 32 - 1;
 
-/** The request for a page of a run's journal without entries. It names the run's app and the shard's rules. @internal */
-export function headRequest(sources: RunSources, id: string): RunLookup['fields'] & { from: number } {
-  return { ...new RunLookup(sources, id).fields, from: noEntry };
-}
-
-/** Rejects with CONFLICT if only the history has the run. @internal */
+/** Reads an empty page of a run's journal, which names its app. Rejects with CONFLICT if only the history has the run. @internal */
 export async function headOf(sources: RunSources, id: string, deadline: Deadline): Promise<taskd.ReadStepsResponse> {
-  const request = headRequest(sources, id);
+  const request = { ...new RunLookup(sources, id).fields, from: noEntry };
   try {
     return await sources.schedulers.ask(request.shard, readSteps, request, deadline);
   } catch (error) {
@@ -34,14 +28,8 @@ export async function headOf(sources: RunSources, id: string, deadline: Deadline
   }
 }
 
-/** @internal */
-export function checkTakesSignals(rules: number): void {
-  if (rules >= replayRulesSteps) return;
-  throw notReady('signals are unavailable while a scheduler of an older release is running: update it', 1_000);
-}
-
-/** Returns the id of the run that has the key. @internal */
-export async function holderOf({ schedulers }: RunSources, target: KeyedRun, deadline: Deadline): Promise<string> {
+/** Returns the id of the run that has the key. */
+async function holderOf({ schedulers }: RunSources, target: KeyedRun, deadline: Deadline): Promise<string> {
   const app = await schedulers.app(target.app, { deadline });
   const request = { ...appFields(app), idempotencyKey: target.idempotencyKey };
   try {

@@ -17,7 +17,6 @@ import {
   signalMessage,
 } from './signal-message.js';
 import { type AcceptedSignal, SignalSender } from './signal-sender.js';
-import type { Submitter } from './submitter.js';
 
 /** @internal */
 export class Signals {
@@ -25,9 +24,9 @@ export class Signals {
   readonly replies: Replies;
   readonly #sources: RunSources;
 
-  constructor(sources: RunSources, log: ShardLog, submitter: Submitter) {
+  constructor(sources: RunSources, log: ShardLog) {
     this.#sources = sources;
-    this.sender = new SignalSender(sources, log, submitter);
+    this.sender = new SignalSender(sources, log);
     this.replies = new Replies(sources);
   }
 

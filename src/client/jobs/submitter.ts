@@ -4,8 +4,6 @@ import type { Deadline } from '../../link/deadline.js';
 import { letSend } from '../../link/producer/producer.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { Submission } from '../../model/job-definition.js';
-import { rulesFor } from '../../model/needed-rules.js';
-import { replayRulesTiming } from '../../model/replay-rules.js';
 import type { FinalState, Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
@@ -80,7 +78,6 @@ export class Submitter {
     if (keepsOrder(record.policy) && !this.#turns.isEmpty && this.#turns.has(turnKey(appName, record.policy!.key!))) {
       return undefined;
     }
-    if (app.rules < rulesNeeded(record)) return undefined;
     return record.idempotencyKey ? app : this.#spreader.target(app, record);
   }
 
@@ -168,22 +165,18 @@ export class Submitter {
       const key = keepsOrder(run) ? run!.key : undefined;
       if (typeof key === 'string' && !keyTurns.has(key)) keyTurns.set(key, this.#keyTurn(appName, key, keysDeadline));
     }
-    // Ask each question once. Otherwise each run would wait for the same refusal.
+    // Look the app up once. Otherwise each run would wait for the same refusal.
     let located: Promise<App> | undefined;
     // The first runs share their limit with the lookup of the app. After any progress, each run has its own.
     let sinceMs: number | undefined = this.#clock.monotonicMs();
     const progressed = (): void => {
       sinceMs = undefined;
     };
-    const ruleChecks = new Map<number, Promise<void>>();
     const queue = async (record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Queued> => {
       const app =
         this.#schedulers.known(appName) ??
         (await (located ??= this.#schedulers.app(appName, { verb: 'submit', create: true, deadline })));
-      const rules = rulesNeeded(record);
-      if (rules === 0 && !needsArtifact(record)) return { submitted: this.submit(appName, record, sinceMs) };
-      if (!ruleChecks.has(rules)) ruleChecks.set(rules, this.#awaitRules(app, record, deadline));
-      await ruleChecks.get(rules);
+      if (isPlain(record)) return { submitted: this.submit(appName, record, sinceMs) };
       return this.#queue(app, record, deadline, turn);
     };
     return {
@@ -302,17 +295,7 @@ export class Submitter {
   }
 
   async #submit(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Submitted> {
-    if (app.rules < rulesNeeded(record)) await this.#awaitRules(app, record, deadline);
     return await this.#submitted(app, record, await this.#store(app, record, deadline, turn), deadline);
-  }
-
-  #awaitRules(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline): Promise<void> {
-    return this.#schedulers.awaitRules(
-      app,
-      rulesNeeded(record),
-      record.debounce != null && app.rules < replayRulesTiming ? 'debounce' : 'this submission',
-      deadline,
-    );
   }
 
   async #submitted(
@@ -359,18 +342,16 @@ const mayJoinRun = (record: taskd.RunSubmit.$Properties): boolean =>
 const keepsOrder = (settings: { readonly ordered?: unknown; readonly overlap?: unknown } | null | undefined): boolean =>
   settings != null && Boolean(settings.ordered || settings.overlap);
 
+/** True if the record can't have a turn or an upload. */
+const isPlain = (record: taskd.RunSubmit.$Properties): boolean =>
+  record.debounce == null && record.policy == null && !record.idempotencyKey && !needsArtifact(record);
+
 /** True if the submission resolves only with the scheduler's answer. Only that knows the app's budgets. */
 const needsAnswer = (record: taskd.RunSubmit.$Properties): boolean =>
   mayJoinRun(record) || !!record.policy?.uses?.length;
 
 const isAnswered = (record: taskd.RunSubmit.$Properties, { run }: Stored): boolean =>
   run !== undefined || !needsAnswer(record);
-
-/** The version of the replay rules that a submission needs. 0 if any will do. */
-function rulesNeeded(record: taskd.RunSubmit.$Properties): number {
-  if (record.debounce != null) return Math.max(replayRulesTiming, rulesFor(record.policy));
-  return record.policy != null || record.idempotencyKey ? rulesFor(record.policy) : 0;
-}
 
 const fields = new FieldWriter();
 

@@ -6,7 +6,6 @@ import type { TaskInfo } from '../../model/generated/answers/tasks.js';
 import { jobOf } from '../../model/job.js';
 import { checkName } from '../../model/job-definition.js';
 import { runPolicyIn } from '../../model/policy.js';
-import { replayRulesDeclarations } from '../../model/replay-rules.js';
 import type { RunSettings } from '../../model/run-settings.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { listTasks } from '../../net/wire/methods.js';
@@ -46,9 +45,7 @@ export interface TaskPage {
 }
 
 /**
- * Shows the tasks that workers have declared. Each method rejects with NOT_FOUND if the app has never been used. It
- * rejects with UNKNOWN_METHOD or NOT_READY if the cluster stores no tasks, because it runs an older release or stays
- * compatible with one.
+ * Shows the tasks that workers have declared. Each method rejects with NOT_FOUND if the app has never been used.
  */
 export class Tasks {
   readonly #schedulers: Schedulers;
@@ -94,10 +91,7 @@ export class Tasks {
     return schedulers.queryApp(appName, async (app, deadline) => {
       const answer = await schedulers.ask(app.shard, listTasks, { ...appFields(app), ...query }, deadline);
       const views = answer.tasks as taskd.TaskView[];
-      if (views.length === 0) {
-        await schedulers.requireRules(app, replayRulesDeclarations, 'the list of tasks', deadline);
-        return { tasks: [], next: undefined };
-      }
+      if (views.length === 0) return { tasks: [], next: undefined };
       const names = views.map(({ declaration }) => declaration!.name!);
       const stats = await statsByName(schedulers, app, names, deadline);
       return { tasks: views.map((view, i) => taskOf(view, stats[i]!)), next: answer.more ? names.at(-1) : undefined };

@@ -4,7 +4,6 @@ import { nearestName } from '../../base/options.js';
 import { coversWorker, workerNameIn } from '../../base/worker-name.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
-import { replayRulesCentre } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appStats } from '../../net/wire/methods.js';
 import type { Controls } from './controls.js';
@@ -41,7 +40,6 @@ export class WorkerPauses {
     const pause = verb === 'pause';
     const what = `the ${verb} of a worker`;
     return this.#schedulers.changeApp(appName, { verb: 'manage', create: pause }, async (app, deadline) => {
-      await this.#schedulers.awaitRules(app, replayRulesCentre, what, deadline);
       // Ask first: a worker that has just been paused opens a new session, and is not listed meanwhile.
       const before = await this.#schedulers.ask(app.shard, appStats, appFields(app), deadline);
       const value = taskd.WorkerPause.encode({ appId: app.appId, workerId, pause }).finish();

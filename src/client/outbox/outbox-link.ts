@@ -1,7 +1,5 @@
 import { ErrorCode, invalid, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
-import { settingBeyond } from '../../model/needed-rules.js';
-import { replayRulesTiming } from '../../model/replay-rules.js';
 import { formatRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { outboxRows } from '../../net/wire/methods.js';
@@ -67,7 +65,6 @@ export class OutboxLink {
   position(appName: string): Promise<Position> {
     const deadline = this.#schedulers.queryDeadline();
     return this.#schedulers.changeApp(appName, { verb: 'submit', create: true, deadline }, async (app) => {
-      await this.#schedulers.awaitRules(app, replayRulesTiming, 'an outbox');
       return { app, readAt: (await this.#schedulers.ask(app.shard, outboxRows, appFields(app))).readAt };
     });
   }
@@ -121,9 +118,6 @@ export class OutboxLink {
     } catch {
       throw invalid("the column submission can't be decoded: delete the row, and add rows only with outbox.submit");
     }
-    // `position` has awaited the rules of outboxes. The row stays in its table until the shard has those of its settings.
-    const newer = settingBeyond(record.policy, Math.max(app.rules, replayRulesTiming));
-    if (newer !== undefined) await this.#schedulers.awaitRules(app, newer.rules!, newer.name);
     if (record.policy?.startWithinMs || record.policy?.finishWithinMs)
       record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
     if (record.delayMs) record.delayMs = Math.max(0, record.delayMs - ageMs);

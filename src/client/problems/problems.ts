@@ -1,4 +1,4 @@
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import type { OwnReason } from '../../base/reason-sentences.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { Deadline } from '../../link/deadline.js';
@@ -89,18 +89,13 @@ export class Problems {
   }
 
   async #groups(deadline: Deadline): Promise<Part> {
-    const { problems, omitted, isCounting } = await this.#network.topics
-      .ask(groupProblems, {}, deadline)
-      .catch((cause: unknown) => {
-        if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-        throw new TaskdError(cause.code, 'a broker of an older release has no list of problems: update it', { cause });
-      });
+    const { problems, omitted, isCounting } = await this.#network.topics.ask(groupProblems, {}, deadline);
     const counting: Problem[] = isCounting ? [{ kind: 'unchecked', ...worded({ code: 'deadUncounted' }) }] : [];
     return { problems: [...problems.map((each) => problemIn(each as taskd.Problem, 0)), ...counting], omitted };
   }
 
   async #shards(deadline: Deadline): Promise<Part> {
-    const shards = await this.#schedulers.usedShards('a list of problems', deadline);
+    const shards = await this.#schedulers.usedShards(deadline);
     const asked = await Promise.allSettled(
       shards.map((shard) => this.#schedulers.ask(shard, shardProblems, { shard }, deadline)),
     );

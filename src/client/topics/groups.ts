@@ -162,29 +162,7 @@ export class Groups {
         after = groups.at(-1)!.group ?? '';
       }
     }
-    const sorted = [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-    return topic === undefined ? sorted : this.#readersOf(topic, sorted);
-  }
-
-  /** A broker of an older release ignores the topic, and gives no lag. Its groups are checked one by one. */
-  async #readersOf(topic: string, groups: readonly GroupSummary[]): Promise<GroupSummary[]> {
-    const readers: GroupSummary[] = [];
-    for (const group of groups) {
-      const lag = group.lag ?? (await this.#lagIn(topic, group.name));
-      if (lag !== undefined) readers.push({ ...group, lag });
-    }
-    return readers;
-  }
-
-  /** Undefined if the group doesn't read the topic, or was removed. */
-  async #lagIn(topic: string, group: string): Promise<number | undefined> {
-    try {
-      const own = (await this.describe(group)).partitions.filter((each) => each.topic === topic);
-      return own.length === 0 ? undefined : own.reduce((sum, { lag }) => sum + lag, 0);
-    } catch (error) {
-      if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
-      throw error;
-    }
+    return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   /**

@@ -1,5 +1,3 @@
-/** The answers of `topics.latestRecords` and `topics.delayedRecords`. */
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { RecordHeaders } from '../consumer/consumer-record.js';
 
@@ -96,11 +94,4 @@ export function delayedRecordsOf({ records, total, more, isPartial }: taskd.Peek
     ...{ delayedId: each.delayedId, deliverAtMs: each.timeMs },
   }));
   return { records: page, total, next: more ? page.at(-1)?.delayedId : undefined, isPartial };
-}
-
-/** Rethrows the error of a request, with a remedy if the broker is too old for it. @internal */
-export function explainOlderBroker(cause: unknown): never {
-  if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-  const message = "a broker of an older release can't list the latest or the delayed records: update it";
-  throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause });
 }

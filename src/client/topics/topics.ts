@@ -27,7 +27,6 @@ import {
   type DelayedRecords,
   type DelayedRecordsOptions,
   delayedRecordsOf,
-  explainOlderBroker,
   type LatestRecords,
   type LatestRecordsOptions,
   latestRecordsOf,
@@ -135,7 +134,7 @@ export class Topics {
    */
   async latestRecords(name: string, options: LatestRecordsOptions = {}): Promise<LatestRecords> {
     checkOptions(options, 'topics.latestRecords', latestNames);
-    return latestRecordsOf(await this.#source.ask(peekLatest, peekRequest(name, options)).catch(explainOlderBroker));
+    return latestRecordsOf(await this.#source.ask(peekLatest, peekRequest(name, options)));
   }
 
   /** Like `latestRecords`, for one page of the delayed records that are neither delivered nor cancelled. */
@@ -144,7 +143,7 @@ export class Topics {
     const { after } = options;
     if (after !== undefined) parseDelayedId(String(after));
     const request = { ...peekRequest(name, options), after: after ?? '' };
-    return delayedRecordsOf(await this.#source.ask(peekDelayed, request).catch(explainOlderBroker));
+    return delayedRecordsOf(await this.#source.ask(peekDelayed, request));
   }
 
   /**

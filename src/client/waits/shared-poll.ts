@@ -1,5 +1,5 @@
 /** The client's end of `scheduler.pollWaits` (proto/waits.proto), for one shard. */
-import { ErrorCode, isTaskdError, mayRepeat, pausedHint, TaskdError } from '../../base/errors.js';
+import { ErrorCode, mayRepeat, pausedHint, TaskdError } from '../../base/errors.js';
 import { waitsPageMax } from '../../base/limits.js';
 import { lacksRoute } from '../../base/no-route.js';
 import { Deadline } from '../../link/deadline.js';
@@ -33,7 +33,6 @@ export class SharedPoll {
   readonly #clock: Clock;
   readonly #schedulers: Schedulers;
   readonly #shard: number;
-  readonly #onUnknownMethod: () => void;
   /** By id. */
   readonly #members = new Map<number, Member>();
   #lastId = 0;
@@ -50,11 +49,10 @@ export class SharedPoll {
   #deadline: Deadline | undefined;
   #isPlanned = false;
 
-  constructor(clock: Clock, schedulers: Schedulers, shard: number, onUnknownMethod: () => void) {
+  constructor(clock: Clock, schedulers: Schedulers, shard: number) {
     this.#clock = clock;
     this.#schedulers = schedulers;
     this.#shard = shard;
-    this.#onUnknownMethod = onUnknownMethod;
   }
 
   /** Why the last try has failed, or why the shard pauses. */
@@ -119,7 +117,6 @@ export class SharedPoll {
       if (answer.isLost) this.#beginAgain();
     } catch (error) {
       if (signal.aborted) return;
-      if (isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) this.#onUnknownMethod();
       const isOutage =
         mayRepeat(error) && !lacksRoute(error) && (deadline.hasPassed || error.code === ErrorCode.DEADLINE);
       if (isOutage) this.#deadline!.cause = error;

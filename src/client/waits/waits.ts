@@ -1,7 +1,7 @@
 /**
  * How a client waits for results, changes of runs, output, log lines and replies. All waits for a shard share one call
  * (shared-poll.ts), which usually brings their answers too. A wait makes its own call only if it gets none that way, as
- * for an error or with an older scheduler. Those calls take turns.
+ * for an error or if the scheduler has no room for it. Those calls take turns.
  */
 import { onAbort } from '../../base/abortable.js';
 import type { TaskdError } from '../../base/errors.js';
@@ -13,8 +13,6 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { type Member, SharedPoll } from './shared-poll.js';
 import { type Turn, Turns } from './turns.js';
 
-/** After an older scheduler has refused the shared call, it isn't tried for this long. */
-const oldSchedulerMs = 60_000;
 const noRequest = {};
 
 /** @internal */
@@ -27,7 +25,6 @@ export class Waits {
   openResults = 0;
   readonly #schedulers: Schedulers;
   readonly #polls = new Map<number, SharedPoll>();
-  #pausedUntilMs: number | undefined;
 
   constructor(clock: Clock, schedulers: Schedulers) {
     this.clock = clock;
@@ -44,14 +41,10 @@ export class Waits {
     }
   }
 
-  /** Undefined while the schedulers are too old for it. */
-  sharedPoll(shard: number): SharedPoll | undefined {
-    if (this.#pausedUntilMs !== undefined && this.clock.monotonicMs() < this.#pausedUntilMs) return undefined;
+  sharedPoll(shard: number): SharedPoll {
     let poll = this.#polls.get(shard);
     if (poll === undefined) {
-      poll = new SharedPoll(this.clock, this.#schedulers, shard, () => {
-        this.#pausedUntilMs = this.clock.monotonicMs() + oldSchedulerMs;
-      });
+      poll = new SharedPoll(this.clock, this.#schedulers, shard);
       this.#polls.set(shard, poll);
     }
     return poll;
@@ -122,7 +115,6 @@ export class Wait implements Member {
     if (outcome !== undefined) return Promise.resolve(outcome);
     if (this.#poll === undefined) {
       this.#poll = this.#waits.sharedPoll(this.#shard);
-      if (this.#poll === undefined) return Promise.resolve(null);
       this.request = request;
       this.#poll.add(this);
     }

@@ -5,7 +5,6 @@ import type { Reason } from '../../base/reason.js';
 import { hasCode } from '../../base/reason-sentences.js';
 import { type Instance, kafkaKey, listedBrokers } from '../../discovery/instance.js';
 import type { HealthProblem } from '../../model/health-problem.js';
-import { olderReason } from '../../model/older-reasons.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { clusterHealth, type Method } from '../../net/wire/methods.js';
 import { reasonIn } from '../../net/wire/reason-codec.js';
@@ -53,8 +52,8 @@ export const isRefusal = (error: unknown): boolean =>
   isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED) || mayLackRoute(error);
 
 /** Returns the problem that a broker has sent. */
-export function problemIn({ problem, problemReason }: taskd.BrokerHealth | taskd.ReplicaFrame): Reason | undefined {
-  return problemReason ? reasonIn(problemReason) : olderReason(problem);
+export function problemIn({ problemReason }: taskd.BrokerHealth | taskd.ReplicaFrame): Reason | undefined {
+  return problemReason ? reasonIn(problemReason) : undefined;
 }
 
 /** Rejects with NOT_SENT if the brokers are replicated and none of them answers. */
@@ -86,9 +85,8 @@ async function withoutReplicas(ask: Ask, registered: readonly Registered[]): Pro
     registered.map(async ({ addresses }) => {
       const answer = await ask(addresses[0]!, clusterHealth, {}).catch((error: TaskdError) => error);
       if (isRefusal(answer)) throw answer;
-      // A broker of an older release doesn't know the method.
-      const isUp = !(answer instanceof Error) || isTaskdError(answer, ErrorCode.UNKNOWN_METHOD);
-      return { addresses, isUp, health: answer instanceof Error ? undefined : answer };
+      const health = answer instanceof Error ? undefined : answer;
+      return { addresses, isUp: health !== undefined, health };
     }),
   );
   // After a broker has moved, the registry lists its old address for a while.
@@ -135,9 +133,7 @@ export async function bestReport(addresses: readonly Address[], asked: readonly 
  */
 function withoutKeys(reports: readonly taskd.ClusterHealthResponse[]): number[] {
   if (!reports.some(({ hasKeys }) => hasKeys)) return [];
-  // A broker of an older release leaves `hasKeys` unset. Don't list such a broker. Otherwise the cluster would count as
-  // unhealthy, and a rolling update would stall: it waits for a healthy cluster after each restart.
-  return reports.filter(({ hasKeys }) => hasKeys === false).map(({ id }) => id);
+  return reports.filter(({ hasKeys }) => !hasKeys).map(({ id }) => id);
 }
 
 const textOf = (address: taskd.BrokerHealth['address']): string =>

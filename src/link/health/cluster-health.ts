@@ -4,7 +4,7 @@
  * The registry only says where to ask. Its entries outlive their servers, so only answers count: an entry proves no
  * health, and a silent entry is no problem if the servers that answer do all the work.
  */
-import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import type { TaskdError } from '../../base/errors.js';
 import { hasCode } from '../../base/reason-sentences.js';
 import { ownServices } from '../../discovery/instance.js';
 import type { HealthProblem } from '../../model/health-problem.js';
@@ -28,8 +28,7 @@ export interface ClusterHealth extends BrokersVerdict {
   readonly isSettling: boolean;
 }
 
-/** `old`: the server answers, but its release has no report. */
-type Answer = taskd.ServerHealthResponse | 'old' | 'silent';
+type Answer = taskd.ServerHealthResponse | 'silent';
 
 /** The servers that the registry lists, and their answers. */
 export interface Servers {
@@ -140,13 +139,11 @@ const distinct = (problems: readonly HealthProblem[]): HealthProblem[] =>
 async function answerOf(ask: Ask, address: Address): Promise<Answer> {
   return ask(address, serverHealth, {}).catch((error: TaskdError) => {
     if (isRefusal(error)) throw error;
-    return isTaskdError(error, ErrorCode.UNKNOWN_METHOD) ? 'old' : 'silent';
+    return 'silent';
   });
 }
 
 async function shardProblems(ask: Ask, { schedulers, reports }: Servers, broker?: Address): Promise<HealthProblem[]> {
-  // An older scheduler doesn't say which shards it owns.
-  if (schedulers.some(({ answer }) => answer === 'old')) return [];
   const running = reports.flatMap(({ shards }) => (shards as taskd.ShardHealth | null) ?? []);
   if (running.length === 0) {
     // A cluster that has never had a scheduler only serves topics, and needs none.

@@ -82,7 +82,7 @@ export const job: Answer = {
     problem: { kind: 'text', unset: 'empty',
       help: "Why the job cannot fire or make progress. Being paused or having no schedule doesn't count as a problem" },
     problemReason: { kind: 'reason', unset: 'absent', help: '"problem" as data',
-      inLibrary: 'Absent if there is no problem, or if the scheduler is 0.2.0 or older.' },
+      inLibrary: 'Absent if there is no problem.' },
     waitReason,
     recentRuns: { kind: recentRun, isList: true, unset: 'absent',
       help: 'The 10 newest runs that have ended, newest first, without parts and refused runs' },

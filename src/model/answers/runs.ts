@@ -9,7 +9,7 @@ export const argumentsBase64: Field = {
 
 export const waitReason: Field = {
   ...{ kind: 'reason', unset: 'absent', help: '"waitsFor" as data' },
-  inLibrary: 'Absent if it waits for nothing, or if the scheduler is 0.2.0 or older.',
+  inLibrary: 'Absent if it waits for nothing.',
 };
 
 export const artifactHelp = 'For a value above 64 KiB: the digest of the artifact that holds it';
@@ -83,10 +83,10 @@ export const run: Answer = {
     labels: { kind: 'labels', ...link, help: "The run's names with values, by which a search finds it" },
     settings: { kind: 'object', type: 'RunSettings', unset: 'absent',
       help: 'All settings that do not have their defaults, as in a submission. An erased run has none',
-      inLibrary: 'Of a run that release 0.3.0 or older reports or has put into the history, only the settings among the other fields are known.' },
+      inLibrary: 'Of a run that release 0.3.0 or older has put into the history, only the settings among the other fields are known.' },
     progress: { kind: 'number', unset: 'absent',
       help: 'The latest progress that the processor has reported, 0 to 1. It stays through retries and after the end',
-      inLibrary: "The limits of the log don't affect it. Absent while a scheduler of 0.3.0 or older runs." },
+      inLibrary: "The limits of the log don't affect it." },
     status: { kind: 'payload', type: 'unknown', from: 'encodedStatus', unset: 'absent',
       help: 'The latest status that the flow has set. Lists and searches lack it. It stays through retries and restarts, and after the end',
       inLibrary: 'It is the value of `setStatus`, decoded like a result. Use `runs.get` or `runs.result`.' },

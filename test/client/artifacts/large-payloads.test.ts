@@ -11,7 +11,7 @@ import t from '../../support/tap.js';
 const app = 'shop';
 const gone = formatDigest(digestOf(Buffer.from('gone')));
 const payloadsOf = (transfers: object) =>
-  new LargePayloads({ requireRules: async () => {} } as never, transfers as Transfers);
+  new LargePayloads(transfers as Transfers);
 
 t.test('arguments above 64 KiB need an artifact', async (t) => {
   t.same(

@@ -430,7 +430,7 @@ t.test("a payload is loaded from an intact copy if the leader's is damaged; a lo
   for (const id of ids) await damage(id, lost);
   const runWith = ({ digest }: Source) =>
     cluster.use((transfers) =>
-      new LargePayloads(undefined as never, transfers).run({ app, resultArtifact: formatDigest(digest) } as Run, {
+      new LargePayloads(transfers).run({ app, resultArtifact: formatDigest(digest) } as Run, {
         withArguments: true,
       }),
     );
