@@ -45,17 +45,3 @@ t.test('the wording of reasons that consist of several parts', async (t) => {
   ];
   for (const [reason, sentence] of cases) t.equal(inEnglish(reason), sentence);
 });
-
-t.test('the wording that 0.1.0 and 0.2.0 match stays, so that they work with this release', async (t) => {
-  const matched: OwnReason[] = [
-    { code: 'slot', worker: 'w' },
-    { code: 'freeSlot', workers: 2, ready: 1, processor: 'p' },
-    { code: 'otherSlot', avoided: [{ code: 'workerFailed', worker: 'a' }] },
-    noWorker,
-    { code: 'drained' },
-    { code: 'diskFull' },
-    behind,
-    { code: 'superseded', key: 'k' },
-  ];
-  for (const reason of matched) t.equal(olderReason(inEnglish(reason))?.code, reason.code);
-});

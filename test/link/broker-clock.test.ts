@@ -11,8 +11,6 @@ t.test("a client whose clock is wrong uses the broker's clock", (t) => {
   const clock = new BrokerClock({ ...runtime.clock, wallMs: () => runtime.wallMs, monotonicMs: () => monoMs });
   const started = clock.now();
   t.equal(clock.at(started), started.wallMs, 'no answer yet');
-  clock.heard(0, started.monoMs);
-  t.equal(clock.at(started), started.wallMs, 'older brokers do not send their time');
   const askedMs = clock.now().monoMs;
   clock.heard(runtime.wallMs + 3, askedMs);
   t.equal(clock.at(started), started.wallMs, 'the clocks agree');

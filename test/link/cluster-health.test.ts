@@ -5,7 +5,7 @@ import { taskd } from '../../src/net/wire/generated/messages.js';
 import { clusterHealth, serverHealth } from '../../src/net/wire/methods.js';
 import t from '../support/tap.js';
 
-type Report = taskd.ServerHealthResponse.$Properties | 'old';
+type Report = taskd.ServerHealthResponse.$Properties;
 
 /** `registered` has the ports of each service. A port without a report doesn't answer. */
 async function problemsOf(registered: Record<string, number[]>, reports: Record<number, Report>, metadata = {}) {
@@ -14,7 +14,6 @@ async function problemsOf(registered: Record<string, number[]>, reports: Record<
     if (report === undefined) throw new TaskdError(ErrorCode.NOT_SENT, 'down');
     if (method === clusterHealth) return new taskd.ClusterHealthResponse({ id: 1, brokers: [{ isUp: true }] });
     if (method !== serverHealth) return { topics: [{}] };
-    if (report === 'old') throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'unknown');
     return taskd.ServerHealthResponse.decode(
       taskd.ServerHealthResponse.encode({ nodeId: `s${port}`, ...report }).finish(),
     );
@@ -37,7 +36,6 @@ t.test('stale entries in the registry prove neither health nor illness', async (
   t.match(await problemsOf(registered, { 2: {} }), [/^no scheduler answers/]);
   t.match(await problemsOf(registered, { 2: {}, 4: owning(1) }), [/^2 of 3 shards .* \(0, 2\).* scheduler at h:3$/]);
   t.match(await problemsOf(registered, { 2: {}, 4: { isStarting: true, shards: {} } }), [/^server s4: it is starting/]);
-  t.same(await problemsOf(registered, { 2: 'old', 3: 'old', 4: owning(1) }), [], 'an older scheduler may own the rest');
 });
 
 t.test("a shared problem is listed once, and a server's own problem with its name", async (t) => {

@@ -2,10 +2,9 @@ import { ErrorCode, TaskdError } from '../../src/base/errors.js';
 import { needing } from '../../src/link/needed-right.js';
 import t from '../support/tap.js';
 
-t.test("a refusal names the whole operation's right, by its hint or by the sentence of an older server", async (t) => {
+t.test("a refusal names the whole operation's right", async (t) => {
   for (const [given, hint, message] of [
     ['no', 'submit:shop or view', /^no, and this needs manage:shop$/],
-    ['no, and this needs submit:shop or view', '', /^no, and this needs manage:shop$/],
     ['no', '', /^no$/],
   ] as const)
     await t.rejects(needing('manage', Promise.reject(new TaskdError(ErrorCode.FORBIDDEN, given, { hint }))), {

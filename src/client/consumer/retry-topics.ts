@@ -96,9 +96,8 @@ export class RetryTopics {
       const nowMs = this.#network.runtime.clock.wallMs();
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
-    // Brokers of older releases reject a copy that `failureHeader` makes too large. Store a dead letter instead, so that
-    // the record doesn't block its partition. If the dead-letter topic rejects the complete copy too, store a dead
-    // letter that has only the key and `failureHeader`.
+    // A record that came with a `failureHeader` may have used up the room for that header. Store a dead letter instead, so
+    // that the record doesn't block its partition. If that is too large as well, store only the key and `failureHeader`.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };

@@ -33,7 +33,7 @@ t.test('a retry topic has as many partitions as its original topic, or one if th
   await t.rejects(full.partitionsOf('retry.g.orders', 'orders'), { code: ErrorCode.QUOTA });
 });
 
-t.test('if an older broker refuses a large copy, the record becomes a dead letter without its value', async (t) => {
+t.test('if its copy is too large, the record becomes a dead letter without its value', async (t) => {
   const send = async (_topic: string, { value }: OutgoingRecord) => {
     if (value !== undefined) throw new TaskdError(ErrorCode.TOO_LARGE, 'too large');
     return { partition: 0, offset: 0, appendTimestampMs: 0 };

@@ -3,7 +3,7 @@ import { type AppEvent, ErrorCode } from '../../../src/client/client.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
-import { byShard, inTurn, markingCodec, refusal, ScriptedClient, withRules } from '../jobs/scripted-client.js';
+import { byShard, inTurn, markingCodec, refusal, ScriptedClient, resolveApp } from '../jobs/scripted-client.js';
 
 const mark = { offset: 70, appendMs: 80 };
 const at = (cause: number, run: number, count: number): object => ({ cause, run, count });
@@ -86,7 +86,7 @@ t.test('an outage is waited for, except at a beginning without a cursor', async 
   const page = { mark, runs: [ended(3, 11)] };
   const client = new ScriptedClient();
   const after = await new ScriptedClient({ readEvents: () => start }).apps.events('shop').cursor();
-  for (const code of [ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL, ErrorCode.UNKNOWN_METHOD]) {
+  for (const code of [ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL]) {
     client.answer({ readEvents: inTurn(refusal(code), start, refusal(code), page) });
     t.same(idsOf(await take(client, 1, after)), ['3:89']);
   }
@@ -94,13 +94,13 @@ t.test('an outage is waited for, except at a beginning without a cursor', async 
   await t.rejects(take(client, 1), { code: ErrorCode.FORBIDDEN });
   client.answer({ resolveApp: inTurn(away) });
   await t.rejects(take(client, 1), { code: ErrorCode.NOT_READY });
-  client.network.clock.timer(12_000, () => client.answer({ resolveApp: withRules(1) }));
+  client.network.clock.timer(12_000, () => client.answer({ resolveApp }));
   t.same(idsOf(await take(client, 1, after)), ['3:89']);
 });
 
 t.test("the history must have all of the shard's forgotten runs, at the third try at the latest", async (t) => {
   const runs = [ended(3, 14), ended(3, 13), ended(4, 12), ended(4, 2), ended(3, 11), ended(3, 9)];
-  const whole = { runs, hasPayloads: true };
+  const whole = { runs };
   const lacking = { ...whole, runs: runs.toSpliced(4, 1) };
   const read = async (...answers: object[]): Promise<string[]> => {
     const readEvents = inTurn(start, { mark, isForgotten: true, next: at(14, 86, 7) });

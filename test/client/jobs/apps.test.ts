@@ -1,7 +1,7 @@
 import { ErrorCode } from '../../../src/client/client.js';
 import { authorHeaders } from '../../../src/model/audit.js';
 import { retentionMsMax } from '../../../src/model/erasure.js';
-import * as rules from '../../../src/model/replay-rules.js';
+import { replayRulesFloor, replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -132,15 +132,16 @@ t.test('remove ends the split, deletes in the home shard last, and erases only o
   }
 });
 
-t.test('an app is not erased while one of its shards has an older scheduler', async (t) => {
+t.test('an app is not erased while one of its shards lacks the newest rules', async (t) => {
   const client = new ScriptedClient({
     resolveApp: ({ shard }: taskd.ResolveAppRequest) => ({
       shard: shard ?? 3,
-      rules: rules.replayRulesErasure - (shard ? 1 : 0),
+      rules: shard ? replayRulesFloor : replayRulesNewest,
     }),
     appSettings: () => ({ extraShards: [4] }),
   });
-  await t.rejects(client.finish(client.apps.remove('shop', { erase: true })), { message: 'needs newer schedulers' });
+  await t.rejects(client.finish(client.apps.remove('shop', { erase: true })), { message: 'is not complete' });
+  t.same(client.network.sent, []);
 });
 
 t.test('wipe gives each shard in use 10 minutes, and returns what the brokers have left', async (t) => {
@@ -185,39 +186,35 @@ t.test('splits, merges and records name the client for the audit trail', async (
 });
 
 t.test(
-  'each call asks for its right, creates the app only to store a setting, and needs its replay rules',
+  'each call asks for its right, and creates the app only to store a setting',
   async (t) => {
     const job = { processor: 'p' };
-    const rows: [(client: ScriptedClient) => Promise<unknown>, verb: string, create: boolean, rules?: number][] = [
-      [(c) => c.apps.pause('a'), 'manage', true, rules.replayRulesTiming],
-      [(c) => c.apps.resume('a'), 'manage', false, rules.replayRulesTiming],
-      [(c) => c.apps.setLimits('a', {}), 'manage', true, rules.replayRulesPolicies],
-      [(c) => c.apps.setRetention('a', {}), 'manage', true, rules.replayRulesErasure],
-      [(c) => c.apps.remove('a'), 'manage', false, rules.replayRulesPolicies],
-      [(c) => c.apps.remove('a', { erase: true }), 'manage', false, rules.replayRulesErasure],
+    const rows: [(client: ScriptedClient) => Promise<unknown>, verb: string, create: boolean][] = [
+      [(c) => c.apps.pause('a'), 'manage', true],
+      [(c) => c.apps.resume('a'), 'manage', false],
+      [(c) => c.apps.setLimits('a', {}), 'manage', true],
+      [(c) => c.apps.setRetention('a', {}), 'manage', true],
+      [(c) => c.apps.remove('a'), 'manage', false],
+      [(c) => c.apps.remove('a', { erase: true }), 'manage', false],
       [(c) => c.apps.split('a', 2), 'manage', false],
       [(c) => c.apps.wipe('a'), 'manage', false],
       [(c) => c.apps.stats('a'), '', false],
-      [(c) => c.budgets.put('a', 'b', { concurrency: 1 }), 'manage', true, rules.replayRulesBudgets],
-      [(c) => c.budgets.remove('a', 'b'), 'manage', false, rules.replayRulesBudgets],
-      [(c) => c.calendars.put('a', 'c', []), 'manage', true, rules.replayRulesPolicies],
-      [(c) => c.calendars.remove('a', 'c'), 'manage', false, rules.replayRulesPolicies],
-      [(c) => c.jobs.put('a', 'j', { ...job, everyMs: 60_000 }), 'manage', true, rules.replayRulesPolicies],
-      [(c) => c.jobs.put('a', 'j', { ...job, owner: 'ann' }), 'manage', true, rules.replayRulesTeam],
+      [(c) => c.budgets.put('a', 'b', { concurrency: 1 }), 'manage', true],
+      [(c) => c.budgets.remove('a', 'b'), 'manage', false],
+      [(c) => c.calendars.put('a', 'c', []), 'manage', true],
+      [(c) => c.calendars.remove('a', 'c'), 'manage', false],
+      [(c) => c.jobs.put('a', 'j', { ...job, everyMs: 60_000 }), 'manage', true],
       [(c) => c.jobs.update('a', 'j', job), 'manage', false],
       [(c) => c.jobs.restore('a', 'j', 1), 'manage', false],
       [(c) => c.jobs.pause('a', 'j'), 'manage', false],
       [(c) => c.jobs.run('a', 'j'), 'submit', false],
       [(c) => c.dead.failures({ app: 'a' }), '', false],
     ];
-    for (const [call, verb, create, needed] of rows) {
+    for (const [call, verb, create] of rows) {
       // These schedulers answer only the lookup, so each call fails after it.
-      const client = new ScriptedClient({ resolveApp: withRules(needed ?? rules.replayRulesNewest) });
+      const client = new ScriptedClient();
       await t.rejects(client.finish(call(client)));
       t.match(client.requests('resolveApp'), [{ verb, create }], String(call));
-      if (needed === undefined) continue;
-      const older = new ScriptedClient({ resolveApp: withRules(needed - 1) }, { deliveryTimeoutMs: 2_000 });
-      await t.rejects(older.finish(call(older)), { message: 'needs newer schedulers' }, String(call));
     }
   },
 );

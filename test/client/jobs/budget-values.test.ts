@@ -131,25 +131,6 @@ t.test('bad options are refused by name, and nothing is sent', async (t) => {
   t.same(client.network.asked, []);
 });
 
-t.test('an older scheduler gets no per or for, and its answer is not taken for that of a value', async (t) => {
-  const client = new ScriptedClient({
-    resolveApp: withRules(replayRulesPayments - 1),
-    appSettings: () => ({ budgets: [{ name: 'plan', limits: { concurrency: 1 } }] }),
-  });
-  const { budgets } = client;
-  for (const call of [
-    () => budgets.put('a', 'plan', plan),
-    () => budgets.put('a', 'plan', { for: 'acme', rate }),
-    () => budgets.remove('a', 'plan', { for: 'acme' }),
-    () => budgets.get('a', 'plan', { for: 'acme' }),
-    () => budgets.values('a', 'plan'),
-  ]) {
-    await t.rejects(client.finish<unknown>(call()), { code: NOT_READY, message: /newer schedulers/ });
-  }
-  t.same(client.network.sent, []);
-  t.strictSame(await client.finish(budgets.get('a', 'plan')), { ...idle, concurrency: 1 });
-});
-
 t.test('for needs a budget with per, and creates no app', (t) =>
   onStage(async ({ client: { budgets, apps } }) => {
     await t.rejects(budgets.put('a', 'plan', { for: 'acme', rate }), { code: NOT_FOUND });

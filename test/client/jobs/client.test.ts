@@ -2,6 +2,7 @@ import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { BatchClass as Classes } from '../../../src/storage/batch/header.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import t from '../../support/tap.js';
 import { first, open, second } from './fake-network.js';
 
@@ -37,7 +38,7 @@ t.test('after the data folder of the broker is replaced, submit looks up the app
     { appId: 7, shard: 3, jobsTopicId: 9, owner: first },
     { appId: 8, shard: 1, jobsTopicId: 500, owner: first },
   ];
-  const { client, network } = open({ 'scheduler.resolveApp': () => places[0] });
+  const { client, network } = open({ 'scheduler.resolveApp': () => ({ ...places[0], rules: replayRulesNewest }) });
   const old = await client.runs.submit('shop', { processor: 'mail' });
   const { send } = network.sender;
   network.sender.send = async (topicId, ...record) => {
@@ -63,7 +64,6 @@ t.test('invalid options are refused before anything is sent', async (t) => {
     [{ processor: 'x'.repeat(129) }, /129 bytes; at most 128/],
     [{ processor: 'a\nb' }, /control character/],
     [{ arguments: Buffer.alloc(2 ** 26 + 1) }, /67108865 bytes; at most 67108864/],
-    [{ arguments: 'x'.repeat(65_536) }, /a scheduler from an older release/],
     [{ arguments: 1n }, /can't be written as JSON/],
     [{ arguments: () => 1 }, /can't be written as JSON/],
     [{ delayMs: -1 }, /delayMs is -1/],

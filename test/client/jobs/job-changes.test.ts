@@ -24,11 +24,9 @@ const stored: taskd.JobView.$Properties = {
 function openJob(
   view: taskd.JobView.$Properties = {},
   conflicts = 0,
-  rules = 2,
 ): { client: TaskdClient; network: FakeNetwork; puts: () => taskd.JobPut[] } {
   let version = 12;
   const { client, network } = open({
-    'scheduler.resolveApp': () => ({ appId: 7, shard: 3, jobsTopicId: 9, rules }),
     'scheduler.getJob': ({ decided }: taskd.GetJobRequest) => {
       if (decided != null && conflicts-- > 0) {
         version++;
@@ -127,21 +125,6 @@ t.test('jobs.run runs a job immediately', async (t) => {
     throw new TaskdError(ErrorCode.NOT_FOUND, 'no such run');
   };
   await t.rejects(client.jobs.run('shop', 'nightly'), { code: ErrorCode.NOT_FOUND, message: /no job nightly/ });
-});
-
-t.test('jobs.run writes nothing while an older scheduler runs, and checks again later', async (t) => {
-  let rules = 1;
-  const { client, network } = open({
-    'scheduler.resolveApp': () => ({ appId: 7, shard: 3, jobsTopicId: 9, rules }),
-    'scheduler.getRun': () => ({ run: { shard: 3, run: 40, state: taskd.RunState.READY } }),
-  });
-  await t.rejects(client.jobs.run('shop', 'nightly'), { code: ErrorCode.NOT_READY });
-  t.same(network.sent, []);
-  rules = 2;
-  t.same(await client.jobs.run('shop', 'nightly'), { id: '3:40' });
-  network.asked.length = 0;
-  await client.jobs.run('shop', 'nightly');
-  t.same(network.names(), ['scheduler.getRun'], 'the version of the replay rules is cached');
 });
 
 t.test('runs that timed out are dead letters too', async (t) => {

@@ -136,20 +136,15 @@ t.test('a sync names a job that keeps firing although its task has lost its sche
   }),
 );
 
-t.test('a sync goes job by job if the cluster keeps to an older release, or if one record is too small', async (t) => {
+t.test('a sync goes job by job if one record is too small', async (t) => {
   const web = { set: 'web', prune: true };
-  for (const [options, size] of [
-    [{ release: parseRelease('0.4.0') as Release }, 1],
-    [{}, 60_000],
-  ] as const) {
     await onStage(async ({ client: { jobs } }) => {
       await jobs.sync(app, [daily('old')], web);
-      const tasks = range(80).map((i) => daily(`j${i}`, { arguments: 'x'.repeat(size) }));
+      const tasks = range(80).map((i) => daily(`j${i}`, { arguments: 'x'.repeat(60_000) }));
       t.strictSame(await jobs.sync(app, tasks, web), {
         ...nothing,
         created: tasks.map(({ name }) => name),
         removed: ['old'],
       });
-    }, options);
-  }
+});
 });

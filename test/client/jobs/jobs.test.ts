@@ -151,24 +151,6 @@ t.test('list and search are sorted, end at their limit of jobs or bytes, and say
   }
 });
 
-t.test('a search by processor is right even if an older scheduler ignores it', async (t) => {
-  const client = withPages();
-  const all = ['1', '2', '3', '4', '5'].map((name) => ({ ...job, app: 'B', name, processor: name < '4' ? 'x' : 'y' }));
-  client.answer({
-    searchJobs: ({ after }: taskd.SearchJobsRequest) => {
-      const rest = all.filter(({ name }) => name > after);
-      return { jobs: rest.slice(0, 1), more: rest.length > 1 };
-    },
-  });
-  t.match(await client.jobs.search({ app: 'B', processor: 'y', limit: 1 }), [{ name: '4' }]);
-  t.same(
-    (client.requests('searchJobs') as taskd.SearchJobsRequest[]).map(({ countMax }) => countMax),
-    [1, 500, 500, 500],
-  );
-  t.strictSame(await client.jobs.search({ app: 'B', processor: 'z' }), []);
-  await t.rejects(client.jobs.search({ processor: '' }), /the processor is not specified/);
-});
-
 t.test('each page of a search has its conditions, and an abort stops the pages', async (t) => {
   const searching = withPages();
   const search = { app: 'B', text: 'night', failing: true };

@@ -2,6 +2,7 @@ import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import { keptBytesMax, keptRunsMax } from '../../../src/client/jobs/own-runs.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import t from '../../support/tap.js';
 import { type FakeNetwork, open } from './fake-network.js';
 import { scripted } from './scripted-runs.js';
@@ -71,20 +72,6 @@ t.test('the kept arguments are not used for another, an erased or a restarted ru
   t.same(await values(client, network, await submit(client, 5)), ['batched', 'alone', 'alone', 'alone', 'alone']);
 });
 
-t.test('an older scheduler gets a batch only now and then', async (t) => {
-  const { client, network } = open({
-    ...handlers,
-    'scheduler.pollWaits': () => {
-      throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'not served here');
-    },
-  });
-  for (let i = 0; i < 3; i++) t.same(await values(client, network, await submit(client, 1)), ['alone']);
-  t.equal(batchesOf(network).length, 1);
-  network.handlers['scheduler.pollWaits'] = handlers['scheduler.pollWaits'];
-  await network.clock.advance(60_000);
-  t.same(await values(client, network, await submit(client, 1)), ['batched']);
-});
-
 t.test('a client that awaits too few of its runs keeps none, until it awaits one', async (t) => {
   const large = new Uint8Array(64 * 1024);
   for (const [count, given] of [[keptRunsMax], [keptBytesMax / large.length, large]] as const) {
@@ -112,7 +99,7 @@ t.test('a run is not batched if its arguments can change or are large, or if the
 t.test('runs of different shards do not share a batch', async (t) => {
   const { runs, requests, finish } = scripted({
     ...handlers,
-    'scheduler.resolveApp': ({ app }: taskd.ResolveAppRequest) => ({ shard: app.length, jobsTopicId: 9 }),
+    'scheduler.resolveApp': ({ app }: taskd.ResolveAppRequest) => ({ shard: app.length, jobsTopicId: 9, rules: replayRulesNewest }),
   });
   const ids: string[] = [];
   for (const app of ['a', 'bb', 'a']) ids.push((await runs.submit(app, { processor: 'p' })).id);

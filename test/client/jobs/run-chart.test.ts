@@ -73,30 +73,19 @@ t.test('a chart says which of its numbers are unknown, and why', async (t) => {
     [{}, {}],
     [{ isHistoryOff: true }, { isHistoryOff: true, completeSinceMs: null, failed: null }],
     [failure('FORBIDDEN'), { backlogProblem: 'FORBIDDEN', backlog: null }],
-    [failure('UNKNOWN_METHOD'), { backlogProblem: /older release/, backlog: null }],
   ] as const) {
     const { runs } = cluster([page({}, { ...waiting(2), completeSinceMs: 0 })], [{}, answer, {}]);
     const { points, ...rest } = await runs.chart({ periodMs });
     t.match({ ...rest, ...points[0] }, { ...known, ...expected });
   }
   await t.rejects(cluster([page({}, {})], [failure('CANCELLED')]).runs.chart(), { code: ErrorCode.CANCELLED });
-  await t.rejects(cluster([failure('UNKNOWN_METHOD')]).runs.chart(), { message: /has no charts/ });
 });
 
-t.test('a chart of a processor never shows the numbers of a server that has ignored it', async (t) => {
+t.test('a chart of a processor names it to the history and the shards', async (t) => {
   const query = { app: 'shop', processor: 'resize', periodMs };
-  const [obeyed, ignored] = [page({}, { hasProcessor: true, completeSinceMs: 0 }), page({}, {})];
-  const shard = { ...waiting(1), hasProcessor: true };
-  const { runs, requests } = cluster([obeyed], [shard]);
+  const { runs, requests } = cluster([page({}, { completeSinceMs: 0 })], [waiting(1)]);
   t.match(await runs.chart(query), { backlogProblem: null, points: { 0: { backlog: 3 } } });
   t.match([requests('history.chart')[0], requests('scheduler.backlog')[0]], [query, query]);
-
-  const mixed = await cluster([obeyed], [shard, waiting(1), shard]).runs.chart(query);
-  t.match(mixed, { backlogProblem: /older release/, points: { 0: { backlog: null } } });
-  for (const pages of [[ignored], [{ ...obeyed, next: 1 }, ignored]]) {
-    const error = { code: ErrorCode.UNKNOWN_METHOD, message: /no charts by processor: update it/ };
-    await t.rejects(cluster(pages).runs.chart(query), error);
-  }
   await t.rejects(runs.chart({ processor: 'resize' }), /give its app too/);
   await t.rejects(runs.chart({ app: 'shop', processor: 7 as never }), { code: ErrorCode.INVALID });
 });

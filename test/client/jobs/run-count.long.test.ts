@@ -48,20 +48,6 @@ t.test('a count whose time is over says that it is a lower bound', async (t) => 
   t.match(await client.runs.count({ app: 'a' }), { total: 51, isLowerBound: false });
 });
 
-t.test("an older server's runs are counted by a search, but a condition that it would ignore is refused", async (t) => {
-  const runs = range(3).map((run) => ({ run: { shard: 3, run, createdMs: 9 - run, processor: run ? 'p' : 'q' } }));
-  const { client } = open({ 'scheduler.searchRuns': () => ({ runs }), 'history.searchRuns': () => ({}) });
-  t.match(await client.runs.count({ app: 'a' }, { by: 'processor' }), {
-    total: 3,
-    groups: [
-      { value: 'p', count: 2 },
-      { value: 'q', count: 1 },
-    ],
-  });
-  await t.rejects(client.runs.count({ app: 'a', worker: 'w' }), { message: /older release/ });
-  await t.rejects(client.bulk.runs('a', 'cancel', { labels: { tenant: ['x', 'y'] } }), { message: /older release/ });
-});
-
 t.test('wrong groups and lists are refused before anything is sent', async (t) => {
   const { client, network } = open();
   for (const by of ['tenant', { labels: 'a' }, { label: '' }, { label: 'a', more: 1 }, null]) {

@@ -4,6 +4,7 @@ import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
 import { app, WipeCluster } from '../../roles/broker/wipe/wipe-cluster.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import t from '../../support/tap.js';
 import { type Handler, open } from './fake-network.js';
 import { failure, inTurn, scripted, view } from './scripted-runs.js';
@@ -254,7 +255,7 @@ function cluster(count: number, children: taskd.ISearchRunsResponse, more: Recor
   return open({
     'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => {
       if (app === 'foreign') throw new TaskdError(ErrorCode.FORBIDDEN, 'this needs manage:foreign');
-      return { appId: 7, shard: shard ?? 3, jobsTopicId: 9, rules: shard === 2 ? 0 : 20 };
+      return { appId: 7, shard: shard ?? 3, jobsTopicId: 9, rules: replayRulesNewest };
     },
     'scheduler.listApps': () => ({ usedShards: [3] }),
     'scheduler.searchRuns': ({ filter, before, countMax }: taskd.SearchRunsRequest) => {
@@ -286,7 +287,6 @@ t.test('nothing is erased if a child is out of reach', async (t) => {
   for (const [children, message] of [
     [{ hasHidden: true }, /child in an app that the token may not see/],
     [child({ app: 'foreign' }), /manage:foreign/],
-    [child({ app: 'a', shard: 2 }), /older release/],
   ] as const) {
     const { client, network } = cluster(1, children);
     await t.rejects(eraseAll(client), { message });
@@ -351,7 +351,7 @@ t.test(
 
 t.test('a child is erased in its own app and shard, and one that a shard hides stops the erasure', async (t) => {
   const { runs, records } = scripted({
-    'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => ({ appId: app.length, shard, rules: 20 }),
+    'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => ({ appId: app.length, shard, rules: replayRulesNewest }),
     'scheduler.getRun': () => ({ run: view(1, 'DEAD') }),
     'scheduler.listApps': () => ({ usedShards: [3, 4] }),
     'scheduler.searchRuns': inTurn({ hasHidden: true }, {}),

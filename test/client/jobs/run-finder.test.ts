@@ -3,7 +3,7 @@ import { RunFinder } from '../../../src/client/jobs/run-finder.js';
 import type { App, Schedulers } from '../../../src/link/schedulers.js';
 import t from '../../support/tap.js';
 
-const app: App = { name: 'shop', appId: 1, shard: 2, jobsTopicId: 3, mark: undefined, rules: 18 };
+const app: App = { name: 'shop', appId: 1, shard: 2, jobsTopicId: 3, mark: undefined };
 
 type Answer = (last: number, earlier: number[]) => object;
 

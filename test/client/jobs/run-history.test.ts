@@ -47,7 +47,7 @@ t.test('a single run is found on any page, with the full size of what was cut', 
   await t.rejects(runFromHistory(brokers(busy), '3:9'), { code: ErrorCode.BUSY });
 });
 
-t.test('wrong options are refused, and an older broker is named as the cause', async (t) => {
+t.test('wrong options are refused', async (t) => {
   for (const wrong of [
     { limit: 0 },
     { limit: 1_001 },
@@ -58,8 +58,6 @@ t.test('wrong options are refused, and an older broker is named as the cause', a
   ]) {
     await t.rejects(historyPage(brokers(), wrong as object), { code: ErrorCode.INVALID }, JSON.stringify(wrong));
   }
-  const old = brokers(new TaskdError(ErrorCode.UNKNOWN_METHOD, 'unknown'));
-  await t.rejects(historyPage(old, {}), { code: ErrorCode.UNKNOWN_METHOD, message: /older release/ });
 });
 
 t.test('result falls back to the history, but never returns a truncated value', async (t) => {

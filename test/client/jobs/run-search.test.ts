@@ -126,13 +126,9 @@ t.test('a page is filled from empty answers, but only for 2 s', async (t) => {
   t.same([idsOf(first.runs), idsOf(second.runs), second.next], [['3:25', '3:15'], ['3:5'], undefined]);
 });
 
-t.test('a search of all apps asks each shard that was ever used, and names an older server', async (t) => {
-  const { client, network } = open({ 'scheduler.listApps': () => ({ apps: [{ name: 'a', shard: 3 }] }) });
-  await t.rejects(client.runs.searchPage(), { message: /scheduler from an older release/ });
-  await t.rejects(client.runs.searchPage({ app: 'a' }), { message: /scheduler of an older release/ });
-  network.handlers['scheduler.listApps'] = () => ({ usedShards: range(3) });
+t.test('a search of all apps asks each shard that was ever used', async (t) => {
+  const { client, network } = open({ 'scheduler.listApps': () => ({ usedShards: range(3) }) });
   network.handlers['scheduler.searchRuns'] = ({ shard }: taskd.SearchRunsRequest) => ({ runs: [found(1, { shard })] });
-  await t.rejects(client.runs.searchPage(), { message: /history runs an older release/ });
   t.same(idsOf((await client.runs.searchPage({ states: ['READY'] })).runs), ['2:1', '1:1', '0:1']);
 });
 

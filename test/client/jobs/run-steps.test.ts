@@ -6,8 +6,7 @@ import { encoded, failure, inTurn, scripted, view } from './scripted-runs.js';
 
 const { STEP_KIND_RESULT, STEP_KIND_WAIT } = taskd.StepKind;
 const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
-const head = { app: 'shop', rules: replayRulesSteps };
-const olderApp = { 'scheduler.resolveApp': () => ({ appId: 7, shard: 3, jobsTopicId: 9, rules: replayRulesTasks }) };
+const head = { app: 'shop' };
 const entry = (name: string, more: object = {}) => ({ appendMs: 9, step: { name, kind: STEP_KIND_RESULT, ...more } });
 
 t.test('a timeline has the same fields from the pages of a shard and from the pieces of the history', async (t) => {
@@ -99,44 +98,22 @@ t.test("a signal is stored and confirmed in its run's shard, with a value of any
 
 t.test("a run that a signal submits is in the signal's trace, unless it names its own", async (t) => {
   for (const own of [{}, { traceparent: traceparent.replace('a', 'c') }]) {
-    const send = async (handlers = {}): Promise<Uint8Array[]> => {
-      const { runs, network } = scripted(handlers);
-      const submit = { processor: 'p', arguments: 0, ...own };
-      await runs.signal({ app: 'shop', idempotencyKey: 'order' }, 'paid', 1, { submit, traceparent });
-      return network.sent.map(({ record }) => record.value!);
-    };
+    const { runs, network } = scripted({ 'scheduler.awaitSignal': () => ({ run: 40 }) });
+    const submit = { processor: 'p', arguments: 0, ...own };
+    await runs.signal({ app: 'shop', idempotencyKey: 'order' }, 'paid', 1, { submit, traceparent });
     const start = { idempotencyKey: 'order', arguments: encoded(0), traceparent, ...own };
-    const accepted = { 'scheduler.awaitSignal': () => ({ run: 40 }) };
-    const records = (await send(accepted)).map((bytes) => taskd.RunSignal.decode(bytes));
+    const records = network.sent.map(({ record }) => taskd.RunSignal.decode(record.value!));
     t.has(records, [{ appId: 7, runKey: 'order', traceparent, start }]);
     t.equal(records.length, 1);
-    const [run, signal] = await send({
-      ...olderApp,
-      'scheduler.readSteps': () => head,
-      'scheduler.findRun': () => ({ run: 40 }),
-    });
-    t.has(taskd.RunSubmit.decode(run!), start, 'older rules need two records');
-    t.has(taskd.RunSignal.decode(signal!), { run: 40, idempotencyKey: '', traceparent });
   }
 });
 
 t.test('after a lookup, a signal that no run can take is not stored', async (t) => {
   const { runs, network } = scripted({
-    ...olderApp,
-    'scheduler.readSteps': inTurn({ ...head, rules: replayRulesSteps - 1 }, failure('NOT_FOUND')),
-    'scheduler.findRun': inTurn(failure('NOT_FOUND')),
+    'scheduler.readSteps': inTurn(failure('NOT_FOUND')),
     'history.search': inTurn({}, { runs: [{ run: view(1, 'CANCELLED') }] }),
   });
-  await t.rejects(runs.signal('3:1', 'paid'), { code: ErrorCode.NOT_READY });
   await t.rejects(runs.signal('3:1', 'paid'), { code: ErrorCode.NOT_FOUND });
   await t.rejects(runs.signal('3:1', 'paid'), { code: ErrorCode.CONFLICT, message: /already CANCELLED/ });
-  await t.rejects(runs.signal({ app: 'shop', idempotencyKey: 'k' }, 'paid'), { message: /submit the run first/ });
-  t.same(network.sent, []);
-});
-
-t.test('under older rules, an ask is refused before anything is stored', async (t) => {
-  const { runs, network, finish } = scripted({ ...olderApp, 'scheduler.readSteps': () => head });
-  for (const run of ['3:1', { app: 'shop', idempotencyKey: 'k' }])
-    await t.rejects(finish(runs.ask(run, 'paid')), { code: ErrorCode.NOT_READY, message: /needs newer schedulers/ });
   t.same(network.sent, []);
 });

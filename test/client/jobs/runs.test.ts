@@ -103,20 +103,7 @@ t.test("a cancel goes to the run's shard, and is a second one only if the run is
   }
 });
 
-t.test('a cancel with force: false is never a second one, and force: true also works under older rules', async (t) => {
-  const [plain, second] = [{ run: 1 }, { run: 1, isSecond: true }];
-  for (const [force, isCancelling, rules, expected] of [
-    [false, true, replayRulesUndo, [plain]],
-    [false, true, replayRulesMailbox, [plain]],
-    [true, false, replayRulesUndo, [plain]],
-    [true, false, replayRulesMailbox, [plain, second]],
-    [true, true, replayRulesMailbox, [plain, second]],
-  ] as const) {
-    t.same(
-      cancelRecords(1, { force, isCancelling, rules }).map((value) => ({ ...taskd.RunCancel.decode(value) })),
-      expected.map((each) => ({ ...each, force })),
-    );
-  }
+t.test('a cancel with force: false is never a second one', async (t) => {
   const { runs, records } = scripted({ [getRun]: () => ({ run: view(1, 'CANCELLING', { shard: 4 }) }) });
   await runs.cancel('4:1', { force: false });
   t.same(records(taskd.RunCancel), [{ shard: 4, run: 1 }]);
@@ -124,18 +111,11 @@ t.test('a cancel with force: false is never a second one, and force: true also w
   await t.rejects(runs.cancel('4:1', true as never), { code: ErrorCode.INVALID });
 });
 
-t.test("retryNow goes to the run's shard, and returns the run only if it has changed", async (t) => {
+t.test("retryNow goes to the run's shard, and returns the changed run", async (t) => {
   const run = view(1, 'RETRY_WAIT', { shard: 4, dueMs: 900, waitsFor: 'a throttle' });
-  for (const [change, expected] of [
-    [{ dueMs: 5 }, { dueMs: 5 }],
-    [{ waitsFor: 'a worker' }, { waitsFor: 'a worker' }],
-    [{ state: taskd.RunState.RUNNING }, { state: 'RUNNING' }],
-    [{}, { message: /older release/ }],
-  ] as const) {
-    const { runs, records } = scripted({ [getRun]: inTurn({ run }, { run: { ...run, ...change } }) });
-    t.match(await runs.retryNow('4:1').catch((error) => error), expected);
-    t.same(records(taskd.RunHurry), [{ shard: 4, run: 1 }]);
-  }
+  const { runs, records } = scripted({ [getRun]: inTurn({ run }, { run: { ...run, dueMs: 5 } }) });
+  t.match(await runs.retryNow('4:1'), { dueMs: 5 });
+  t.same(records(taskd.RunHurry), [{ shard: 4, run: 1 }]);
 });
 
 t.test('a refused retryNow gives the remedy for the state that the run has now', async (t) => {

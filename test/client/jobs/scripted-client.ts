@@ -18,7 +18,7 @@ export class ScriptedClient extends TaskdClient {
     const network = new FakeNetwork();
     super({ servers: [first], ...options }, network);
     this.network = network;
-    this.answer({ resolveApp: withRules(replayRulesNewest), ...handlers });
+    this.answer({ resolveApp, ...handlers });
   }
 
   answer(handlers: Record<string, Handler>): void {
@@ -49,9 +49,7 @@ export class ScriptedClient extends TaskdClient {
 
 const fullName = (name: string): string => (name.includes('.') ? name : `scheduler.${name}`);
 
-export function withRules(rules: number): Handler {
-  return ({ shard }: taskd.ResolveAppRequest) => ({ appId: 7, shard: shard ?? 3, jobsTopicId: 9, rules });
-}
+export const resolveApp: Handler = ({ shard }: taskd.ResolveAppRequest) => ({ appId: 7, shard: shard ?? 3, jobsTopicId: 9, rules: replayRulesNewest });
 
 export const refusal = (code: ErrorCode, message = 'refused'): TaskdError => new TaskdError(code, message);
 

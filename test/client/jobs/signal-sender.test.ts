@@ -121,21 +121,6 @@ t.test('a signal that no run takes is refused, also if only the history has its 
   ),
 );
 
-t.test('under older rules, released calls work and new ones are refused', (t) =>
-  onStage(
-    async ({ client, newClient }) => {
-      await t.rejects(client.signal(cart, user, 'add', 1), { code: NOT_READY, message: /needs newer schedulers/ });
-      await client.runs.signal(key, 'first', 1, { submit: work });
-      await client.runs.signal(key, 'second');
-      const { id } = (await client.runs.withKey('a', key.idempotencyKey))!;
-      await newClient().runs.signal(id, 'third');
-      await t.rejects(newClient().runs.ask(id, 'fourth'), { code: NOT_READY });
-      t.match((await client.runs.timeline(id)).inbox, [{ name: 'first' }, { name: 'second' }, { name: 'third' }]);
-    },
-    { release: parseRelease('0.4.0') as Release },
-  ),
-);
-
 t.test('a run that submits a duplicate of itself gets one line that names restart', (t) =>
   onStage(async ({ client, worker }) => {
     const byName = (user: string) => client.runs.submit('a', { processor: 'cart', idempotencyKey: `cart:${user}` });

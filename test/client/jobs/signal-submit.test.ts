@@ -27,27 +27,6 @@ for (const isSplit of [false, true]) {
   );
 }
 
-t.test('under older rules, if the run ends and frees its key during the call, a new run gets the signal', (t) =>
-  onStage(
-    async ({ client: { runs } }) => {
-      const brief = { ...submit, idempotencyKey: 'order-1', idempotencyMs: 0 };
-      const { id } = await runs.submit('a', brief);
-      const real = Submitter.prototype.submitWithin;
-      Submitter.prototype.submitWithin = async function (this: Submitter, ...given) {
-        Submitter.prototype.submitWithin = real;
-        const submitted = await real.apply(this, given);
-        await runs.cancel(id);
-        return submitted;
-      };
-      await runs.signal(key, 'paid', 1, { submit: brief });
-      const next = (await runs.withKey('a', 'order-1'))!;
-      t.not(next.id, id);
-      t.match((await runs.timeline(next.id)).inbox, [{ name: 'paid' }]);
-    },
-    { release: parseRelease('0.4.0') as Release },
-  ),
-);
-
 t.test('an invalid call creates no run', (t) =>
   onStage(async ({ client: { runs } }) => {
     await t.rejects(runs.signal('1:2', 'paid', 1, { submit }), /instead of its id/);

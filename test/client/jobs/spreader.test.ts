@@ -5,13 +5,13 @@ import t from '../../support/tap.js';
 import { failure, inTurn } from './scripted-runs.js';
 
 const mark = { topicId: 1, partition: 0, offset: 7, appendMs: 70, startId: 5 };
-const app: App = { name: 'shop', appId: 7, shard: 3, jobsTopicId: 9, mark, rules: 21 };
+const app: App = { name: 'shop', appId: 7, shard: 3, jobsTopicId: 9, mark };
 
 /** A spreader that has just learnt of two extra shards. It gets `later` if it asks again. */
-async function split(later: object = {}) {
+async function split(later: object = {}, locateIn = async () => {}) {
   const clock = new ManualClock();
   const answer = inTurn({ shards: [4, 5], processors: ['p'], offset: 8, appendMs: 80 }, later);
-  const spreader = new Spreader(clock, { ask: async () => answer() } as never);
+  const spreader = new Spreader(clock, { ask: async () => answer(), locateIn } as never);
   const target = (more: object = {}): App => spreader.target(app, { processor: 'p', ...more });
   const shards = (more?: object) => [...new Set(Array.from({ length: 768 }, () => target(more).shard))].sort();
   shards();
@@ -25,6 +25,11 @@ t.test('only runs that are due, have no policy but labels, and have workers ever
     t.same(shards(more), [3, 4, 5]);
   for (const more of [{ delayMs: 1 }, { runAtMs: 0 }, { policy: { key: 'k' } }, { processor: 'q' }])
     t.same(shards(more), [3]);
+});
+
+t.test('runs stay in the home shard while an extra shard lacks the newest rules', async (t) => {
+  const { shards } = await split({}, () => Promise.reject(failure('NOT_READY')));
+  t.same(shards(), [3]);
 });
 
 t.test('the shard changes after 10 ms, and an extra shard has the mark of the split', async (t) => {

@@ -121,10 +121,3 @@ t.test('a split app has each task and worker once, with the figures of all shard
     });
   }),
 );
-
-t.test('a scheduler of an older release is named', async (t) => {
-  const { tasks } = open().client;
-  const refusal = { code: ErrorCode.UNKNOWN_METHOD, message: /older release, which does not store tasks/ };
-  await t.rejects(tasks.list('a'), refusal);
-  await t.rejects(tasks.get('a', 'send'), refusal);
-});

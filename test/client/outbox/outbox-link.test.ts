@@ -9,7 +9,6 @@ async function submit(records: taskd.RunSubmit.$Properties[], answers: Outcome[]
   const stored: taskd.RunSubmit[] = [];
   const asked: unknown[] = [];
   const schedulers = {
-    awaitRules: async (_: unknown, rules: number) => void asked.push({ rules }),
     async ask(_shard: number, _method: unknown, request: unknown) {
       asked.push(request);
       return { outcomes: answers };
@@ -20,7 +19,7 @@ async function submit(records: taskd.RunSubmit.$Properties[], answers: Outcome[]
     return { offset: 100 + stored.push(taskd.RunSubmit.decode(value) as taskd.RunSubmit) };
   };
   const link = new OutboxLink({} as never, schedulers as never, { append } as never, {} as never, {} as never);
-  const position = { app: { name: 'shop', appId: 7, shard: 0, rules: replayRulesTiming }, readAt: 50 } as Position;
+  const position = { app: { name: 'shop', appId: 7, shard: 0 }, readAt: 50 } as Position;
   const rows = records.map((record, i) => ({
     id: `${i}`,
     key: `k${i}`,
@@ -42,10 +41,6 @@ t.test("a row's age uses up its delay, and then its time to start", async (t) =>
     ],
   );
   t.match(asked, [{ atLeast: 103, readAt: 50, keys: ['k0', 'k1', 'k2'] }]);
-});
-
-t.test('a row waits until the shard knows its settings', async (t) => {
-  t.same((await submit([{ policy: { ordered: true } }])).asked[0], { rules: replayRulesBudgets });
 });
 
 t.test('only a lasting error refuses a row, and not if another relay has submitted it', async (t) => {

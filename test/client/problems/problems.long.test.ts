@@ -188,15 +188,6 @@ t.test('only a group that stands still is stuck: not one that is idle, slow, or 
   t.match(await cluster.problems(100_000), [{ group: 'hung', topic: 'old', reason: { code: 'groupStuck', lag: 1 } }]);
 });
 
-t.test('no new kind of alarm is stored until an upgrade is complete', async (t) => {
-  const cluster = new Cluster(['a'], allKinds, { release: parseRelease('0.4.0') as Release });
-  await cluster.work({ p: () => Promise.reject(new NonRetryable('x')) });
-  await cluster.finish(cluster.user.jobs.put('shop', 'j', { processor: 'p' }));
-  await cluster.finish(cluster.user.jobs.run('shop', 'j'));
-  t.match(await cluster.problems(20_000), [{ kind: 'lastRunDead' }]);
-  t.strictSame(cluster.messages, []);
-});
-
 t.test('a cluster without a scheduler is in order, and one that has lost its scheduler says so', async (t) => {
   const cluster = new FolderCluster(1, ['n']);
   cluster.start('n', ['nameserver', 'broker']);

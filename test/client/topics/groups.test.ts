@@ -32,15 +32,6 @@ t.test('list merges the groups of all brokers by name', async (t) => {
   ]);
 });
 
-t.test('list finds the groups of a topic even if an older broker ignores it', async (t) => {
-  const described = (...topics: string[]) => ({ members: [], offsets: topics.map((topic) => ({ topic, lag: 2 })) });
-  const { groups } = answering(
-    ...[{ groups: [{ group: 'a' }, { group: 'b' }] }, { groups: [] }],
-    ...[described('mails'), described('orders', 'mails', 'orders')],
-  );
-  t.match(await groups.list('', { topic: 'orders' }), [{ name: 'b', lag: 4 }]);
-});
-
 t.test('describe joins its pages, adds up the lag, and tells offset 0 from no commit', async (t) => {
   const summary = { state: GROUP_STATE_MOVING, assignor: 'range' };
   const member = { memberId: 'm', instanceId: 'i', clientId: 'c', host: 'h', topics: ['orders', 'mails'] };

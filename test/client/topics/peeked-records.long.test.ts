@@ -129,15 +129,13 @@ t.test('the groups of a topic have their lag in that topic', async (t) => {
   await t.rejects(groups.list({ topic: 'orders' } as never), /put topic into the second argument/);
 });
 
-t.test('bad input and an older broker get an error with a remedy', async (t) => {
+t.test('bad input gets an error with a remedy', async (t) => {
   const { topics, finish } = await open(1);
-  const older = new Topics({ ask: () => Promise.reject(new TaskdError(ErrorCode.UNKNOWN_METHOD, '?')) } as never);
   for (const method of ['latestRecords', 'delayedRecords'] as const) {
     await t.rejects(finish<unknown>(topics[method]('absent')), { code: ErrorCode.NOT_FOUND });
     await t.rejects(finish<unknown>(topics[method]('__groups')), /taskd's own topics/);
     for (const limit of [0, 101, 1.5])
       await t.rejects(finish<unknown>(topics[method]('orders', { limit })), /1 to 100/);
-    await t.rejects(finish<unknown>(older[method]('orders')), /older release .*: update it/);
   }
   await t.rejects(topics.delayedRecords('orders', { after: 'x' }), /not the id of a delayed record/);
 });

@@ -5,12 +5,12 @@ import t from '../../support/tap.js';
 import { listed } from '../jobs/scripted-runs.js';
 import { spied, submitted, waitersOf } from './spied-client.js';
 
-for (const isOld of [false, true]) {
-  t.test(`more waits than a connection has calls leave room for other calls (older scheduler: ${isOld})`, (t) =>
+for (const isRefused of [false, true]) {
+  t.test(`more waits than a connection has calls leave room for other calls (the shared call is refused: ${isRefused})`, (t) =>
     onStage(async (stage) => {
       await stage.worker({ quick: () => 1 });
       const [id] = await submitted(stage, 1);
-      const { runs } = spied(stage, isOld).client;
+      const { runs } = spied(stage, isRefused).client;
       const results = range(inFlightCallsMax + 100).map(() => runs.result(id!));
       const watches = range(500).map(() => listed(runs.watch(id!)));
       await stage.elapse(6_000);

@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
+import { busy, type TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { connect } from '../../../src/client/client-network.js';
 import type { Caller } from '../../../src/net/rpc/caller.js';
@@ -16,8 +16,8 @@ export interface Spied {
   nextFault?: TaskdError | undefined;
 }
 
-/** With `isOld`, the schedulers lack the shared call, as in 0.4.0. */
-export function spied({ runtime }: Stage, isOld = false): Spied {
+/** With `isRefused`, the schedulers have no room for the shared call. */
+export function spied({ runtime }: Stage, isRefused = false): Spied {
   const network = connect({ servers: [address], runtime });
   const callerTo = network.callerTo.bind(network);
   const spy: Spied = { client: new TaskdClient({ runtime }, network), calls: [], added: 0 };
@@ -26,7 +26,7 @@ export function spied({ runtime }: Stage, isOld = false): Spied {
     async call(method, request, options) {
       spy.calls.push(method.name);
       if (method.id !== pollWaits.id) return callerTo(to).call(method, request, options);
-      if (isOld) throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'not served here');
+      if (isRefused) throw busy('no room for more waits', 1_000);
       spy.added += (request as taskd.PollWaitsRequest).added.length;
       const answer = await callerTo(to).call(method, request, options);
       const fault = spy.nextFault;
