@@ -28,7 +28,7 @@ import {
 import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from './policy-rules.js';
 import { replayRulesNewest } from './replay-rules.js';
 import { catalogue } from './setting-catalogue.js';
-import { Bit, type Origins } from './setting-origins.js';
+import type { Origins } from './setting-origins.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
 import { defaultBits, markedOrigins } from './work-origins.js';

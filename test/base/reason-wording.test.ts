@@ -1,6 +1,5 @@
 /** The wording of reasons. Tests of behaviour assert codes instead. */
 import { inEnglish, type OwnReason } from '../../src/base/reason-sentences.js';
-import { olderReason } from '../../src/model/older-reasons.js';
 import t from '../support/tap.js';
 
 const needs: OwnReason = { code: 'needs', processor: 'p', tags: ['gpu'], worker: 'w9' };

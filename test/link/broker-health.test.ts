@@ -1,6 +1,4 @@
 import { type BrokersVerdict, checkBrokers } from '../../src/link/health/broker-health.js';
-import { waitsForSlot } from '../../src/model/awaited-runs.js';
-import { olderReason } from '../../src/model/older-reasons.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import t from '../support/tap.js';
 

@@ -1,10 +1,12 @@
 import { ErrorCode, notReady, TaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { OutboxRelay } from '../../src/client/outbox/outbox-relay.js';
+import type { OutboxTable } from '../../src/client/outbox/outbox-table.js';
 import { Schedulers } from '../../src/link/schedulers.js';
 import { floorRelease, ownRelease, type Release } from '../../src/model/releases.js';
 import { replayRulesFirst, replayRulesFloor, replayRulesNewest } from '../../src/model/replay-rules.js';
 import type { Caller } from '../../src/net/rpc/caller.js';
-import type { taskd } from '../../src/net/wire/generated/messages.js';
+import { taskd } from '../../src/net/wire/generated/messages.js';
 import { roleNames } from '../../src/server/role-names.js';
 import { Worker } from '../../src/worker/worker.js';
 import { FolderCluster } from '../sim/folder-cluster.js';
@@ -49,6 +51,26 @@ t.test('a worker waits for the upgrade beyond any deadline, and then starts', as
   t.match(warnings[0], incomplete);
   start(ownRelease);
   await cluster.finish(started);
+});
+
+t.test("an outbox's relay keeps its rows until the upgrade is complete", async (t) => {
+  const { cluster, start, client } = openCluster(floorRelease);
+  const submission = taskd.RunSubmit.encode({ processor: 'p' }).finish();
+  const steps: string[] = [];
+  const table: Partial<OutboxTable> = {
+    apps: async () => ['app'],
+    claim: async () => steps.length === 0,
+    batch: async () => [{ id: '1', key: 'k', ageMs: 0, submission }],
+    markSubmitted: async () => void steps.push('submitted'),
+    markRefused: async () => void steps.push('refused'),
+    delete: async () => void steps.push('deleted'),
+  };
+  new OutboxRelay(table as OutboxTable, {} as never, client.outboxLink);
+  await cluster.run(25_000);
+  t.same(steps, []);
+  start(ownRelease);
+  await cluster.run(20_000, () => steps.length === 2);
+  t.same(steps, ['submitted', 'deleted']);
 });
 
 t.test('closing the client ends the wait', async (t) => {

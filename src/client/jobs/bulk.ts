@@ -6,8 +6,7 @@ import { erasedRunsMax } from '../../model/erasure.js';
 import type { BulkProgress } from '../../model/generated/answers/outcomes.js';
 import { byName } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
-import { deadStates, type Run, type RunState, runStates } from '../../model/run.js';
-import { hasRecentConditions } from '../../model/run-filter.js';
+import { deadStates, type RunState, runStates } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -17,7 +16,7 @@ import type { DeadLetters } from './dead-letters.js';
 import type { Jobs } from './jobs.js';
 import { conditionNames, type RunConditions, runFilterOf } from './run-conditions.js';
 import { type Erased, isUnfinished, type Target, targetOf } from './run-eraser.js';
-import type { RunFilter, Runs } from './runs.js';
+import type { Runs } from './runs.js';
 import { comparePositions, formatSearchCursor, parseSearchCursor, type RunPosition } from './search-merge.js';
 
 export type { BulkProgress };

@@ -236,5 +236,5 @@ export function clusterSchedulers({ runtime, discovery, kafka, connections, addr
       ),
     // Call this server at its listen address, because its advertised address might be unreachable from here.
     callerTo: (to) => connections.to(formatAddress(to) === formatAddress(address) ? listen : to, 'bulk'),
-  });
+  }).workDuringUpgrade();
 }

@@ -10,8 +10,7 @@ import t from '../../support/tap.js';
 
 const app = 'shop';
 const gone = formatDigest(digestOf(Buffer.from('gone')));
-const payloadsOf = (transfers: object) =>
-  new LargePayloads(transfers as Transfers);
+const payloadsOf = (transfers: object) => new LargePayloads(transfers as Transfers);
 
 t.test('arguments above 64 KiB need an artifact', async (t) => {
   t.same(

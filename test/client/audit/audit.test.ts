@@ -1,4 +1,5 @@
 import { type AuditEntry, type AuditFilter, ErrorCode } from '../../../src/client/client.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { first, second } from '../jobs/fake-network.js';
@@ -183,7 +184,11 @@ t.test('the warning names each gap, and the tokens if no server of taskd has the
 
 t.test("the owner of the app's shard answers, or any scheduler if the app is unknown", async (t) => {
   const { audit } = new ScriptedClient({
-    resolveApp: inTurn(refusal(ErrorCode.NOT_FOUND), refusal(ErrorCode.FORBIDDEN), { shard: 3, owner: second }),
+    resolveApp: inTurn(refusal(ErrorCode.NOT_FOUND), refusal(ErrorCode.FORBIDDEN), {
+      shard: 3,
+      owner: second,
+      rules: replayRulesNewest,
+    }),
     readAudit: () => ({ gaps: ['any'] }),
     'readAudit@2': () => ({ gaps: ['owner'] }),
   });

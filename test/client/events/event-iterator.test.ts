@@ -1,9 +1,10 @@
 import { notReady } from '../../../src/base/errors.js';
 import { type AppEvent, ErrorCode } from '../../../src/client/client.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
-import { byShard, inTurn, markingCodec, refusal, ScriptedClient, resolveApp } from '../jobs/scripted-client.js';
+import { byShard, inTurn, markingCodec, refusal, resolveApp, ScriptedClient } from '../jobs/scripted-client.js';
 
 const mark = { offset: 70, appendMs: 80 };
 const at = (cause: number, run: number, count: number): object => ({ cause, run, count });
@@ -42,7 +43,9 @@ t.test(
       { shard: 4, from: at(11, 90, 6), mark, wait: false },
     ]);
     t.match(client.requests('resolveApp'), [{ create: true }, { create: false }, { create: false }]);
-    client.answer({ resolveApp: () => ({ appId: 7, shard: 3, jobsTopicId: 9, appCreatedMs: 1 }) });
+    client.answer({
+      resolveApp: () => ({ appId: 7, shard: 3, jobsTopicId: 9, appCreatedMs: 1, rules: replayRulesNewest }),
+    });
     await t.rejects(take(client, 1, events[2]!.cursor), {
       code: ErrorCode.INVALID,
       message: 'restore that lost the app',
@@ -75,7 +78,7 @@ t.test("the value is decoded with the client's codec, also from an artifact", as
 t.test('arguments or a result that the history has cut come with a warning', async (t) => {
   const cuts = [{ argumentsBytes: 9_000 }, { resultBytes: 9_000 }];
   const runs = cuts.map((cut, i) => ({ ...ended(3, 11 + i), ...cut }));
-  const client = new ScriptedClient({ readEvents: inTurn(start, { mark, runs }) });
+  const client = new ScriptedClient({ readEvents: inTurn(start, { mark, runs }), 'history.readDetail': () => ({}) });
   t.match(
     await take(client, 2),
     cuts.map((cut) => ({ run: { ...cut, warning: /first 8 KiB/ } })),

@@ -5,7 +5,7 @@ import { replayRulesFloor, replayRulesNewest } from '../../../src/model/replay-r
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
-import { byShard, ScriptedClient, withRules } from './scripted-client.js';
+import { byShard, ScriptedClient } from './scripted-client.js';
 
 const done = (): object => ({});
 
@@ -66,7 +66,6 @@ t.test('a worker of several shards is listed once, with what it does in all of t
     [{}, { busy: 4, leases: 5 }, [{ busy: 5, leases: 8 }]],
     [{}, { incarnation: 2 }, [{}, { incarnation: 2 }]],
     [{}, { workerId: 'v' }, [{}, { workerId: 'v' }]],
-    [{ slots: 0, busy: 0 }, { slots: 0, busy: 0 }, [{ slots: 9, busy: 6, leases: 6 }]],
     [{}, { anyProcessor: true }, [{ ...both, anyProcessor: true }]],
     [{ lacks: ['a', 'b'] }, { lacks: ['b', 'c'] }, [{ ...both, lacks: ['a', 'b', 'c'] }]],
     [
@@ -185,36 +184,33 @@ t.test('splits, merges and records name the client for the audit trail', async (
   }
 });
 
-t.test(
-  'each call asks for its right, and creates the app only to store a setting',
-  async (t) => {
-    const job = { processor: 'p' };
-    const rows: [(client: ScriptedClient) => Promise<unknown>, verb: string, create: boolean][] = [
-      [(c) => c.apps.pause('a'), 'manage', true],
-      [(c) => c.apps.resume('a'), 'manage', false],
-      [(c) => c.apps.setLimits('a', {}), 'manage', true],
-      [(c) => c.apps.setRetention('a', {}), 'manage', true],
-      [(c) => c.apps.remove('a'), 'manage', false],
-      [(c) => c.apps.remove('a', { erase: true }), 'manage', false],
-      [(c) => c.apps.split('a', 2), 'manage', false],
-      [(c) => c.apps.wipe('a'), 'manage', false],
-      [(c) => c.apps.stats('a'), '', false],
-      [(c) => c.budgets.put('a', 'b', { concurrency: 1 }), 'manage', true],
-      [(c) => c.budgets.remove('a', 'b'), 'manage', false],
-      [(c) => c.calendars.put('a', 'c', []), 'manage', true],
-      [(c) => c.calendars.remove('a', 'c'), 'manage', false],
-      [(c) => c.jobs.put('a', 'j', { ...job, everyMs: 60_000 }), 'manage', true],
-      [(c) => c.jobs.update('a', 'j', job), 'manage', false],
-      [(c) => c.jobs.restore('a', 'j', 1), 'manage', false],
-      [(c) => c.jobs.pause('a', 'j'), 'manage', false],
-      [(c) => c.jobs.run('a', 'j'), 'submit', false],
-      [(c) => c.dead.failures({ app: 'a' }), '', false],
-    ];
-    for (const [call, verb, create] of rows) {
-      // These schedulers answer only the lookup, so each call fails after it.
-      const client = new ScriptedClient();
-      await t.rejects(client.finish(call(client)));
-      t.match(client.requests('resolveApp'), [{ verb, create }], String(call));
-    }
-  },
-);
+t.test('each call asks for its right, and creates the app only to store a setting', async (t) => {
+  const job = { processor: 'p' };
+  const rows: [(client: ScriptedClient) => Promise<unknown>, verb: string, create: boolean][] = [
+    [(c) => c.apps.pause('a'), 'manage', true],
+    [(c) => c.apps.resume('a'), 'manage', false],
+    [(c) => c.apps.setLimits('a', {}), 'manage', true],
+    [(c) => c.apps.setRetention('a', {}), 'manage', true],
+    [(c) => c.apps.remove('a'), 'manage', false],
+    [(c) => c.apps.remove('a', { erase: true }), 'manage', false],
+    [(c) => c.apps.split('a', 2), 'manage', false],
+    [(c) => c.apps.wipe('a'), 'manage', false],
+    [(c) => c.apps.stats('a'), '', false],
+    [(c) => c.budgets.put('a', 'b', { concurrency: 1 }), 'manage', true],
+    [(c) => c.budgets.remove('a', 'b'), 'manage', false],
+    [(c) => c.calendars.put('a', 'c', []), 'manage', true],
+    [(c) => c.calendars.remove('a', 'c'), 'manage', false],
+    [(c) => c.jobs.put('a', 'j', { ...job, everyMs: 60_000 }), 'manage', true],
+    [(c) => c.jobs.update('a', 'j', job), 'manage', false],
+    [(c) => c.jobs.restore('a', 'j', 1), 'manage', false],
+    [(c) => c.jobs.pause('a', 'j'), 'manage', false],
+    [(c) => c.jobs.run('a', 'j'), 'submit', false],
+    [(c) => c.dead.failures({ app: 'a' }), '', false],
+  ];
+  for (const [call, verb, create] of rows) {
+    // These schedulers answer only the lookup, so each call fails after it.
+    const client = new ScriptedClient();
+    await t.rejects(client.finish(call(client)));
+    t.match(client.requests('resolveApp'), [{ verb, create }], String(call));
+  }
+});

@@ -1,12 +1,11 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import { ownValuesPageMax } from '../../../src/model/budget-rules.js';
-import { replayRulesPayments } from '../../../src/model/replay-rules.js';
 import { type ProcessorContext, Throttled } from '../../../src/worker/worker.js';
 import { onStage, Peak, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
-import { ScriptedClient, withRules } from './scripted-client.js';
+import { ScriptedClient } from './scripted-client.js';
 
-const { CONFLICT, INVALID, NOT_FOUND, NOT_READY } = ErrorCode;
+const { CONFLICT, INVALID, NOT_FOUND } = ErrorCode;
 const rate = { count: 10, perMs: 3_600_000 };
 const plan = { per: 'tenant', concurrency: 2 };
 const idle = { name: 'plan', spent: 0, inUse: 0, waiting: 0 };

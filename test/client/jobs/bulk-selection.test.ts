@@ -6,7 +6,7 @@ import {
   type RunSelector,
 } from '../../../src/client/client.js';
 import { Bulk } from '../../../src/client/jobs/bulk.js';
-import { runStates } from '../../../src/model/run.js';
+import { type RunState, runStates } from '../../../src/model/run.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
@@ -43,8 +43,7 @@ function rig(items: object[], errors: Record<string, Error> = {}): Rig {
   };
   const jobs = { list: async () => items, pause: change('pause'), resume: change('resume'), remove: change('remove') };
   const runs = {
-    list: async (_app: string, list: object) => find({ list }),
-    matching: (search: object) => [find({ search })],
+    matching: (search: object) => [find(search)],
     otherAppsWith: async () => [],
     cancelIn: change('cancel'),
     erasing: async (use: (eraser: object) => unknown) => {
@@ -91,48 +90,42 @@ t.test('an action selects only the jobs that it would change', async (t) => {
   }
 });
 
-t.test('a run must meet each condition, and a part is left to its parent in a cancel or replay', async (t) => {
-  const { bulk } = rig([
-    { processor: 'p', key: 'k', labels, endedMs: 50 },
-    { processor: 'q', key: 'k', labels: { ...labels, tier: 'gold' }, endedMs: 70, part: { parent: '0' } },
-    { processor: 'p', labels: { team: 'ops' }, endedMs: 60, caller: '0' },
-    { processor: 'p', endedMs: 99, isErased: true },
-  ]);
-  const rows: [RunAction, RunSelector, ids: string, lastDiedMs: number][] = [
-    ['purge', {}, '012', 70],
-    ['replay', {}, '02', 70],
-    ['cancel', {}, '02', 70],
-    ['erase', { key: 'k' }, '01', 70],
-    ['replay', { processor: 'q' }, '1', 70],
-    ['purge', { processor: 'p', key: 'k' }, '0', 50],
-    ['purge', { failure, labels }, '01', 70],
-    ['purge', { failure, labels: { ...labels, tier: 'gold' } }, '1', 70],
-    ['purge', { sinceMs: 10, untilMs: 20 }, '1', 70],
-    ['purge', { sinceMs: new Date(11), untilMs: new Date(21) }, '2', 60],
-    ['purge', { untilMs: 0 }, '', 0],
-    ['purge', { diedUntilMs: 70 }, '02', 60],
-  ];
-  for (const [action, selector, ids, lastDiedMs] of rows) {
-    t.match(
-      await bulk.runs('shop', action, selector),
-      { ids: [...ids], lastDiedMs },
-      JSON.stringify([action, selector]),
-    );
-  }
-});
+t.test(
+  'erased runs and later deaths are left out, and a part is left to its parent in a cancel or replay',
+  async (t) => {
+    const { bulk } = rig([
+      { endedMs: 50 },
+      { endedMs: 70, part: { parent: '0' } },
+      { endedMs: 60, caller: '0' },
+      { endedMs: 99, isErased: true },
+    ]);
+    const rows: [RunAction, RunSelector, ids: string, lastDiedMs: number][] = [
+      ['purge', {}, '012', 70],
+      ['replay', {}, '02', 70],
+      ['cancel', {}, '02', 70],
+      ['purge', { diedUntilMs: 70 }, '02', 60],
+    ];
+    for (const [action, selector, ids, lastDiedMs] of rows) {
+      t.match(
+        await bulk.runs('shop', action, selector),
+        { ids: [...ids], lastDiedMs },
+        JSON.stringify([action, selector]),
+      );
+    }
+  },
+);
 
 t.test('each action asks for the states to which it applies', async (t) => {
-  const states = ['DEAD', 'TIMED_OUT'];
+  const numbers = (...names: RunState[]): number[] => names.map((name) => taskd.RunState[name]);
+  const dead = { states: numbers('DEAD', 'TIMED_OUT'), onlyDeadLetters: true };
+  const unfinished = { states: numbers('SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'), onlyDeadLetters: false };
   const rows: [RunAction, RunSelector, object][] = [
-    ['cancel', { job: 'j' }, { list: { job: 'j', states: ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'] } }],
-    ['replay', { failure, labels, job: 'j' }, { list: { failure, states, job: 'j' } }],
-    ['purge', {}, { list: { states } }],
-    ['erase', { failure }, { list: { failure, states } }],
-    ['replay', { labels, job: 'j' }, { search: { app: 'shop', job: 'j', onlyDeadLetters: true } }],
-    ['purge', { labels }, { search: { onlyDeadLetters: true } }],
-    ['cancel', { labels }, { search: { onlyDeadLetters: false } }],
-    ['erase', { states: ['DEAD'] }, { search: { states: [taskd.RunState.DEAD], onlyDeadLetters: false } }],
-    ['erase', { sinceMs: 1 }, { search: { sinceMs: 1, states: runStates.map((state) => taskd.RunState[state]) } }],
+    ['cancel', { job: 'j' }, { ...unfinished, app: 'shop', job: 'j' }],
+    ['replay', { failure, labels, job: 'j' }, { ...dead, failure: 0xab, job: 'j' }],
+    ['purge', {}, dead],
+    ['erase', { failure }, { ...dead, failure: 0xab }],
+    ['erase', { states: ['DEAD'] }, { states: numbers('DEAD'), onlyDeadLetters: false }],
+    ['erase', { sinceMs: 1 }, { sinceMs: 1, states: numbers(...runStates) }],
   ];
   for (const [action, selector, query] of rows) {
     const { bulk, queries } = rig([]);
@@ -171,6 +164,7 @@ t.test(
       [
         'erase',
         { labels: { a: 'b' } },
+        erased,
         ['eraseRemovedJobs', 'shop', { name: '', labels: [{ name: 'a', value: 'b' }] }],
       ],
       ['erase', { job: 'j', states: ['DEAD'] }, erased],

@@ -1,8 +1,8 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { BatchClass as Classes } from '../../../src/storage/batch/header.js';
-import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import t from '../../support/tap.js';
 import { first, open, second } from './fake-network.js';
 

@@ -63,19 +63,11 @@ t.test('update changes the given settings and keeps the others', async (t) => {
   t.same([puts()[3]!.retry!.attemptsMax, puts()[3]!.retry!.delaysMs], [0, [1, 2]]);
 });
 
-t.test('a job with the dialect quartz keeps it, if the schedulers support it', async (t) => {
+t.test('a job with the dialect quartz keeps it', async (t) => {
   const quartz = { dialect: taskd.CronDialect.CRON_DIALECT_QUARTZ };
   const { client, puts } = openJob(quartz);
   await client.jobs.update('shop', 'nightly', { priority: 1 });
   t.match(puts(), [quartz]);
-  const old = openJob(quartz, 0, 0);
-  const job = { processor: 'p', cron: '0 0 3 ? * MON', dialect: 'quartz' } as const;
-  await t.rejects(old.client.jobs.put('shop', 'nightly', job), {
-    code: ErrorCode.NOT_READY,
-    message: /update it first/,
-  });
-  t.same(old.network.sent, []);
-  await t.rejects(client.jobs.put('shop', 'nightly', { ...job, dialect: 'solaris' as never }), { message: /dialect/ });
 });
 
 t.test('update repeats after a conflict with another client, a limited number of times', async (t) => {

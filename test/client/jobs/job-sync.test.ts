@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { ErrorCode } from '../../../src/client/client.js';
-import { parseRelease, type Release } from '../../../src/model/releases.js';
 import { task } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -138,13 +137,13 @@ t.test('a sync names a job that keeps firing although its task has lost its sche
 
 t.test('a sync goes job by job if one record is too small', async (t) => {
   const web = { set: 'web', prune: true };
-    await onStage(async ({ client: { jobs } }) => {
-      await jobs.sync(app, [daily('old')], web);
-      const tasks = range(80).map((i) => daily(`j${i}`, { arguments: 'x'.repeat(60_000) }));
-      t.strictSame(await jobs.sync(app, tasks, web), {
-        ...nothing,
-        created: tasks.map(({ name }) => name),
-        removed: ['old'],
-      });
-});
+  await onStage(async ({ client: { jobs } }) => {
+    await jobs.sync(app, [daily('old')], web);
+    const tasks = range(80).map((i) => daily(`j${i}`, { arguments: 'x'.repeat(60_000) }));
+    t.strictSame(await jobs.sync(app, tasks, web), {
+      ...nothing,
+      created: tasks.map(({ name }) => name),
+      removed: ['old'],
+    });
+  });
 });

@@ -1,8 +1,7 @@
-import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import { keptBytesMax, keptRunsMax } from '../../../src/client/jobs/own-runs.js';
-import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { replayRulesNewest } from '../../../src/model/replay-rules.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { type FakeNetwork, open } from './fake-network.js';
 import { scripted } from './scripted-runs.js';
@@ -99,7 +98,11 @@ t.test('a run is not batched if its arguments can change or are large, or if the
 t.test('runs of different shards do not share a batch', async (t) => {
   const { runs, requests, finish } = scripted({
     ...handlers,
-    'scheduler.resolveApp': ({ app }: taskd.ResolveAppRequest) => ({ shard: app.length, jobsTopicId: 9, rules: replayRulesNewest }),
+    'scheduler.resolveApp': ({ app }: taskd.ResolveAppRequest) => ({
+      shard: app.length,
+      jobsTopicId: 9,
+      rules: replayRulesNewest,
+    }),
   });
   const ids: string[] = [];
   for (const app of ['a', 'bb', 'a']) ids.push((await runs.submit(app, { processor: 'p' })).id);

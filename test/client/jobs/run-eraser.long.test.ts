@@ -1,10 +1,10 @@
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import type { RunSelector, TaskdClient } from '../../../src/client/client.js';
+import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { NonRetryable, type ProcessorContext } from '../../../src/worker/worker.js';
 import { app, WipeCluster } from '../../roles/broker/wipe/wipe-cluster.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
-import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import t from '../../support/tap.js';
 import { type Handler, open } from './fake-network.js';
 import { failure, inTurn, scripted, view } from './scripted-runs.js';
@@ -351,7 +351,11 @@ t.test(
 
 t.test('a child is erased in its own app and shard, and one that a shard hides stops the erasure', async (t) => {
   const { runs, records } = scripted({
-    'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => ({ appId: app.length, shard, rules: replayRulesNewest }),
+    'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => ({
+      appId: app.length,
+      shard,
+      rules: replayRulesNewest,
+    }),
     'scheduler.getRun': () => ({ run: view(1, 'DEAD') }),
     'scheduler.listApps': () => ({ usedShards: [3, 4] }),
     'scheduler.searchRuns': inTurn({ hasHidden: true }, {}),

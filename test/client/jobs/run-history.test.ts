@@ -65,6 +65,7 @@ t.test('result falls back to the history, but never returns a truncated value', 
   const { runs } = new ScriptedClient({
     getRun: inTurn(new TaskdError(ErrorCode.NOT_FOUND, 'forgotten')),
     'history.search': inTurn({ runs: [{ run }] }, { runs: [{ run, resultBytes: 9_000 }] }, {}),
+    'history.readDetail': () => ({}),
   });
   t.match(await runs.result('3:9'), { value: 42 });
   await t.rejects(runs.result('3:9'), { code: ErrorCode.NOT_FOUND, message: /first 8 KiB/ });

@@ -1,5 +1,4 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import { replayRulesSteps, replayRulesTasks } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { encoded, failure, inTurn, scripted, view } from './scripted-runs.js';

@@ -1,7 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import type { Runs } from '../../../src/client/jobs/runs.js';
-import { replayRulesMailbox, replayRulesUndo } from '../../../src/model/replay-rules.js';
-import { cancelRecords } from '../../../src/model/run-cancel.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { encoded, failure, inTurn, listed, scripted, view } from './scripted-runs.js';

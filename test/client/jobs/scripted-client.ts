@@ -49,7 +49,12 @@ export class ScriptedClient extends TaskdClient {
 
 const fullName = (name: string): string => (name.includes('.') ? name : `scheduler.${name}`);
 
-export const resolveApp: Handler = ({ shard }: taskd.ResolveAppRequest) => ({ appId: 7, shard: shard ?? 3, jobsTopicId: 9, rules: replayRulesNewest });
+export const resolveApp: Handler = ({ shard }: taskd.ResolveAppRequest) => ({
+  appId: 7,
+  shard: shard ?? 3,
+  jobsTopicId: 9,
+  rules: replayRulesNewest,
+});
 
 export const refusal = (code: ErrorCode, message = 'refused'): TaskdError => new TaskdError(code, message);
 

@@ -1,13 +1,12 @@
 import { z } from 'zod';
 import { ErrorCode } from '../../../src/base/errors.js';
-import { parseRelease, type Release } from '../../../src/model/releases.js';
 import { task } from '../../../src/worker/worker.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 import { app, Cluster, work } from '../public-calls.js';
 import { listed } from './scripted-runs.js';
 
-const { CONFLICT, INVALID, NOT_FOUND, NOT_READY, OUTCOME_UNKNOWN } = ErrorCode;
+const { CONFLICT, INVALID, NOT_FOUND, OUTCOME_UNKNOWN } = ErrorCode;
 const cart = task({
   app: 'a',
   name: 'cart',

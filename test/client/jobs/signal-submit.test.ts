@@ -1,6 +1,4 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import { Submitter } from '../../../src/client/jobs/submitter.js';
-import { parseRelease, type Release } from '../../../src/model/releases.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 

@@ -5,7 +5,6 @@ import { range } from '../../roles/scheduler/policy-world.js';
 import { address, onSplitStage, type SplitStage, shardOf } from '../../roles/scheduler/split/split-stage.js';
 import { taskctl } from '../../support/stage-taskctl.js';
 import t from '../../support/tap.js';
-import { open } from './fake-network.js';
 
 const noop = (): void => {};
 const send = (concurrency: number) => task({ app: 'a', name: 'send', concurrency, run: noop });

@@ -1,6 +1,5 @@
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { OutboxLink, type Outcome, type Position } from '../../../src/client/outbox/outbox-link.js';
-import { replayRulesBudgets, replayRulesTiming } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 

@@ -2,7 +2,6 @@
 import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmMessage, AlarmOutlet, AlarmRule } from '../../../src/model/alarm-rules.js';
 import type { Problem } from '../../../src/model/problem.js';
-import { parseRelease, type Release } from '../../../src/model/releases.js';
 import { listAlarms } from '../../../src/net/wire/methods.js';
 import { roleNames } from '../../../src/server/role-names.js';
 import type { RolesOptions } from '../../../src/server/roles.js';

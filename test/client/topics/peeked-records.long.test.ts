@@ -1,6 +1,5 @@
 /** `topics.latestRecords`, `topics.delayedRecords` and the groups of a topic, on a simulated broker. */
-import { ErrorCode, TaskdClient, TaskdError } from '../../../src/client/client.js';
-import { Topics } from '../../../src/client/topics/topics.js';
+import { ErrorCode, TaskdClient } from '../../../src/client/client.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import { FolderCluster } from '../../sim/folder-cluster.js';
 import { cases } from '../../support/cases.js';
