@@ -5,7 +5,7 @@
 
 import { sharedValue } from '../base/package-copies.js';
 import { hasCode } from '../base/reason-sentences.js';
-import { responsibleHandler } from '../runtime/node/who-awaits.js';
+import { callingHandler } from '../runtime/node/scope.js';
 import type { Run } from './run.js';
 
 /** The fields of a run that tell whether it waits for a slot of a certain worker. */
@@ -80,10 +80,10 @@ export function attributeWaits(current: () => AwaitedRuns | undefined): void {
   soleHandler.current = current;
 }
 
-/** Returns the record of the handler that `find` returns, if there is one. */
-export function callersAwaitedRuns(find: () => object | undefined = responsibleHandler): AwaitedRuns | undefined {
+/** Returns the record of the calling handler, if there is one. */
+export function callersAwaitedRuns(): AwaitedRuns | undefined {
   if (soleHandler.current !== undefined) return soleHandler.current();
-  const handler = find();
+  const handler = callingHandler();
   if (handler === undefined) return undefined;
   if (!awaitedBy.has(handler)) awaitedBy.set(handler, new AwaitedRuns());
   return awaitedBy.get(handler);

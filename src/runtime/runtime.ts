@@ -17,11 +17,6 @@ export interface Runtime extends Paging, MemoryLimited {
   readonly net: Net;
   readonly process: Process;
   readonly logger: Logger;
-  /**
-   * Clears the weak references to unreachable objects now, if the engine allows that. Absent in a simulation, because
-   * collections don't follow its seed.
-   */
-  readonly collectGarbage?: (() => void) | undefined;
   /** Only the program `taskd` has one. */
   readonly computeThread?: ComputeThread | undefined;
   /** Only the roles of a server without ample memory have one. */

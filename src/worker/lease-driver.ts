@@ -265,7 +265,7 @@ export class LeaseDriver {
     for (const waiting of this.core.drain()) this.#returnLease(waiting);
     this.session.drain();
     this.#steps.holdUnpaid();
-    // An attempt is referred to until its report is on disk, and would look as if its code were at work.
+    // Only a suspension that is on disk can be woken.
     const isReported = (): boolean => this.core.unreportedCount === 0;
     if (this.mayLoseBranches) void this.waits.until(isReported, serverGraceMs).then(() => this.#steps.wakeUnfinished());
     this.wake();

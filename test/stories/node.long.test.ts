@@ -14,10 +14,6 @@ t.test('Node.js inline', (t) => checkStories(t, 'Node.js inline', node(worker, '
 
 t.test('Node.js process', (t) => checkStories(t, 'Node.js process', node(worker, 'process')));
 
-t.test('Node.js without stack traces', (t) =>
-  checkStories(t, 'Node.js inline', node('--import', 'data:text/javascript,Error.stackTraceLimit=0', worker, 'inline')),
-);
-
 t.test('Node.js minified, with the library in the bundle', (t) =>
   checkStories(t, 'Node.js inline', async (plays, folder) => {
     const outfile = join(folder, 'worker.mjs');

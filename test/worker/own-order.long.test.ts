@@ -1,4 +1,4 @@
-/** In a thread, as inline (slot-deadlock.long.test.ts), only a wait that the processor awaits is refused as a deadlock. */
+/** In a thread, as inline (slot-deadlock.long.test.ts), a wait for the next run of the own key is refused. */
 import { TaskdClient } from '../../src/client/client.js';
 import { startTestServer } from '../../src/worker/testing.js';
 import { Worker } from '../../src/worker/worker.js';
@@ -12,8 +12,6 @@ t.test('a processor in a thread waits for the next run of its ordered key', asyn
   const client = new TaskdClient({ servers });
   t.teardown(() => Promise.all([worker.stop(), client.close()]).then(close));
   await worker.on('failed', () => {}).start();
-  const endOf = async (awaits: boolean) =>
-    client.runs.result((await client.runs.submit('a', { ...inOrder, arguments: { servers, awaits } })).id);
-  t.match(await endOf(true), { state: 'DEAD', error: /would wait for ever/ });
-  t.match(await endOf(false), { state: 'SUCCEEDED', value: 'still waiting' });
+  const { id } = await client.runs.submit('a', { ...inOrder, arguments: { servers } });
+  t.match(await client.runs.result(id), { state: 'DEAD', error: /would wait for ever/ });
 });

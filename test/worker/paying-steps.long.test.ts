@@ -237,13 +237,6 @@ t.test('a refusal names the budget, uses no try, and can be replayed', (t) =>
     await client.budgets.put('a', 'plan', { per: 'tenant', concurrency: 1 });
     await worker({
       flow: (uses, { step }) => step('ask', () => ++calls, { uses, retry: { delaysMs: [1] } }),
-      async nested(_, { step }) {
-        const options = { uses: { one: 1 } };
-        // The inner step comes from a callback, as it would from a queue.
-        const inner = () =>
-          new Promise((resolve) => queueMicrotask(() => resolve(step('inner', () => ++calls, options))));
-        await step('outer', inner, options);
-      },
     });
     const refused = async (uses: object, error: RegExp, settings: object = {}): Promise<string> => {
       const id = await submit(client, 'flow', { arguments: uses, ...settings });
@@ -258,8 +251,6 @@ t.test('a refusal names the budget, uses no try, and can be replayed', (t) =>
     await refused({ one: 1 }, /"one", which its own run holds/, { uses: { one: 1 } });
     await refused({ one: -1 }, /"one" is -1/);
     const id = await refused({ later: 1 }, /no budget "later"/);
-    const nested = await submit(client, 'nested', { retry: { attemptsMax: 1 } });
-    t.match(await result(client, nested), { error: /"one", which a step around it holds/ });
     t.equal(calls, 0);
     await client.budgets.put('a', 'later', { concurrency: 1 });
     t.match(await result(client, (await client.dead.replay(id)).id), { state: 'SUCCEEDED', value: 1 });

@@ -1,5 +1,4 @@
 import type { TaskdClient } from '../../src/client/client.js';
-import { submitted } from '../client/waits/spied-client.js';
 import { onStage, range, type Stage } from '../roles/scheduler/policy-world.js';
 import t from '../support/tap.js';
 import { registerTracer } from '../support/tracer.js';
@@ -7,6 +6,7 @@ import { registerTracer } from '../support/tracer.js';
 type Waiting = (client: TaskdClient, id: string, stage: Stage) => Promise<unknown>;
 
 const ways: Record<string, Waiting> = {
+  callback: (client, id) => new Promise<void>((done) => client.runs.result(id).then(() => done())),
   result: (client, id) => client.runs.result(id),
   'result in Promise.all': (client, id) => Promise.all([client.runs.result(id), client.runs.result(id)]),
   'result with a short timeout': async (client, id) => {
@@ -54,33 +54,6 @@ for (const [way, wait] of Object.entries(ways)) {
     }),
   );
 }
-
-t.test('a wait through a callback is explained later, because the processor may only be busy', (t) =>
-  onStage(async (stage) => {
-    const wait: Waiting = (client, id) => new Promise<void>((done) => client.runs.result(id).then(() => done()));
-    const { errors } = await family(stage, wait, 2);
-    await stage.elapse(10_000);
-    t.same(errors, []);
-    await stage.elapse(30_000);
-    t.match(errors, [/context\.call/]);
-  }),
-);
-
-t.test('a result that was asked for outside the processor is found beside many other open results', (t) =>
-  onStage(async (stage) => {
-    const { client, elapse } = stage;
-    const others = await submitted(stage, 1_100, 'elsewhere');
-    for (const id of others) client.runs.result(id).catch(() => {});
-    const { id } = await client.runs.submit('a', { processor: 'child', delayMs: 1_000 });
-    const result = client.runs.result(id);
-    const errors: string[] = [];
-    const worker = await stage.worker({ parent: async () => void (await result), child: () => 1 }, { slots: 1 });
-    worker.on('error', ({ message }) => errors.push(message));
-    await client.runs.submit('a', { processor: 'parent' });
-    await elapse(60_000);
-    t.match(errors, [/context\.call/]);
-  }),
-);
 
 t.test('a drain that waits for a child is explained too', (t) =>
   onStage(async (stage) => {
@@ -133,13 +106,10 @@ for (const [what, settings] of Object.entries({
   );
 }
 
-t.test('a wait for such a run is not refused if it has a timeout, or if the processor does not await it', async (t) => {
+t.test('a wait for such a run is not refused if it has a timeout, or if the processor ends at once', async (t) => {
   const waits: Waiting[] = [
     (client, id) => client.runs.result(id, 2_500).catch(({ codeName }) => t.equal(codeName, 'DEADLINE')),
-    (client, id, { elapse }) => {
-      void client.runs.result(id).then(({ state }) => t.equal(state, 'SUCCEEDED'));
-      return elapse(2_500);
-    },
+    async (client, id) => void client.runs.result(id).then(({ state }) => t.equal(state, 'SUCCEEDED')),
   ];
   t.plan(2);
   for (const wait of waits) {

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import { NonRetryable, runProcessor } from '../../src/worker/testing.js';
 import type { ProcessorContext } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
@@ -123,7 +124,7 @@ t.test('a test that could never end is refused', async (t) => {
   await t.rejects(runProcessor(waits, 0, { signals: [{ name: 'a', afterMs: -1 }] }), /afterMs/);
 });
 
-t.test('a value belongs to the step that awaits it through a shared queue', async (t) => {
+t.test('a value belongs to the step that has bound it, also in a shared queue', async (t) => {
   const jobs: (() => void)[] = [];
   const next = (): void => {
     jobs.shift();
@@ -141,7 +142,7 @@ t.test('a value belongs to the step that awaits it through a shared queue', asyn
         await new Promise((resolve) => setImmediate(resolve));
         await emit(name);
       };
-      return Promise.all([...'abc'].map((name) => step(name, () => queued(() => work(name)))));
+      return Promise.all([...'abc'].map((name) => step(name, () => queued(AsyncResource.bind(() => work(name))))));
     },
     undefined,
     { onOutput: (value, { step }) => seen.push(`${step}:${value}`) },

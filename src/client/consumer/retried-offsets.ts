@@ -3,7 +3,7 @@
  * was read from a retry topic. Taken literally, its offset would move the group back in the original partition, and
  * leave the retry uncommitted.
  */
-import { responsibleHandler } from '../../runtime/node/who-awaits.js';
+import { callingHandler } from '../../runtime/node/scope.js';
 import type { Progress } from './committer.js';
 import type { Handling } from './handler-context.js';
 import { deliveredEnd, type OpenPartition, type TopicPartition } from './open-partition.js';
@@ -73,6 +73,6 @@ export class RetriedOffsets {
 
 /** True if the current code was called by the handler of this delivery. */
 function isCalledFor({ topicId, partition, first }: Delivery): boolean {
-  const task = (responsibleHandler() as Partial<Handling> | undefined)?.tasks?.[0];
+  const task = (callingHandler() as Partial<Handling> | undefined)?.tasks?.[0];
   return task?.offset === first && task.work.topicId === topicId && task.work.partition === partition;
 }

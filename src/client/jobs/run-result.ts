@@ -11,10 +11,12 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Wait } from '../waits/waits.js';
-import { AwaitingProcessor, roundMs } from './awaiting-processor.js';
+import { AwaitingProcessor } from './awaiting-processor.js';
 import type { OwnRun, OwnRuns } from './own-runs.js';
 import { missPauseMs, RunLookup, type RunSources } from './run-lookup.js';
 
+/** The longest poll. */
+const roundMs = 30_000;
 type Ended<V> = SucceededRun<V> | UnsuccessfulRun;
 
 /** The arguments of a submitted run are kept for this long while it is awaited. */
@@ -49,12 +51,7 @@ export async function runResult<V>(
       own = undefined;
       wait.end();
     }
-    sources.waits.openResults++;
-    try {
-      return await anyResult(sources, wait, id, beganMs, timeoutMs, signal);
-    } finally {
-      sources.waits.openResults--;
-    }
+    return await anyResult(sources, wait, id, beganMs, timeoutMs, signal);
   } finally {
     wait.end();
   }
@@ -79,7 +76,7 @@ async function anyResult<V>(
   const { clock, schedulers, waits, codec } = sources;
   const endMs = beganMs + timeoutMs;
   const lookup = new RunLookup(sources, id);
-  const processor = new AwaitingProcessor(waits, beganMs, () =>
+  const processor = new AwaitingProcessor(clock, () =>
     waits.inTurn(() => new RunLookup(sources, id).find(schedulers.queryDeadline()), undefined),
   );
   /** For the requests that follow a poll's answer. */
@@ -100,7 +97,7 @@ async function anyResult<V>(
       const ask = (tryMs: number): Promise<Run> =>
         lookup.orFromHistory(schedulers.ask(lookup.shard, getRun, request, tryMs, { tryMs, signal }), deadline());
       const poll = { request: { jobsTopicId: request.jobsTopicId, run: request }, decode: decodeRun, ask };
-      const answer = wait.poll(poll, Math.min(processor.pollMs, leftMs), signal);
+      const answer = wait.poll(poll, Math.min(roundMs, leftMs), signal);
       processor.noteWait(id, request.jobsTopicId, timeoutMs, signal);
       await processor.pollBegan(answer, timeoutMs === Number.POSITIVE_INFINITY && signal === undefined);
       let run = await answer;

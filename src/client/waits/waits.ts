@@ -21,8 +21,6 @@ export class Waits {
   readonly turns: Turns = new Turns(inFlightCallsMax / 2);
   /** A scheduler has few places for readers of logs. */
   readonly logTurns: Turns = new Turns(logReadersMax);
-  /** The calls of `runs.result` that have more than a brief wait. */
-  openResults = 0;
   readonly #schedulers: Schedulers;
   readonly #polls = new Map<number, SharedPoll>();
 

@@ -1,13 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
 import type { MemoryLimits, MemoryUse } from '../../base/memory-budget.js';
 import { cgroupMemoryLimit } from '../cgroups.js';
 import type { MemoryGauge } from '../memory.js';
-import { type Collector, collector } from './collector.js';
 
 const MIB = 1024 * 1024;
+
+type Collector = (options?: { type: 'minor' }) => void;
 
 /** Uses V8's figures. The resident size would include an application's memory, and freed memory that malloc keeps. */
 export class NodeMemory implements MemoryGauge {
@@ -39,9 +41,9 @@ export class NodeMemory implements MemoryGauge {
 
   collect(): void {
     const collect = (this.#collector ??= collector());
-    collect();
+    collect?.();
     // V8 frees buffers in the background. The next collection waits for that.
-    collect({ type: 'minor' });
+    collect?.({ type: 'minor' });
   }
 
   isNearKill(): boolean {
@@ -66,4 +68,16 @@ function textOf(path: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/**
+ * Node.js has no other way to collect garbage at once. An embedded server shares V8's flags with its program, so the flag is
+ * reset. Returns undefined if another thread has just done that.
+ */
+function collector(): Collector | undefined {
+  if (globalThis.gc !== undefined) return globalThis.gc as Collector;
+  setFlagsFromString('--expose-gc');
+  const found = runInNewContext('globalThis.gc') as Collector | undefined;
+  setFlagsFromString('--no-expose-gc');
+  return found;
 }

@@ -1,6 +1,5 @@
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../runtime.js';
-import { collectGarbage } from './collector.js';
 import { NodeClock } from './node-clock.js';
 import { NodeFiles } from './node-files.js';
 import { NodeNet } from './node-net.js';
@@ -25,6 +24,5 @@ export function nodeRuntime(logger: Logger, memoryLimitBytes?: number): NodeRunt
     process: thisProcess,
     logger,
     memoryLimitBytes,
-    collectGarbage,
   };
 }

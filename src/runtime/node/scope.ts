@@ -2,8 +2,8 @@
  * The one async context of the library. It says which of the user's functions is executing: a processor, a consumer's
  * handler, or a part of one, such as a step. Promises, timers and callbacks keep the scope in which they were made.
  *
- * A scope says who calls, not who awaits: see who-awaits.ts for that. A connection or a queue that several handlers
- * share may call back in the scope of the one that has opened it.
+ * A scope says who calls, not who awaits. A connection or a queue that several handlers share may call back in the scope
+ * of the one that has opened it.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { sharedValue } from '../../base/package-copies.js';
@@ -50,6 +50,12 @@ export function inPresentContext<A extends unknown[], R>(fn: (...args: A) => R):
 
 export function currentScope(): Scope | undefined {
   return scopes.getStore();
+}
+
+/** True in the scope of a part of a handler, which may have ended. */
+export function isInPart(): boolean {
+  const scope = scopes.getStore();
+  return scope !== undefined && 'outer' in scope;
 }
 
 /** The object that stands for the running processor or handler whose code this is, such as an `Attempt`. */

@@ -1,23 +1,17 @@
 /**
- * The guesses about who awaits a call of the library. A scope (scope.ts) only says who has made the call.
+ * Guesses which handler awaits `drain()` or `close()`. A scope (scope.ts) only says who has made the call.
  *
- * Released programs need the difference. If a handler awaits `drain()` or `close()`, that promise must resolve before the
- * handler ends, or neither would. In `drain().then(() => process.exit())` it must not. JavaScript shows who awaits a
- * promise only in async stack traces, and not at all behind a callback or a promise with two listeners.
- *
- * Steps need it too. A step may await a call that the processor has begun. And a queue that a step shares with the
- * processor runs the processor's code in the step's scope, which must not be refused as a step inside a step. A
- * queue that steps share runs their code in the scope of one that has ended, and its values must still get their step.
+ * If a handler awaits one of these, its promise must resolve before the handler ends, or neither would. In
+ * `drain().then(() => process.exit())` it must not. JavaScript shows who awaits a promise only in async stack traces, and
+ * not at all behind a callback or a promise with two listeners. Everything else in the library goes by the scope.
  */
 import { sharedValue } from '../../base/package-copies.js';
 import type { Runtime } from '../runtime.js';
 import { wokenWithin } from '../waiting.js';
-import { callingHandler, type PartScope } from './scope.js';
+import { callingHandler } from './scope.js';
 
 /** How to call a handler, and where its result goes. `H` stands for one call of user code, as an `Attempt` does. */
 export interface HandlerKind<H extends object> {
-  /** Set if the call is only a part of the handler, such as a step. */
-  readonly part?: PartScope;
   call(handler: H): unknown;
   returned(handler: H, value: unknown): void;
   threw(handler: H, error: unknown): void;
@@ -26,7 +20,6 @@ export interface HandlerKind<H extends object> {
 /** The wait for a handler's promise. These are reused, because a `WeakRef` for each run would be slow. */
 interface Wait {
   handler: object | undefined;
-  part: PartScope | undefined;
   /** Follows the handler's promise. Undefined once `findWait` awaits it. */
   reported: Promise<void> | undefined;
 }
@@ -39,7 +32,7 @@ let nextNumber = 0;
 /** The handler whose synchronous part is running. */
 let calling: object | undefined;
 
-/** A handler may use a client of another copy of this library, also of 0.3.0, which has no scopes. */
+/** A handler may use a client of another copy of this library. */
 const shared = sharedValue('handlerCalls', { call, findCaller });
 
 /** Calls a handler so that `awaitingHandler` can find it. */
@@ -50,7 +43,7 @@ export const awaitingHandler: () => object | undefined = shared.findCaller;
 
 /**
  * The handler that awaits the current code, or else the one that has called it. The scope alone isn't enough: a shared
- * queue may run a handler's function in another scope, and the workers of 0.3.0 have none.
+ * queue may run a handler's function in another scope.
  */
 export function responsibleHandler(): object | undefined {
   return awaitingHandler() ?? callingHandler();
@@ -76,7 +69,6 @@ function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
   }
   const wait = free.pop() ?? newWait();
   wait.handler = handler;
-  wait.part = kind.part;
   wait.reported = Promise.resolve(result).then(
     (value) => kind.returned(endWait(wait) as H, value),
     (error) => kind.threw(endWait(wait) as H, error),
@@ -84,7 +76,7 @@ function call<H extends object>(handler: H, kind: HandlerKind<H>): void {
 }
 
 function newWait(): Wait {
-  const wait = { handler: undefined, part: undefined, reported: undefined };
+  const wait = { handler: undefined, reported: undefined };
   waits.set(nextNumber, new WeakRef(wait));
   collected.register(wait, nextNumber++);
   return wait;
@@ -92,18 +84,13 @@ function newWait(): Wait {
 
 function endWait(wait: Wait): object | undefined {
   const { handler } = wait;
-  wait.handler = wait.part = wait.reported = undefined;
+  wait.handler = wait.reported = undefined;
   free.push(wait);
   return handler;
 }
 
 function findCaller(): object | undefined {
   return calling ?? findWait()?.handler;
-}
-
-/** Like `awaitingHandler`, for a part of a handler. */
-export function awaitingPart(): PartScope | undefined {
-  return findWait()?.part;
 }
 
 /** Awaits each handler in a function with a number in its name, which no minifier changes, and looks for such a name. */
@@ -117,32 +104,6 @@ function findWait(): Wait | undefined {
     wait.reported = undefined;
   }
   return waits.get(Number(/taskd handler (\d+)/.exec(stack())?.[1]))?.deref();
-}
-
-const stepName = 'taskd step function';
-
-/** Calls the function of a step so that `isAwaitedByStep` can find it. */
-export const callAsStep: <I>(fn: (info: I) => unknown, info: I) => Promise<unknown> = {
-  [stepName]: async <I>(fn: (info: I) => unknown, info: I) => await fn(info),
-}[stepName];
-
-export function isAwaitedByStep(): boolean {
-  return stack().includes(stepName);
-}
-
-/**
- * Finds out whether a step's function awaits the promise that `settle` would settle, also through other promises. V8
- * follows the engine's settling functions when it makes an async stack trace. `settle` is never called.
- */
-export function leadsToStepFunction(settle: (value: unknown) => unknown): Promise<boolean> {
-  return new Promise((answer) => {
-    const probe = async (): Promise<void> => {
-      await undefined;
-      answer(isAwaitedByStep());
-      await new Promise(() => {});
-    };
-    void probe().then(settle);
-  });
 }
 
 /** True if one of Node's streams has asked the current generator for a value. Only a warning depends on this. */

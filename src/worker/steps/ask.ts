@@ -41,8 +41,6 @@ export class Ask {
   thrown: unknown;
   /** Only for a step that pays. With `declare`, other asks lack these fields. */
   declare uses?: Uses;
-  /** The try in whose function such a step was called. */
-  declare outer?: StepTry | undefined;
   /** Only for a `waitFor`: its name or its list. */
   declare signals?: string | readonly string[];
   declare isNote?: true;

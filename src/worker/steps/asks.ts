@@ -16,7 +16,6 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
-import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import { Ask, type NoteKind, type Shared } from './ask.js';
 import type { Hand, Slot, SlotKind } from './execution-core.js';
@@ -224,10 +223,7 @@ export class Asks {
     if (kind === 'step') {
       const work = stepWork(name, given, options, attempt.flow.defaults.stepRetry);
       ask.isCancellable = work.isCancellable;
-      if (work.uses !== undefined) {
-        ask.uses = work.uses;
-        ask.outer = this.#tries.origin.current();
-      }
+      if (work.uses !== undefined) ask.uses = work.uses;
       this.#declareUndo(ask, options, work);
       this.#tries.prepare(ask, work);
     } else if (kind === 'call' && isTask(given)) {
@@ -315,17 +311,18 @@ export class Asks {
 
   #checkAllowed(kind: string, name: string): void {
     if (this.#shared.broken !== undefined) throw stopFor(this.#shared.broken);
-    if (this.#tries.origin.current() === undefined) return;
-    const text = `${kind} "${name}" was called in the function of a step: call it in the processor, before or after that step`;
-    if (isAwaitedByStep()) throw invalid(text);
-    this.#shared.attempt.flow.warnOnce('nested', `${text}, unless a queue that both share has called it`);
+    const outer = this.#tries.origin.current();
+    if (outer === undefined) return;
+    const problem = `${kind} "${name}" was called in the function of step "${outer.step}"`;
+    const remedy = 'call it in the processor, before or after that step';
+    const ofQueue = 'If a queue that both share has called it, wrap the queued function in AsyncResource.bind';
+    throw invalid(`${problem}: ${remedy}. ${ofQueue}`);
   }
 
   #enter(ask: Ask): void {
     const { attempt, core, unsettled } = this.#shared;
     const { kind, name, isCancellable } = ask;
-    const mayBeNested = this.#tries.origin.current() !== undefined;
-    const slot = core.ask(name, kind, ask, mayBeNested);
+    const slot = core.ask(name, kind, ask);
     if (slot.kind !== kind) {
       const problem = `this run has stored "${name}" as a ${slot.kind}, but the code uses the name for a ${kind}`;
       unsettled.delete(ask);

@@ -74,8 +74,6 @@ export class Slot<A> implements Due {
   ask: A | undefined;
   /** True once the processor has awaited it. Its outcome is then handed out, even if it has lost a race. */
   isAwaited = false;
-  /** It was asked for in the scope of another step, which may wait for it. So a drain must not hold it back. */
-  mayBeNested = false;
   /** The id of its first entry. 0 if it has none. */
   firstId = 0;
   firstIndex: number = Number.POSITIVE_INFINITY;
@@ -159,7 +157,7 @@ export class ExecutionCore<A extends Manner> {
   isCancelling = false;
   /** Set this when the worker drains or the run is paused. The execution then suspends instead of beginning a step. */
   isDraining = false;
-  /** Set this too if not even a step that only may be nested is allowed to begin. */
+  /** Set this too if the execution must not linger. */
   isHeld = false;
   /** See `StepDefaults.strictCancel`. */
   isStrict = false;
@@ -168,7 +166,7 @@ export class ExecutionCore<A extends Manner> {
   cancelMode: CancelMode = 'cancelling';
   /** The steps whose function is running. */
   readonly executing: Set<Slot<A>> = new Set();
-  /** What these functions are known to await. The driver finds that out. */
+  /** What these functions await. A step can't end without such a slot, so a drain doesn't hold that back. */
   readonly awaitedInSteps: Set<Slot<A>> = new Set();
   /** Gets each entry once, in the order of the journal. */
   observer: { applied(entry: JournalEntry, index: number): void } | undefined;
@@ -290,11 +288,10 @@ export class ExecutionCore<A extends Manner> {
   }
 
   /** Returns the name's slot. If its `kind` differs, the journal has the name for another kind, and nothing is asked. */
-  ask(name: string, kind: SlotKind, ask: A, mayBeNested: boolean): Slot<A> {
+  ask(name: string, kind: SlotKind, ask: A): Slot<A> {
     const slot = this.#slotOf(name, kind);
     if (slot.kind !== kind) return slot;
     slot.ask = ask;
-    slot.mayBeNested = mayBeNested;
     slot.pays = ask.uses !== undefined;
     slot.hasUndo = ask.undo !== undefined;
     // A request after the processor's end is no reaction to its error, so a replay may still redo the step that has failed.
@@ -362,7 +359,7 @@ export class ExecutionCore<A extends Manner> {
   }
 
   #isWanted(slot: Slot<A>, isOver: boolean): boolean {
-    return !isOver && !this.isStopped && (!this.isDraining || this.#isNested(slot));
+    return !isOver && !this.isStopped && (!this.isDraining || this.awaitedInSteps.has(slot));
   }
 
   /** The budgets have no room for the slot now. From here on, it counts as a wait. */
@@ -450,14 +447,9 @@ export class ExecutionCore<A extends Manner> {
     if (this.#toBegin.length === 0 && !isQuiet) return undefined;
     if (this.#commit()) return undefined;
     if (this.#toBegin.length === 0) return { kind: 'idle' };
-    const slots = this.isDraining ? this.#toBegin.filter((slot) => this.#isNested(slot)) : this.#toBegin;
+    const slots = this.isDraining ? this.#toBegin.filter((slot) => this.awaitedInSteps.has(slot)) : this.#toBegin;
     if (slots.length === 0) return isQuiet ? suspendReady : undefined;
     return this.#begin(slots);
-  }
-
-  /** A step that executes can't end without such a slot, so it counts as a part of that step. */
-  #isNested(slot: Slot<A>): boolean {
-    return this.awaitedInSteps.has(slot) || (slot.mayBeNested && !this.isHeld);
   }
 
   /** Only the steps that are not cancellable go on. Then the others get the cancel, if the mode allows that. */

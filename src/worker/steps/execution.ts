@@ -15,7 +15,6 @@ import { stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
-import { isAwaitedByStep } from '../../runtime/node/who-awaits.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, ExecutingAttempt, RequestKind, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
@@ -87,7 +86,7 @@ export class Execution {
     this.#awaits = new StepAwaits(this.#shared, this.tries, (error) => this.#break(error));
     this.#asks = new Asks(this.#shared, this.tries, (ask) => {
       if (this.#state === 'suspended') this.#wentOn();
-      else if (ask.kind !== 'step' && this.tries.origin.current() && isAwaitedByStep()) this.#awaits.found(ask);
+      else this.#awaits.note(ask);
     });
     if (!start.isUndoing) return;
     const undoing = (this.#undoing = new Undoing(this.#shared, this.#asks));
@@ -150,7 +149,6 @@ export class Execution {
     this.#core.isStopped = true;
     this.#core.isCancelling = isFirstCancel;
     this.tries.abort(reason);
-    this.#awaits.stopLooking();
     this.#plan();
   }
 
@@ -205,7 +203,6 @@ export class Execution {
     this.#shared.spans?.returned();
     this.#state = 'ended';
     this.#payments?.review(true);
-    this.#awaits.stopLooking();
     this.suspension.stopLingering();
     this.#core.isCancelling = false;
     if (this.#core.executing.size > 0) this.tries.abort(new Error('the processor has returned without this step'));
@@ -278,7 +275,8 @@ export class Execution {
     }
     if (this.#permit === 'given') this.#permit = undefined;
     this.#shared.link.executes?.(this.isInStep);
-    this.#awaits.planLook(this.#state === 'ended');
+    // Outcomes that are ready are handed out first.
+    if (!this.#isPlanned) this.#awaits.review(this.#state === 'ended');
     if (this.#state === 'ended' || this.#state === 'suspended' || !this.#isLinked) return;
     if (this.#storing === undefined && core.outbox.length > 0) this.#store();
     if (!this.#isReading && (core.isBehind || core.shouldWatch)) this.#read();
@@ -321,7 +319,6 @@ export class Execution {
   #hand(action: Hand<Ask> | undefined): void {
     if (action === undefined) return;
     this.#plan();
-    this.#awaits.stopLooking();
     this.#shared.attempt.flow.repeatedLines = undefined;
     this.tries.origin.handed(action.slot.dueMs);
     if (this.#closing !== undefined || this.#undoing !== undefined) this.#warnOfFailure(action);

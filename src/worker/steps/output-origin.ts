@@ -1,12 +1,12 @@
 /**
  * Finds out which code of an execution is calling: a try of a step, or code outside steps. The scope says that. In the
  * callbacks of a shared connection or queue, it can be a foreign one. `emit` then counts for the only step that executes,
- * or else for the one that awaits it.
+ * and is refused if there are several.
  */
+import { invalid } from '../../base/errors.js';
 import type { OutputValue } from '../../model/run-output.js';
 import { afterMicrotasks } from '../../runtime/node/microtasks.js';
 import { currentScope, type HandlerScope, type PartScope, type Scope } from '../../runtime/node/scope.js';
-import { awaitingPart } from '../../runtime/node/who-awaits.js';
 import type { PaidCall } from '../payments/corrections.js';
 
 export interface StepTry extends PartScope {
@@ -21,7 +21,6 @@ export interface StepTry extends PartScope {
 
 interface EmittingAttempt {
   readonly scope: HandlerScope;
-  readonly flow: { warnOnce(subject: string, text: string): void };
 }
 
 export class OutputOrigin {
@@ -66,23 +65,26 @@ export class OutputOrigin {
   /** The try that is calling `emit`, or undefined for code outside steps. It has ended if it has timed out. */
   caller(): StepTry | undefined {
     const scope = currentScope() as StepTry | undefined;
-    if (scope?.timeout !== undefined && scope.outer === this.#attempt.scope)
-      return this.current(awaitingPart()) ?? scope;
-    if (this.#tries.size === 0 || (scope as Scope) === this.#attempt.scope) return undefined;
-    const own = this.current();
-    if (own !== undefined) return own;
-    if (this.#tries.size === 1 && !this.#isReacting) return this.#tries.values().next().value;
-    const awaiting = this.current(awaitingPart());
-    if (awaiting !== undefined || this.#isReacting) return awaiting;
-    const problem = 'emit was called from a callback while several steps execute, and its step is unknown';
-    const remedy = "use the emit in the argument of the step's function";
-    this.#attempt.flow.warnOnce('unknown step', `${problem}, so its values have none: ${remedy}`);
-    return undefined;
+    if (scope?.timeout !== undefined && scope.outer === this.#attempt.scope) return scope;
+    if (this.#tries.size === 1 && this.#isForeign) return this.#tries.values().next().value;
+    return this.current();
   }
 
-  /** Describes the next value of `caller`. */
+  /** True if steps execute, and the calling code is neither theirs nor known to be the processor's. */
+  get #isForeign(): boolean {
+    if (this.#tries.size === 0 || this.#isReacting) return false;
+    return currentScope() !== this.#attempt.scope && this.current() === undefined;
+  }
+
+  /** Describes the next value of `caller`. Throws if any of several steps may have emitted it. */
   next(caller: StepTry | undefined): Pick<OutputValue, 'step' | 'isBesideStep' | 'isNew'> {
     if (caller !== undefined) return { step: caller.step };
+    if (this.#isForeign) {
+      const problem =
+        'emit was called by a shared queue or connection while several steps execute, so its step is unknown';
+      const remedy = "use the emit in the argument of the step's function, or wrap the callback in AsyncResource.bind";
+      throw invalid(`${problem}: ${remedy}`);
+    }
     return { isNew: this.#isNew || null, isBesideStep: (this.#tries.size > 0 && !this.#isReacting) || null };
   }
 }

@@ -114,7 +114,7 @@ export class SessionSteps implements StepHost<Attempt> {
   readonly #events: StepEvents;
   readonly #wakes: Wakes;
   /** Undefined in a simulation. */
-  readonly #suspended: SuspendedRuns | undefined;
+  readonly #suspended: SuspendedRuns;
   #queue: Sending[] = [];
   #isPlanned = false;
   #unansweredBytes = 0;
@@ -139,7 +139,7 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#session = session;
     this.#payloads = payloads;
     this.#events = events;
-    this.#suspended = runtime.collectGarbage && new SuspendedRuns(runtime.clock, runtime.collectGarbage);
+    this.#suspended = new SuspendedRuns(runtime.clock);
     this.#wakes = new Wakes(runtime.clock, {
       mayWake: ({ folder }) => folder === core.folder && !session().hasClosed(),
       connectionFor: (attempt) => this.#connectionFor({ attempt }),
@@ -161,7 +161,7 @@ export class SessionSteps implements StepHost<Attempt> {
       read: undefined,
     };
     let wasAtWork = false;
-    this.#suspended?.remove(attempt);
+    this.#suspended.remove(attempt);
     return {
       permit: () => (this.#isInformed(lease) ? undefined : this.#untilInformed(lease)),
       store: (steps) => this.#store(lease, steps),
@@ -201,23 +201,20 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   wentOn(lease: Suspended, busyMs: number, warning?: string): void {
-    this.#suspended?.remove(lease);
+    this.#suspended.remove(lease);
     this.#wakes.send([lease], busyMs, busyMs === 0 ? warning : '');
   }
 
   /** True if the code of a suspended run may still be at work here, or a wake is unanswered. */
   get mayLoseBranches(): boolean {
-    return this.#suspended?.isEmpty === false || !this.#wakes.isIdle;
+    return !this.#suspended.isEmpty || !this.#wakes.isIdle;
   }
 
   /** Wakes the runs whose code may still be at work here, because the worker stops. */
   wakeUnfinished(): void {
-    if (this.#suspended?.isEmpty !== false) return;
-    // In a turn of its own, because an object is kept until the end of a turn that has read a weak reference to it.
-    this.clock.defer(() => {
-      this.#wakes.send(this.#suspended!.takeUnfinished(), 0);
-      this.#events.wakesEnded();
-    });
+    if (this.#suspended.isEmpty) return;
+    this.#wakes.send(this.#suspended.takeRecent(), 0);
+    if (this.#wakes.isIdle) this.#events.wakesEnded();
   }
 
   #notWoken({ runId: run, processorName: processor }: Suspended): void {
@@ -259,7 +256,7 @@ export class SessionSteps implements StepHost<Attempt> {
     const hasCodeHere = attempt.flow.execution !== undefined || attempt.isHosted;
     if (!hasCodeHere || isReady || attempt.report?.outcome !== taskd.Outcome.OUTCOME_SUSPENDED) return;
     if (read !== undefined) read.settle = undefined;
-    this.#suspended?.add(attempt);
+    this.#suspended.add(attempt);
   }
 
   /** Suspends the lingering attempts without asking their executions, because the worker stops. */

@@ -1,20 +1,18 @@
-/** Finds the steps, waits and calls that the functions of steps await, and sees to it that these functions can end. */
-import type { Timer } from '../../runtime/clock.js';
+/**
+ * Knows the steps, waits and calls that the functions of steps await, and sees to it that these functions can end. A step
+ * awaits a request if code in its scope has subscribed to the request's promise, or to one that `then` has derived from it.
+ */
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import type { Ask, Shared } from './ask.js';
-import { StepPromise } from './step-promise.js';
+import type { StepTry } from './output-origin.js';
 import type { StepTries } from './step-tries.js';
-
-/** While a step executes and no outcome arrives, the execution looks for what it awaits. The intervals double. */
-const lookMsMin = 100;
-const lookMsMax = 3_200;
 
 export class StepAwaits {
   readonly #shared: Shared;
   readonly #tries: StepTries;
   readonly #giveUp: (error: Error) => void;
-  #timer: Timer | undefined;
-  #lookMs = lookMsMin;
+  /** The tries that await each request. Undefined until there is one. */
+  #awaiters: Map<Ask, Set<StepTry>> | undefined;
   /** The calls that the link was last told of, as text. */
   #callsInSteps = '';
 
@@ -24,46 +22,36 @@ export class StepAwaits {
     this.#giveUp = giveUp;
   }
 
-  planLook(hasEnded: boolean): void {
-    const { core, clock } = this.#shared;
-    if (hasEnded || core.executing.size === 0) {
-      this.stopLooking();
-      if (core.awaitedInSteps.size > 0) core.awaitedInSteps.clear();
-      this.#reportCalls([]);
-    } else if (core.shouldWatch || core.isDraining || core.isStopped) {
-      this.#timer ??= clock.timer(this.#lookMs, () => void this.#look());
-    }
-  }
-
-  stopLooking(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#lookMs = lookMsMin;
-  }
-
-  async #look(): Promise<void> {
-    const { core, unsettled, plan } = this.#shared;
-    const waiting = [...unsettled].filter(({ slot }) => slot?.state !== 'executing' && slot?.state !== 'storing');
-    for (const ask of waiting) if (await StepPromise.isAwaitedInStep(ask.promise)) this.found(ask);
-    const found = waiting.filter(({ slot }) => core.awaitedInSteps.has(slot!));
-    if (core.isStopped) for (const { reject } of found) reject(neverUnhandled(this.#tries.abortReason!));
-    else this.#reportCalls(found.filter(({ kind, slot }) => kind === 'call' && slot!.state === 'open'));
-    for (const { slot, reject } of found)
-      if (slot!.state === 'throttled') reject(this.#tries.longestThrottle()!.original);
-    this.#timer = undefined;
-    this.#lookMs = Math.min(2 * this.#lookMs, lookMsMax);
-    // After a stop, the attempt may have ended, and a step that hangs must not keep a timer alive.
-    if (!core.isStopped || this.#lookMs < lookMsMax) plan();
-  }
-
-  found({ slot, kind, name }: Ask): void {
-    if (slot !== undefined) this.#shared.core.awaitedInSteps.add(slot);
+  /** Call this in the scope of the code that subscribes to the request's promise. */
+  note(ask: Ask): void {
+    const begun = this.#tries.origin.current();
+    const { slot, kind, name } = ask;
+    if (begun === undefined || slot === undefined) return;
+    const awaiters = (this.#awaiters ??= new Map<Ask, Set<StepTry>>());
+    awaiters.set(ask, (awaiters.get(ask) ?? new Set<StepTry>()).add(begun));
+    this.#shared.core.awaitedInSteps.add(slot);
     if (kind === 'step' || kind === 'call') return;
     const problem = `the function of a step awaits ${kind} "${name}", so the run keeps its slot, and other runs may get none`;
     this.#shared.attempt.flow.warnOnce(
       'wait in step',
       `${problem}: await the ${kind} in the processor, before the step`,
     );
+  }
+
+  /** Rejects the awaited requests that get no outcome in this execution, and tells the link of the awaited calls. */
+  review(hasEnded: boolean): void {
+    if (this.#awaiters === undefined) return;
+    const { core, unsettled } = this.#shared;
+    for (const [ask, tries] of this.#awaiters) {
+      if (!hasEnded && unsettled.has(ask) && [...tries].some((each) => this.#tries.origin.current(each))) continue;
+      this.#awaiters.delete(ask);
+      core.awaitedInSteps.delete(ask.slot!);
+    }
+    const waiting = [...this.#awaiters.keys()].filter(({ slot }) => !['executing', 'storing'].includes(slot!.state));
+    if (core.isStopped) for (const { reject } of waiting) reject(neverUnhandled(this.#tries.abortReason!));
+    else this.#reportCalls(waiting.filter(({ kind, slot }) => kind === 'call' && slot!.state === 'open'));
+    for (const { slot, reject } of waiting)
+      if (slot!.state === 'throttled') reject(this.#tries.longestThrottle()!.original);
   }
 
   #reportCalls(calls: readonly Ask[]): void {

@@ -26,15 +26,11 @@ export class StepPayments {
 
   async pay(slot: Slot<Ask>): Promise<void> {
     const { core, link, plan } = this.#shared;
-    const { name, uses, outer } = slot.ask!;
+    const { name, uses } = slot.ask!;
     const step = { name, uses: uses! };
-    const enclosing = (outer && this.#tries.origin.current(outer)?.paid?.uses) ?? [];
     const isLatest = (): boolean => this.#requests.get(slot) === step;
     this.#requests.set(slot, step);
-    let { isWaiting, refusal } = await link.payments().pay(
-      step,
-      enclosing.map((use) => use.name!),
-    );
+    let { isWaiting, refusal } = await link.payments().pay(step);
     if (isWaiting && isLatest()) {
       core.waitsToPay(slot);
       plan();

@@ -8,7 +8,7 @@
  * This is a guess, because nothing in JavaScript says who awaits a promise. Without it, the loser of a race would suspend
  * the work after the race. In doubt, a promise counts as awaited.
  */
-import { leadsToStepFunction } from '../../runtime/node/who-awaits.js';
+import { isInPart } from '../../runtime/node/scope.js';
 
 const ignore = (): void => {};
 const settled = Promise.resolve();
@@ -27,8 +27,6 @@ let justRead: object | undefined;
 export class StepPromise extends Promise<unknown> {
   #subscriptions = 0;
   #onAwaited: (isAwaited: boolean) => void = ignore;
-  /** The engine's functions that settle this promise, or that it calls. Shared with the promises derived from it. */
-  #settlers: Settle[] | undefined;
   /** For a derived promise: the one that `create` has returned. */
   #origin: StepPromise | undefined;
   /** True once its outcome has reached a combinator that was not decided yet. */
@@ -46,7 +44,7 @@ export class StepPromise extends Promise<unknown> {
     });
   }
 
-  /** The promise's rejection never counts as unhandled. */
+  /** The promise's rejection never counts as unhandled. `onAwaited` is also called for each subscription by a step. */
   static create(
     executor: (resolve: (value: unknown) => void, reject: (error: unknown) => void) => void,
     onAwaited: (isAwaited: boolean) => void,
@@ -57,18 +55,12 @@ export class StepPromise extends Promise<unknown> {
       [fulfil, reject] = both;
     });
     promise.#onAwaited = onAwaited;
-    promise.#settlers = [fulfil];
     executor(fulfil, (error) => {
       // Not earlier: an async stack trace ends at a promise that has two handlers.
       void promise.#derive(undefined, ignore);
       reject(error);
     });
     return promise;
-  }
-
-  /** True if a step's function awaits the promise, which must be pending. */
-  static async isAwaitedInStep(promise: StepPromise): Promise<boolean> {
-    return (await Promise.all(promise.#settlers!.map(leadsToStepFunction))).includes(true);
   }
 
   /** False for a settled promise that no code has awaited, or that has lost all its races. */
@@ -105,8 +97,6 @@ export class StepPromise extends Promise<unknown> {
       : this.#derive(resolved, rejected);
     derived.#onAwaited = update;
     derived.#origin = origin;
-    derived.#settlers = this.#settlers;
-    if (isBuiltIn(resolved)) this.#settlers?.push(resolved);
     return derived as Promise<A | B>;
   }
 
@@ -122,6 +112,7 @@ export class StepPromise extends Promise<unknown> {
   #count(change: 1 | -1): void {
     this.#subscriptions += change;
     if (this.#subscriptions === (change === 1 ? 1 : 0)) this.#onAwaited(change === 1);
+    if (change === 1 && isInPart()) (this.#origin ?? this).#onAwaited(true);
   }
 }
 

@@ -6,7 +6,7 @@ import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inScope } from '../../runtime/node/scope.js';
-import { callAsStep, callHandler } from '../../runtime/node/who-awaits.js';
+import { callHandler } from '../../runtime/node/who-awaits.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
@@ -81,7 +81,7 @@ export class StepTries {
       link.payments().begin(ask.name);
       this.#paidTries++;
     }
-    let call = (): Promise<unknown> => inScope(begun, () => callAsStep(work.fn, this.#infoOf(ask, begun)));
+    let call = (): Promise<unknown> => inScope(begun, () => callAsync(work.fn, this.#infoOf(ask, begun)));
     if (work.timeoutMs > 0)
       call = (this.#timeouts ??= new StepTimeouts(this.#shared)).limited(ask, begun, work.timeoutMs, call);
     const beganMs = clock.monotonicMs();
@@ -111,7 +111,6 @@ export class StepTries {
       plan();
     };
     callHandler(attempt, {
-      part: begun,
       call: () => spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call(),
       returned: (_, value) => ended(value),
       threw: (_, error) => ended(undefined, { error }),
@@ -227,6 +226,10 @@ export class StepTries {
   #isSpared(ask: Ask): boolean {
     return this.#core.isCancelling && !ask.isCancellable;
   }
+}
+
+async function callAsync(fn: StepWork['fn'], info: Parameters<StepWork['fn']>[0]): Promise<unknown> {
+  return await fn(info);
 }
 
 /** `return new NonRetryable(…)` means `throw`, as in a processor. */

@@ -213,7 +213,7 @@ t.test('a watcher keeps exactly the values of the code that counted, in their or
 );
 
 t.test('the values of parallel steps, and those between them, are told apart', (t) =>
-  onStage(async ({ client, worker, elapse, runtime, logged }) => {
+  onStage(async ({ client, worker, elapse, runtime }) => {
     await worker({
       async p(_, { emit, step, sleep }) {
         const branch = async (name: string, ms: number): Promise<void> => {
@@ -241,9 +241,8 @@ t.test('the values of parallel steps, and those between them, are told apart', (
     });
     t.same(await textsOf(client, await submit(client)), ['b:1', 'after b', 'a:1', 'after a', 'c:1', 'c:2', 'after c']);
     const id = await submit(client, 'unclear');
-    t.same(await textsOf(client, id), ['a:own', 'b:own', 'shared', 'shared']);
-    t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 1 });
-    t.match(logged().join('\n'), /its step is unknown/);
+    t.same(await textsOf(client, id), ['a:own', 'b:own']);
+    t.match(await client.runs.result(id), { state: 'DEAD', error: /its step is unknown.*AsyncResource.bind/ });
   }),
 );
 

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { elapse } from '../../../src/runtime/waiting.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
@@ -76,8 +77,8 @@ t.test('a call that a step awaits is found, and a deadlock fails the attempt', a
   for (const way of ways) {
     const journal = new FakeJournal();
     const executed = await journal.run(({ step, call }) => {
-      const label = way(call('label', { processor: 'p' }));
-      return step('ship', async () => [await elapse(journal.clock, 500), await label]);
+      const label = call('label', { processor: 'p' }).catch((error) => Promise.reject(error));
+      return step('ship', async () => [await elapse(journal.clock, 500), await way(label)]);
     });
     await journal.clock.advance(2_000);
     t.same(journal.inSteps?.ids, [100], String(way));
@@ -172,13 +173,31 @@ t.test('an error that only repeats a stored failure uses no more attempts, and n
   t.match(await reportOf((cause, { step }) => step('mail', () => Promise.reject(cause))), { nonRetryable: false });
 });
 
-t.test("a step that a shared queue begins in another step's scope is not refused", async (t) => {
-  const journal = new FakeJournal();
-  const { value } = await journal.run(({ step }) => {
-    let queued!: () => void;
-    const second = new Promise((resolve) => (queued = () => resolve(step('second', () => 2))));
-    return Promise.all([step('first', () => new Promise((end) => queueMicrotask(() => end(queued() ?? 1)))), second]);
-  });
-  t.same(value, [1, 2]);
-  t.match(journal.warnings, [/"second" was called in the function of a step/]);
+t.test('a step is nested if it is asked for in the scope of one that executes, however it is awaited', async (t) => {
+  const ways: ((inner: () => Promise<unknown>) => unknown)[] = [
+    (inner) => inner(),
+    (inner) => Promise.resolve().then(inner).catch(Promise.reject.bind(Promise)),
+    (inner) => new Promise((resolve) => queueMicrotask(() => resolve(inner()))),
+  ];
+  for (const way of ways) {
+    const { report } = await new FakeJournal().run(({ step }) => step('outer', () => way(() => step('inner', String))));
+    t.match(report, { error: /step "inner" was called in the function of step "outer".*queue.*AsyncResource.bind/ });
+  }
 });
+
+t.test(
+  "a shared queue may begin a step in another step's scope if it is bound, or if that step has ended",
+  async (t) => {
+    for (const isBound of [true, false]) {
+      const journal = new FakeJournal();
+      const { value } = await journal.run(({ step }) => {
+        let queued!: () => void;
+        const second = new Promise((resolve) => (queued = () => resolve(step('second', () => 2))));
+        const begin = isBound ? AsyncResource.bind(queued) : () => first.then(queued);
+        const first: Promise<unknown> = step('first', () => void begin());
+      return Promise.all([first, second]);
+      });
+      t.same([value, journal.warnings], [[undefined, 2], []]);
+    }
+  },
+);
