@@ -111,7 +111,7 @@ export const growthMutants: MutantList = {
     },
     {
       name: 'an added broker takes the long list for the founders',
-      edits: [edit('joining', 'member.firstCount || member.count', 'id > 3 ? 5 : member.firstCount')],
+      edits: [edit('joining', 'member.firstCount', 'id > 3 ? 5 : member.firstCount')],
     },
     {
       name: 'the long list is not stored',
