@@ -1,21 +1,21 @@
 /**
- * `npm run e2e -- beside BUILT_CLONE_OF_0.4.0`: clients and workers of that release work beside those of this tree, on a
- * server of this tree. It runs in Node.js, and then in Python. Only this tree's workers declare their tasks.
+ * `npm run e2e -- beside BUILT_CLONE_OF_THE_LAST_RELEASE`: clients and workers of that release work beside those of this tree, on a
+ * server of this tree. It runs in Node.js, and then in Python.
  */
 import { deepStrictEqual } from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { python, withDependencies } from '../../cache/python.js';
+import { libraryOf } from '../../support/library.js';
 import { root } from '../../support/programs.js';
 import { type TemporaryServer, withServer } from '../../support/temporary-server.js';
 
 const release = resolve(process.argv[2] ?? '');
 if (process.argv.length !== 3 || !existsSync(join(release, 'build'))) {
-  process.stderr.write('e2e: beside needs a built clone of release 0.4.0\n');
+  process.stderr.write('e2e: beside needs a built clone of the last release\n');
   process.exit(2);
 }
 
@@ -40,9 +40,7 @@ interface Language {
 function inNode({ servers }: TemporaryServer): Language {
   const app = 'node';
   const load = (tree: string, { attemptsMax, concurrency }: Settings, tag: string) => {
-    const require = createRequire(join(tree, 'package.json'));
-    const { TaskdClient }: typeof import('../../../src/client/client.js') = require('taskd/client');
-    const { task, Worker }: typeof import('../../../src/worker/worker.js') = require('taskd/worker');
+    const { TaskdClient, task, Worker } = libraryOf(tree);
     const bill = task<{ tenant: string }>({
       ...{ app, name: 'bill', retry: { attemptsMax }, concurrency },
       labels: ({ tenant }) => ({ tenant }),
@@ -114,21 +112,17 @@ async function check({ client }: TemporaryServer, { app, work, submit }: Languag
     return stop;
   };
 
-  let stopOld = await attach(release, before, 'old');
-  await expect("a new client's run has its own task's settings", 'old', from(root, after), { ...after, labels });
-  await expect("a run by name gets the old worker's attempts", 'old', byName, { attemptsMax: 3 });
+  const expectAll = async (tag: string, declared: Settings): Promise<void> => {
+    const starts = { 'an old client': from(release, before), 'a new client': from(root, after), 'a name': byName };
+    for (const [who, start] of Object.entries(starts))
+      await expect(`a run from ${who} follows the declaration`, tag, start, { ...declared, labels });
+  };
 
+  const stopOld = await attach(release, before, 'old');
+  await expectAll('old', before);
   const stopNew = await attach(root, after, 'new');
-  await stopOld();
-  stopOld = await attach(release, before, 'old');
-  for (const tag of ['old', 'new']) {
-    await expect("an old client's run keeps what it carries", tag, from(release, before), { ...before, labels });
-    await expect("a new client's run follows the declaration", tag, from(root, before), { ...after, labels });
-    await expect('a run by name follows the declaration', tag, byName, { ...after, labels });
-  }
-
+  for (const tag of ['old', 'new']) await expectAll(tag, after);
   await stopNew();
-  await expect('after a rollback, the declaration ends', 'old', byName, { attemptsMax: 3, labels: undefined });
   await stopOld();
 }
 

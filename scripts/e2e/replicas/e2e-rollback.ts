@@ -1,5 +1,5 @@
 /**
- * `npm run e2e -- rollback BUILT_CLONE_OF_A_RELEASE [LAYOUT...]`: upgrades from that release with `--compatible-with`, goes
+ * `npm run e2e -- rollback BUILT_CLONE_OF_THE_LAST_RELEASE [LAYOUT...]`: upgrades from that release with `--compatible-with`, goes
  * back, and then upgrades for good. Each stage finishes the work that the one before has left, and nothing may be lost or
  * repeated. At the end, the release must refuse the data, and leave a broker's folder unchanged.
  */
@@ -9,8 +9,10 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { silentLogger } from '../../../src/base/logger.js';
-import { TaskdClient } from '../../../src/client/client.js';
-import { type ProcessorContext, Worker } from '../../../src/worker/worker.js';
+import type { TaskdClient } from '../../../src/client/client.js';
+import { ownRelease } from '../../../src/model/releases.js';
+import type { TaskContext } from '../../../src/worker/worker.js';
+import { libraryOf } from '../../support/library.js';
 import { freePort, Program, root, runProgram, whenReady } from '../../support/programs.js';
 import { until } from '../../support/until.js';
 import { fetchJars, LocalKafka } from '../kafka/local-kafka.js';
@@ -32,6 +34,8 @@ if (clone === '' || !existsSync(join(release, 'build')) || chosen.some((name) =>
   process.exit(2);
 }
 const { version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8')) as { version: string };
+/** This tree's library would wait until the upgrade is complete. */
+const released = libraryOf(release);
 const stages = [
   { tree: release, flags: [] },
   { tree: root, flags: ['--compatible-with', version] },
@@ -51,7 +55,7 @@ class Work {
 
   constructor(servers: string[]) {
     this.#common = { servers, logger: silentLogger };
-    this.#client = new TaskdClient(this.#common);
+    this.#client = new released.TaskdClient(this.#common);
   }
 
   /** Leaves waiting runs, half-done flows and an erased run. Returns the function that finishes them. */
@@ -92,12 +96,12 @@ class Work {
 
   async #withWorker(takesAll: boolean, use: () => Promise<unknown>): Promise<void> {
     const note = (name: string): number => this.executed.push(name);
-    const flow = async (name: string, { step, waitFor }: ProcessorContext): Promise<void> => {
+    const flow = async (name: string, { step, waitFor }: TaskContext): Promise<void> => {
       await step('first', () => note(`${name} first`));
       await waitFor('go');
       await step('last', () => note(`${name} last`));
     };
-    const worker = new Worker({ ...this.#common, app, processors: { flow, ...(takesAll && { note }) } });
+    const worker = new released.Worker({ ...this.#common, app, processors: { flow, ...(takesAll && { note }) } });
     await worker.start();
     await use().finally(() => worker.drain());
   }
@@ -137,7 +141,10 @@ async function tryLayout(layout: string, folder: string, kafka: LocalKafka | und
       // The way back must also be open after a crash.
       await programs[i]!.stop(stage.tree === release ? 'SIGKILL' : 'SIGTERM');
       const program = start(i, stage);
-      const marked = program.waitFor('a mark', (line) => line.includes('the data needs taskd') || undefined);
+      const marked = program.waitFor(
+        'a mark',
+        (line) => line.includes(`the data needs taskd ${ownRelease.name}`) || undefined,
+      );
       marked.then(() => (isMarked = true)).catch(() => {});
       await whenReady(program);
       await healthy();
@@ -149,17 +156,16 @@ async function tryLayout(layout: string, folder: string, kafka: LocalKafka | und
 
   const refuses = async (i: number, reason: RegExp, data?: string): Promise<void> => {
     const program = start(i, stages[0]!, data);
-    // On Kafka, 0.3.0 waits for ever instead of exiting.
-    await until('the release refuses', () => reason.test(program.lastLines.join()) && (!!kafka || !program.isRunning));
+    await until('the release refuses', () => reason.test(program.lastLines.join()) && !program.isRunning);
     match(program.lastLines.join(), /^(?!.*taskd is ready)/);
     await program.stop('SIGKILL');
   };
   for (const i of [...roles.keys()].reverse()) {
     await programs[i]!.stop();
-    if (!roles[i]!.includes('broker')) await refuses(i, kafka ? /update taskd|needs taskd/ : /needs taskd/);
+    if (!roles[i]!.includes('broker')) await refuses(i, /needs taskd/);
     else {
       const before = contentOf(join(folder, String(i)));
-      await refuses(i, /data format|needs taskd/);
+      await refuses(i, /needs taskd/);
       deepStrictEqual(contentOf(join(folder, String(i))).sort(), before.sort());
       if (i === 2) await refuses(i, /needs taskd/, 'empty');
     }

@@ -1,18 +1,18 @@
 /**
- * `npm run e2e -- upgrade BUILT_CLONE_OF_A_RELEASE`: a rolling upgrade of three servers with TLS and tokens, from that
- * release to this tree. The release's client and workers execute flows with steps throughout, and this tree's `Load`
- * uses a topic. No run may be lost or doubled, and no step may execute twice. The release must have steps.
- * If `--compatible-with` takes the release, the servers first get that flag, and are then rolled back, under the same load.
+ * `npm run e2e -- upgrade BUILT_CLONE_OF_THE_LAST_RELEASE`: a rolling upgrade of three servers with TLS and tokens, from that
+ * release to this tree. The servers first get `--compatible-with`, are rolled back, and are then upgraded for good. The
+ * release's clients and workers execute flows and use a topic throughout. No run may be lost or doubled, and no step may
+ * execute twice. A worker of this tree must wait until the upgrade is complete.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../src/base/logger.js';
-import { TaskdClient } from '../../../src/client/client.js';
-import { parseRelease } from '../../../src/model/releases.js';
-import type { ProcessorContext } from '../../../src/worker/worker.js';
+import type { TaskdClient } from '../../../src/client/client.js';
+import { floorRelease } from '../../../src/model/releases.js';
+import { type TaskContext, Worker } from '../../../src/worker/worker.js';
+import { libraryOf } from '../../support/library.js';
 import { root } from '../../support/programs.js';
 import { until } from '../../support/until.js';
 import { checkHistory } from './history.js';
@@ -24,19 +24,12 @@ if (process.argv.length !== 3 || !existsSync(join(release, 'build'))) {
   process.stderr.write('e2e: upgrade needs the path of a built clone of a release\n');
   process.exit(2);
 }
-const loadReleased = createRequire(join(release, 'package.json'));
-const released: typeof import('../../../src/client/client.js') & typeof import('../../../src/worker/worker.js') = {
-  ...loadReleased('taskd/client'),
-  ...loadReleased('taskd/worker'),
-};
-
-const { version } = loadReleased('./package.json') as { version: string };
-const wayBack = [
-  { state: `compatible with ${version}`, tree: root, flags: ['--compatible-with', version] },
+const released = libraryOf(release);
+const stages = [
+  { state: `compatible with ${floorRelease.name}`, tree: root, flags: ['--compatible-with', floorRelease.name] },
   { state: 'rolled back', tree: release, flags: [] },
+  { state: 'upgraded', tree: root, flags: [] },
 ];
-const hasWayBack = typeof parseRelease(version) !== 'string';
-const stages = [...(hasWayBack ? wayBack : []), { state: 'upgraded', tree: root, flags: [] }];
 
 /** Several apps, so that each server owns some of their shards. */
 const apps = ['flows-a', 'flows-b', 'flows-c', 'flows-d'];
@@ -59,7 +52,7 @@ function execute(flow: number, step: string): string {
 }
 
 const processors = {
-  async flow(flow: number, { step, sleep, call, waitFor }: ProcessorContext): Promise<string> {
+  async flow(flow: number, { step, sleep, call, waitFor }: TaskContext): Promise<string> {
     const first = await step('first', () => execute(flow, 'first'));
     await sleep('nap', 300);
     const child = await call('child', { processor: 'child', arguments: flow });
@@ -91,12 +84,14 @@ async function upgradeUnderLoad(): Promise<void> {
   await servers.taskctl('topics', 'create', 'load', '--partitions', String(partitions));
   const rights = [...apps, 'load'].flatMap((app) => ['--submit', app, '--work', app]);
   const address = await servers.token('load', ...rights, '--produce', 'load', '--consume', 'load');
-  const load = new Load(address);
+  const load = new Load(address, released);
   await load.start();
   const common = { servers: address, logger: silentLogger };
   const client = new released.TaskdClient(common);
   const workers = [...apps, ...apps].map((app) => new released.Worker({ ...common, app, processors }));
   await Promise.all(workers.map((worker) => worker.start()));
+  let newWorkers = 0;
+  for (const app of apps) void new Worker({ ...common, app, processors }).start().then(() => newWorkers++);
   const loops = apps.flatMap((app) => Array.from({ length: flowsPerApp }, () => runFlows(client, app)));
 
   for (const { state, tree, flags } of stages) {
@@ -106,6 +101,7 @@ async function upgradeUnderLoad(): Promise<void> {
       // Each server leads when it is stopped, which is the worst case.
       if ((await servers.healthy()) !== id) await servers.taskctl('cluster', 'move-leader', String(id));
       await sleep(mixMs);
+      if (newWorkers > 0) problems.push(`a new worker has started before server ${id} was ${state}`);
       await servers.program(id).stop('SIGTERM');
       servers.start(id, flags);
       await servers.healthy();
@@ -113,11 +109,7 @@ async function upgradeUnderLoad(): Promise<void> {
       process.stdout.write(`server ${id} is ${state} after ${flowsEnded} flows; longest gaps in ms: ${gaps}\n`);
     }
   }
-  const { runs } = new TaskdClient(common);
-  for (const app of apps) {
-    const labelled = { processor: 'other', labels: { after: 'upgrade' } };
-    await until(`${app} has the new features`, () => runs.submit(app, labelled).then(Boolean, () => false));
-  }
+  await until('the new workers have started', () => newWorkers === apps.length);
   await sleep(mixMs);
   isRunning = false;
   await Promise.all(loops);

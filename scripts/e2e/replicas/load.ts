@@ -6,6 +6,7 @@ import { TaskdClient } from '../../../src/client/client.js';
 import type { Consumer } from '../../../src/client/consumer/consumer.js';
 import type { ConsumerRecord } from '../../../src/client/consumer/consumer-record.js';
 import { Worker } from '../../../src/worker/worker.js';
+import type { Library } from '../../support/library.js';
 import type { Append, History, Read } from './history.js';
 
 const topic = 'load';
@@ -34,6 +35,7 @@ export class Load {
   runs = 0;
   topicId = 0;
   readonly #servers: string;
+  readonly #library: Pick<Library, 'TaskdClient' | 'Worker'>;
   readonly #clients: TaskdClient[] = [];
   readonly #appends: Append[] = [];
   readonly #reads: Read[] = [];
@@ -43,8 +45,9 @@ export class Load {
   #consumer: Consumer | undefined;
   #isRunning = true;
 
-  constructor(servers: string) {
+  constructor(servers: string, library: Pick<Library, 'TaskdClient' | 'Worker'> = { TaskdClient, Worker }) {
     this.#servers = servers;
+    this.#library = library;
   }
 
   /** The topic `load` must exist. Resolves when everything has made progress. */
@@ -61,7 +64,7 @@ export class Load {
       })
       .catch((error: unknown) => this.failures.push(`the consumer: ${error}`));
     const processors = { echo: async (value: unknown) => value };
-    this.#worker = new Worker({ servers: this.#servers, app, processors, logger: silentLogger });
+    this.#worker = new this.#library.Worker({ servers: this.#servers, app, processors, logger: silentLogger });
     await this.#worker.start();
     const { runs } = this.#client();
     this.#repeat('runs', runPauseMs, async () => {
@@ -115,7 +118,7 @@ export class Load {
   }
 
   #client(): TaskdClient {
-    const client = new TaskdClient({ servers: this.#servers, logger: silentLogger });
+    const client = new this.#library.TaskdClient({ servers: this.#servers, logger: silentLogger });
     this.#clients.push(client);
     return client;
   }
