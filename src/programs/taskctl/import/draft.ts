@@ -148,6 +148,7 @@ export class Draft {
     const plain = text.replaceAll('\r\n', '\n').replace(controls, ' ').trim();
     const { read } = new TextEncoder().encodeInto(plain, new Uint8Array(catalogue[name].max!));
     if (read > 0) this.job[name] = plain.slice(0, read);
+    if (plain.includes('\ufffd')) this.differs(`its ${name} has bytes that are not UTF-8`, 'export again as UTF-8');
     if (read === plain.length) return;
     this.differs(`its ${name} is cut to ${catalogue[name].max} bytes`, `write a shorter one with --${name}`);
   }

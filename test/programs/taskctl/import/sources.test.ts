@@ -85,6 +85,11 @@ t.test('the XML of Quartz 1 has each trigger inside its job', async (t) => {
   t.equal(Object.keys(convert('quartz', [sample('quartz-1.xml'), other], options).jobs).length, 4);
 });
 
+t.test('a description that is not UTF-8 is reported', async (t) => {
+  const gbk = Buffer.from(sample('quartz-ssms.sql').toString().replace('发票', '\xb7\xa2\xc6\xb1'), 'latin1');
+  t.match(convert('quartz', gbk, options).report, /its description has bytes that are not UTF-8/);
+});
+
 t.test('what is still refused names its cause', async (t) => {
   const script = sample('quartz-ssms.sql').toString();
   const insert = 'INSERT [qrtz_triggers] ([trigger_name])';
