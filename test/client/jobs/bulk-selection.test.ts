@@ -186,8 +186,8 @@ t.test('an erasure looks up the current state of the runs that were unfinished',
   const selection = await bulk.runs('shop', 'erase', { states: ['READY', 'DEAD'] });
   runs.splice(1, 2, { state: 'RUNNING' }, { id: 'not selected' } as never);
   await selection.apply();
-  t.match(queries[1], { search: { app: 'shop', sinceMs: 10, untilMs: 21 } });
-  t.same((queries[1] as { search: { states: unknown } }).search.states, []);
+  t.match(queries[1], { app: 'shop', sinceMs: 10, untilMs: 21 });
+  t.same((queries[1] as { states: unknown }).states, []);
   t.same(changes, [['0 DEAD', '1 RUNNING', '2 CANCELLED']]);
 });
 
