@@ -3,7 +3,7 @@
  * replay rules are too old. That is also the case while a shard is new or loading, which is no reason for a warning.
  */
 import { mayRepeat, notReady, type TaskdError } from '../base/errors.js';
-import { releaseFor } from '../model/releases.js';
+import type { Release } from '../model/releases.js';
 import { replayRulesFirst } from '../model/replay-rules.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Clock } from '../runtime/clock.js';
@@ -18,7 +18,7 @@ const acquireMs = 2_000;
 
 export interface RulesSource<T extends { readonly rules: number }> {
   readonly shard: number;
-  readonly rulesNeeded: number;
+  readonly needed: Release;
   /** Looks the shard up again. With `needsLoad`, it rejects with the reason if the shard is loading or damaged. */
   lookUp(needsLoad: boolean): Promise<T>;
   /** Called at each poll that shows the upgrade to be incomplete. */
@@ -69,13 +69,13 @@ export class RulesWait<T extends { readonly rules: number }> {
   }
 
   async #ask(beganMs: number): Promise<T | undefined> {
-    const { shard, rulesNeeded } = this.#source;
-    // A loading shard answers with the rules that it has read so far. If these suffice, the rest of the load is no matter.
+    const { shard, needed } = this.#source;
+    // A loading shard answers with the rules that it has read so far. If these suffice, don't wait for the rest.
     const early = await this.#source.lookUp(false);
-    if (early.rules >= rulesNeeded) return early;
+    if (early.rules >= needed.rules) return early;
     if (early.rules === replayRulesFirst && this.#clock.monotonicMs() - beganMs < acquireMs) return undefined;
     const loaded = await this.#source.lookUp(true);
-    if (loaded.rules >= rulesNeeded) return loaded;
+    if (loaded.rules >= needed.rules) return loaded;
     if (loaded.rules === replayRulesFirst) this.#note(notAcquired(shard));
     else this.#foundOlder();
     return undefined;
@@ -83,7 +83,7 @@ export class RulesWait<T extends { readonly rules: number }> {
 
   #foundOlder(): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#note(upgradeIncomplete(this.#source.rulesNeeded));
+    this.#note(upgradeIncomplete(this.#source.needed));
     if (nowMs - (this.#olderSinceMs ??= nowMs) >= acquireMs) this.#source.warn(this.#cause);
   }
 
@@ -104,8 +104,7 @@ function notAcquired(shard: number): TaskdError {
   return notReady(`shard ${shard} is not in service yet: try again, and see the schedulers' logs if this lasts`, 100);
 }
 
-function upgradeIncomplete(rulesNeeded: number): TaskdError {
-  const { name } = releaseFor(rulesNeeded);
+function upgradeIncomplete({ name }: Release): TaskdError {
   const remedy = `upgrade all servers to ${name} or later, and remove --compatible-with from those that have it`;
   return notReady(`the cluster's upgrade to ${name} is not complete, and this program needs it: ${remedy}`, 1_000);
 }

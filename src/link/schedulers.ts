@@ -4,7 +4,7 @@ import type { Logger } from '../base/logger.js';
 import { lacksRoute } from '../base/no-route.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import { checkName } from '../model/job-definition.js';
-import { replayRulesFloor, replayRulesNewest } from '../model/replay-rules.js';
+import { floorRelease, ownRelease, type Release } from '../model/releases.js';
 import type { Verb } from '../net/rpc/access.js';
 import { pauseLimitMs } from '../net/rpc/backoff.js';
 import type { Caller } from '../net/rpc/caller.js';
@@ -119,7 +119,7 @@ export class Schedulers implements Paging {
   readonly #apps: Map<string, App> = new Map<string, App>();
   readonly #rulesWaits: Map<string, RulesWait<Resolved>> = new Map<string, RulesWait<Resolved>>();
   readonly #changeMs: number;
-  #rulesNeeded: number = replayRulesNewest;
+  #needed: Release = ownRelease;
   #hasWarned = false;
   #isClosed = false;
   #commands = 0;
@@ -131,9 +131,9 @@ export class Schedulers implements Paging {
     this.pageSizeMax = network.pageSizeMax;
   }
 
-  /** For servers and `taskctl`, which must work in the middle of an upgrade: lookups need only `replayRulesFloor`. */
+  /** For servers and `taskctl`, which must work in the middle of an upgrade: `floorRelease` is enough for them. */
   workDuringUpgrade(): this {
-    this.#rulesNeeded = replayRulesFloor;
+    this.#needed = floorRelease;
     return this;
   }
 
@@ -260,7 +260,9 @@ export class Schedulers implements Paging {
   /** Looks an app up, and waits until its shard has the needed rules. */
   async #resolve(request: LookupRequest, deadline: Deadline = this.queryDeadline()): Promise<Location> {
     const resolved = await this.#lookUp(request, deadline);
-    return resolved.rules >= this.#rulesNeeded ? resolved : this.#rulesWait(request, resolved.app.shard).join(deadline);
+    return resolved.rules >= this.#needed.rules
+      ? resolved
+      : this.#rulesWait(request, resolved.app.shard).join(deadline);
   }
 
   #rulesWait(request: LookupRequest, shard: number): RulesWait<Resolved> {
@@ -269,7 +271,7 @@ export class Schedulers implements Paging {
       this.#rulesWaits.get(key) ??
       new RulesWait<Resolved>(this.#network.clock, {
         shard,
-        rulesNeeded: this.#rulesNeeded,
+        needed: this.#needed,
         lookUp: (needsLoad) =>
           this.#lookUp({ ...request, needsRules: needsLoad || !!request.needsRules }, rulesLookupMs),
         warn: (cause) => {
