@@ -18,7 +18,7 @@ export const ownServices: readonly string[] = [brokerService, schedulerService, 
 /** Metadata keys under which each server registers the `incarnation` and the `clusterId` of its answers to a hello. */
 export const processKey = 'process';
 export const clusterKey = 'cluster';
-/** Like `processKey`, but only for a single broker or an artifact server. Older servers find their rivals by it. */
+/** Like `processKey`, but only for a single broker or an artifact server. Servers find their rivals by it. */
 export const startedKey = 'started';
 /**
  * Metadata key that is present if a server's cluster runs on Kafka. The value is `KafkaCluster.id`. On Kafka, each

@@ -75,7 +75,7 @@ export interface WeightFields {
 /**
  * Encodes a weight. The field `weight` holds only whole numbers, and 0 in that field means "use the default". So a
  * weight of 0 or a fractional weight is stored in `exactWeight`. In that case, `weight` is set to the nearest whole
- * number above 0, because older versions of taskd read only that field.
+ * number above 0, for programs that read only that field.
  */
 export function weightFields(weight: number): { weight: number; exactWeight: number | null } {
   if (weight > 0 && Number.isInteger(weight)) return { weight, exactWeight: null };

@@ -33,8 +33,8 @@ export interface Failure {
   /** Set if this record was created by replaying a dead letter: the dead letter's id, as `topic/partition:offset`. */
   readonly replayOf?: string;
   /**
-   * True if this dead letter omits the record's value and headers, because a consumer or broker of an older release
-   * had no room for the failure header. Read them from the original record.
+   * True if this dead letter omits the record's value and headers, because there was no room for the failure header.
+   * Read them from the original record.
    */
   readonly isValueLeftOut?: true;
 }

@@ -5,24 +5,22 @@ import t from '../../support/tap.js';
 import { listed } from '../jobs/scripted-runs.js';
 import { spied, submitted, waitersOf } from './spied-client.js';
 
-for (const isRefused of [false, true]) {
-  t.test(
-    `more waits than a connection has calls leave room for other calls (the shared call is refused: ${isRefused})`,
-    (t) =>
-      onStage(async (stage) => {
-        await stage.worker({ quick: () => 1 });
-        const [id] = await submitted(stage, 1);
-        const { runs } = spied(stage, isRefused).client;
-        const results = range(inFlightCallsMax + 100).map(() => runs.result(id!));
-        const watches = range(500).map(() => listed(runs.watch(id!)));
-        await stage.elapse(6_000);
-        t.equal((await runs.get(id!)).state, 'READY');
-        t.equal((await runs.result((await runs.submit('a', { processor: 'quick' })).id, 5_000)).value, 1);
-        await runs.cancel(id!);
-        t.ok((await Promise.all(results)).every(({ state }) => state === 'CANCELLED'));
-        t.ok((await Promise.all(watches)).every((events) => events.at(-1)!.type === 'end'));
-        t.equal(waitersOf(stage), 0);
-      }),
+for (const isFull of [false, true]) {
+  t.test(`more waits than a connection has calls leave room for other calls (the scheduler is full: ${isFull})`, (t) =>
+    onStage(async (stage) => {
+      await stage.worker({ quick: () => 1 });
+      const [id] = await submitted(stage, 1);
+      const { runs } = spied(stage, isFull).client;
+      const results = range(inFlightCallsMax + 100).map(() => runs.result(id!));
+      const watches = range(500).map(() => listed(runs.watch(id!)));
+      await stage.elapse(6_000);
+      t.equal((await runs.get(id!)).state, 'READY');
+      t.equal((await runs.result((await runs.submit('a', { processor: 'quick' })).id, 5_000)).value, 1);
+      await runs.cancel(id!);
+      t.ok((await Promise.all(results)).every(({ state }) => state === 'CANCELLED'));
+      t.ok((await Promise.all(watches)).every((events) => events.at(-1)!.type === 'end'));
+      t.equal(waitersOf(stage), 0);
+    }),
   );
 }
 

@@ -1,8 +1,8 @@
-import { busy, type TaskdError } from '../../../src/base/errors.js';
+import type { TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { connect } from '../../../src/client/client-network.js';
 import type { Caller } from '../../../src/net/rpc/caller.js';
-import type { taskd } from '../../../src/net/wire/generated/messages.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { pollWaits } from '../../../src/net/wire/methods.js';
 import { address, type Stage } from '../../roles/scheduler/policy-world.js';
 
@@ -16,8 +16,8 @@ export interface Spied {
   nextFault?: TaskdError | undefined;
 }
 
-/** With `isRefused`, the schedulers have no room for the shared call. */
-export function spied({ runtime }: Stage, isRefused = false): Spied {
+/** With `isFull`, the schedulers have no room for waits in the shared call. */
+export function spied({ runtime }: Stage, isFull = false): Spied {
   const network = connect({ servers: [address], runtime });
   const callerTo = network.callerTo.bind(network);
   const spy: Spied = { client: new TaskdClient({ runtime }, network), calls: [], added: 0 };
@@ -26,8 +26,10 @@ export function spied({ runtime }: Stage, isRefused = false): Spied {
     async call(method, request, options) {
       spy.calls.push(method.name);
       if (method.id !== pollWaits.id) return callerTo(to).call(method, request, options);
-      if (isRefused) throw busy('no room for more waits', 1_000);
-      spy.added += (request as taskd.PollWaitsRequest).added.length;
+      const { added } = request as taskd.PollWaitsRequest;
+      const outcomes = added.map(({ id }) => new taskd.WaitOutcome({ id: id! }));
+      if (isFull) return { message: new taskd.PollWaitsResponse({ outcomes }) } as never;
+      spy.added += added.length;
       const answer = await callerTo(to).call(method, request, options);
       const fault = spy.nextFault;
       spy.nextFault = undefined;
