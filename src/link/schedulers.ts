@@ -1,3 +1,4 @@
+import { BoundedMap } from '../base/bounded-map.js';
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { deliveryTimeoutMs } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
@@ -116,7 +117,7 @@ export class Schedulers implements Paging {
   readonly pageSizeMax: number | undefined;
   readonly #network: SchedulerNetwork;
   readonly #owners: Map<number, Address> = new Map<number, Address>();
-  readonly #apps: Map<string, App> = new Map<string, App>();
+  readonly #apps = new BoundedMap<string, App>(appsMax, 'clear');
   readonly #rulesWaits: Map<string, RulesWait<Resolved>> = new Map<string, RulesWait<Resolved>>();
   readonly #changeMs: number;
   #needed: Release = ownRelease;
@@ -252,7 +253,6 @@ export class Schedulers implements Paging {
   ): Promise<Location> {
     checkName(name, 'the app');
     const location = await this.#resolve({ app: name, create, needsRules, verb: verb ?? '' }, deadline);
-    if (this.#apps.size >= appsMax) this.#apps.clear();
     this.#apps.set(name, location.app);
     return location;
   }
