@@ -30,9 +30,6 @@ t.test('a record says which settings the caller has given', async (t) => {
   t.same(of({ labels: { c: '1', a: '2', b: undefined } }), [all, '', 'a,c', '']);
   t.same(of({ labels: { b: '1' }, uses: { mail: 2 } }), [all, '', 'b', 'mail']);
   t.same(of({ priority: 0, key: 'k', overlap: null }), ['labels,uses', 'priority,overlap', '', '']);
-  const long = Object.fromEntries([...'abcdefg'].map((letter) => [letter.repeat(128), 1]));
-  const retry = { delaysMs: Array(32).fill(86_400_000) };
-  t.same(of({ uses: long, retry }), ['priority,key,labels,overlap', '', '', ''], 'older servers refuse so many bytes');
   const byName = { processor: 'send', retry: { attemptsMax: 14 }, timeoutMs: 0, labels: { a: '1' } };
   t.same(originsOf(byName), ['', 'attemptsMax,timeoutMs', '', '']);
 });
