@@ -161,8 +161,6 @@ assert(runArgumentsBytesMax < recordBytesMax, 'arguments fit in a record');
 /** Maximum number of marks (log positions to verify) per `checkMarks` request. Each may need a disk read. */
 export const checkedMarksMax = 64;
 
-/** Maximum number of runs in one `awaitRuns` request. */
-export const awaitedRunsMax = 100;
 /** Maximum number of added waits in a `pollWaits` request, and of outcomes in its answer. */
 export const waitsPageMax = 1_000;
 /** Maximum number of shards over which an app's new runs are spread. */

@@ -4,6 +4,7 @@
  *
  * Methods are grouped into numbered services, and a comment such as "2: the broker" begins each service. A method's id
  * is `service << 8 | number`, where `number` identifies the method within its service. Ids are never reused.
+ * Retired: 0x0449.
  */
 
 import { taskd } from './generated/messages.js';
@@ -441,13 +442,6 @@ export const getRun: MethodOf<typeof taskd.GetRunRequest, typeof taskd.GetRunRes
   'scheduler.getRun',
   taskd.GetRunRequest,
   taskd.GetRunResponse,
-  { role: 'observer', idempotent: true, deadlineMs: 60_000 },
-);
-export const awaitRuns: MethodOf<typeof taskd.AwaitRunsRequest, typeof taskd.AwaitRunsResponse> = method(
-  0x0449,
-  'scheduler.awaitRuns',
-  taskd.AwaitRunsRequest,
-  taskd.AwaitRunsResponse,
   { role: 'observer', idempotent: true, deadlineMs: 60_000 },
 );
 export const pollWaits: MethodOf<typeof taskd.PollWaitsRequest, typeof taskd.PollWaitsResponse> = method(

@@ -140,9 +140,9 @@ export class CommandCheck {
     }
     const about = tryDecode(rule.codec, value);
     if (about === undefined) throw malformed(`a record of type ${type} can't be decoded`);
-    // Older rules would ignore the app, and give the signal to `run`.
+    // A shard with old data keeps its rules until it is acquired. They would ignore the app, and give the signal to `run`.
     if (type === RecordType.RUN_SIGNAL && about.appId != null && this.#core.rules < replayRulesMailbox)
-      throw notReady(`signals by key need a newer release on every server: ${completeUpgrade}`, 1_000);
+      throw notReady('the shard has no owner yet: try again', 1_000);
     const appId = about.appId ?? this.#appOf(about.run ?? 0);
     if (appId === undefined) this.#demandAnyApp(rule.verb);
     else this.#demand(rule.verb, appId);

@@ -141,7 +141,7 @@ function addClusterRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler
   services.onCall(methods.listAlarms, (request, call) => {
     const { alarms } = opened(scheduler);
     if (alarms === undefined) call.reply({});
-    else alarms.list(request, call, scheduler.directAlarms);
+    else alarms.list(call, scheduler.directAlarms);
   });
   services.onCall(methods.testReceiver, (request, call) => {
     const { alarms } = opened(scheduler);
@@ -166,7 +166,6 @@ function addShardRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler: 
   on(methods.searchJobs, ({ queries }, driver, request, call) => queries.searchJobs(driver, request, call));
   on(methods.jobFires, ({ queries }, driver, request, call) => queries.jobFires(driver, request, call));
   on(methods.getRun, ({ queries }, driver, request, call) => queries.getRun(driver, request, call));
-  on(methods.awaitRuns, answerAwaitRuns);
   on(methods.pollWaits, ({ waits }, driver, request, call) => waits.poll(driver, request, call));
   on(methods.awaitSignal, answerAwaitSignal);
   on(methods.findRun, ({ queries }, driver, request, call) => queries.findRun(driver, request, call));

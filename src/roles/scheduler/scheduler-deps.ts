@@ -30,8 +30,6 @@ export interface SchedulerDeps {
   historyArtifacts?(app: string, among: Uint8Array): Promise<readonly Uint8Array[]>;
   /** See `HistoryStore.erasedArtifactsOf`. Needed where `historyArtifacts` is. */
   erasedArtifacts?(app: string): Promise<ReadonlyMap<string, number>>;
-  /** Resolves with false if the history's broker would skip an `Erasure`. Only needed if it runs in another process. */
-  historyObeysErasures?(): Promise<boolean>;
   /** Signals that the scheduler is idle, so that a broker in the same process can use the time to index the history. */
   indexHistory?(): void;
   /** Returns a run from the history, or undefined if the history doesn't have it. */

@@ -120,7 +120,6 @@ export function remoteLogs(
     },
     taskLog: (topicId, partition) => logs.taskLog(topicId, partition),
     historyEnds: () => logs.historyEnds(),
-    historyObeysErasures: () => logs.historyObeysErasures(),
     pastRun: (id) => logs.pastRun(id),
     groupProblems: () => topics.ask(groupProblems, {}, groupProblemsMs),
     group: (scheduler) => logs.group(scheduler),

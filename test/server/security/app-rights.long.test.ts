@@ -95,11 +95,8 @@ t.test('a token for one app can do nothing in another app of the same shard', as
   const self = { clientId: 'test', kind: 'client', credentials: parseServers(servers).credentials };
   const connection = await dial(nodeRuntime(silentLogger), address, self);
   t.teardown(() => connection.close());
-  const runs = [running, ours].map((id) => parseRunId(id).run);
-  const { message } = await connection.call(awaitRuns, { runs });
-  t.match(message, { ended: [{ app: 'ours' }], declined: [runs[0]] }, 'a batch has no run of another app');
   const { run } = parseRunId((await admin.runs.submit('theirs', { processor: 'p' })).id);
-  const added = [runs[0]!, run]
+  const added = [parseRunId(running).run, run]
     .flatMap((run) => [{ ownRun: run }, { run: { run } }, { output: { run } }, { linesOf: run }])
     .map((wait, i) => ({ ...wait, id: i + 1 }));
   const { outcomes } = (await connection.call(pollWaits, { added, waitMs: 5_000 })).message;

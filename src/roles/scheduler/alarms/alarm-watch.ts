@@ -193,7 +193,7 @@ export class AlarmWatch {
       const app = nameOf(run.appId);
       if ('isRefusal' in run) {
         const rule = table.lastingIn(shard).has(refusedKey(run.appId)) ? undefined : rules.find('refused', app);
-        if (rule !== undefined) changes.push({ began: this.#refusalAlarm(run, rule, app, facts) });
+        if (rule !== undefined) changes.push({ began: this.#refusalAlarm(run, rule, app) });
         continue;
       }
       const kind = 'isUndoIncomplete' in run ? 'undoIncomplete' : 'dead';
@@ -218,10 +218,8 @@ export class AlarmWatch {
     { run, appId, processor, sinceMs }: RefusalFact,
     rule: AlarmRule,
     app: string,
-    facts: AlarmFacts,
   ): NewAlarm {
-    const alarm = { ...this.#alarm('refused', `${appId}`, rule, app, sinceMs), run, appId, processor };
-    return facts.hasNewKinds ? alarm : { ...alarm, ...asDead('refused: ') };
+    return { ...this.#alarm('refused', `${appId}`, rule, app, sinceMs), run, appId, processor };
   }
 
   #findSlow({ facts, nameOf }: ShardView, rules: AlarmRules, found: Map<string, Found>, wallMs: number): void {
@@ -353,11 +351,8 @@ export class AlarmWatch {
       const firstMs = this.#failingSinceMs.get(alarm.key!) ?? monoMs;
       failing.set(alarm.key!, firstMs);
       const sinceMs = Math.floor(wallMs - (monoMs - firstMs));
-      const about = facts.hasNewKinds
-        ? { ...failure, limit }
-        : asDead(`failing: at least ${limit}% of its attempts fail`);
       found.set(alarm.key!, {
-        alarm: { ...alarm, appId, processor, sinceMs, ...about },
+        alarm: { ...alarm, appId, processor, sinceMs, ...failure, limit },
         isDue: monoMs - firstMs >= failingMs,
       });
     }
@@ -380,8 +375,7 @@ export class AlarmWatch {
       const limit = rule.limits.paused!;
       if (wallMs - sinceMs < limit) continue;
       const alarm = { ...this.#alarm('paused', subject, rule, app, sinceMs), processor, limit };
-      const older = facts.hasNewKinds ? {} : asDead('paused: "taskctl apps resume" ends the pause');
-      found.set(alarm.key!, { alarm: { ...alarm, ...older }, isDue: true });
+      found.set(alarm.key!, { alarm, isDue: true });
     }
   }
 
@@ -451,15 +445,12 @@ export class AlarmWatch {
   }
 }
 
-/** Release 0.3.0 would describe an unknown kind as an old queue, and would never end the alarm. */
-const asDead = (error: string): NewAlarm => ({ kind: 'dead', error });
-
 const refusedKey = (appId: number): string => `refused/${appId}`;
 
-/** deadlock-watch.ts begins and ends these. Their kind is `dead` until an upgrade from 0.3.0 is complete. */
+/** deadlock-watch.ts begins and ends these. In old data, their kind can be `dead`. */
 export const isDeadlockAlarm = ({ key }: NewAlarm): boolean => key!.startsWith('deadlock/');
 
-/** Goes by the key, because `asDead` changes the kind. */
+/** Goes by the key, because in old data the kind of these alarms can be `dead`. */
 function mayFlap({ key }: taskd.Alarm): boolean {
   return /^(?:noWorker|badWorker|queueLength|queueAge|failing|paused)\//.test(key);
 }

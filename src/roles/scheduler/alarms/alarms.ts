@@ -115,7 +115,6 @@ export class Alarms {
   }
 
   list(
-    { knowsProblems }: taskd.ListAlarmsRequest,
     call: ServerCall<taskd.IListAlarmsResponse>,
     direct: readonly ListedAlarm[],
   ): void {
@@ -124,7 +123,7 @@ export class Alarms {
     const all = this.#table
       .lasting()
       .filter(({ app, group, topic }) => (group === '' ? mayViewApp(app, call.peer) : mayViewTopic(topic, call.peer)))
-      .map((alarm) => (knowsProblems || !isProblemAlarm(alarm) ? this.#shown(alarm) : forOlderClient(alarm)));
+      .map((alarm) => this.#shown(alarm));
     const alarms: taskd.Alarm[] = [];
     let bytes = 0;
     for (const alarm of all) {
@@ -267,10 +266,10 @@ export class Alarms {
     await this.#checkGroups();
   }
 
-  /** Undefined unless this process may raise these alarms. An older scheduler would misread them, and never end them. */
+  /** Undefined unless this process may raise these alarms. */
   #problemCheck(driver: ShardDriver | undefined, shard: number): ProblemCheck | undefined {
     if (this.#isStopped || this.#log?.isCaughtUp !== true || !this.#apps.isCaughtUp) return undefined;
-    if (driver?.state !== 'active' || driver.core.rules < replayRulesCentre) return undefined;
+    if (driver?.state !== 'active') return undefined;
     return new ProblemCheck(shard, this.#table.lastingIn(shard), this.#rules, this.#runtime.clock.wallMs());
   }
 
@@ -377,10 +376,4 @@ export class Alarms {
     if (this.#log?.isCaughtUp === true) return;
     throw notReady('the scheduler is starting and is still reading the alarms', 200);
   }
-}
-
-/** Releases up to 0.4.0 would describe an unknown kind as an old queue. */
-function forOlderClient({ app, job, calendar, group, text, sinceMs, receivers }: taskd.Alarm): taskd.Alarm {
-  const subject = (group && `group ${group}: `) || (calendar && `calendar ${calendar}: `);
-  return new taskd.Alarm({ kind: 'dead', app, job, error: subject + text, sinceMs, receivers });
 }

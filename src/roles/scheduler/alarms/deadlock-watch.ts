@@ -66,9 +66,8 @@ export class DeadlockWatch {
     for (const [key, { runs, more, ...alarm }] of found) {
       const rule = lasting.has(key) ? undefined : rules.find('deadlock', alarm.app, alarm.job);
       if (rule === undefined || room-- <= 0) continue;
-      const kind = view.facts.hasNewKinds ? 'deadlock' : 'dead';
       const error = inEnglish({ code: 'deadlockAlarm', runs, more });
-      const began = { ...alarm, shard, key, kind, error, sinceMs: Math.floor(wallMs), receivers: [...rule.receivers] };
+      const began = { ...alarm, shard, key, kind: 'deadlock', error, sinceMs: Math.floor(wallMs), receivers: [...rule.receivers] };
       propose(key, alarm.run, { began });
     }
     return changes;

@@ -39,7 +39,7 @@ export class Placement {
     this.#counts[best]!++;
   }
 
-  /** Counts a new app instead of its reservation. An older scheduler may have bound it to another shard. */
+  /** Counts a new app instead of its reservation. Another scheduler may have bound it to another shard. */
   bind(name: string, shard: number): void {
     const reserved = this.#reserved.get(name);
     if (reserved !== undefined) this.#counts[reserved]!--;

@@ -102,12 +102,8 @@ export class AuditService {
     const drivers = this.#drivers
       .filter(({ shard }) => name === '' || shards.includes(shard))
       .filter(({ shard }) => run === '' || shard === parseRunId(run).shard);
-    for (const { shard, core, isFollowing, isReadOnly } of drivers.filter((driver) => !hasGap(driver))) {
+    for (const { shard, isFollowing, isReadOnly } of drivers.filter((driver) => !hasGap(driver))) {
       if (!isFollowing && !isReadOnly) throw notReady(`the scheduler is still reading shard ${shard}: try again`, 100);
-      if (core.owner !== undefined && core.rules < replayRulesTeam) {
-        const text = 'the audit trail begins when no scheduler of an older release is running: update them first';
-        throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });
-      }
     }
     return drivers;
   }

@@ -28,9 +28,7 @@ export function needsAuthor({ type, headers, value = noBytes }: StoredRecord): b
   return type !== taskd.RecordType.RUN_SUBMIT && isAuditedCommand(type);
 }
 
-/**
- * True if `taskctl` has sent a single record. In release 0.1.0, it doesn't mark the runs that it submits by hand.
- */
+/** True if `taskctl` has sent a single record. It doesn't mark all runs that it submits, such as the parent of a map. */
 export function isTypedSubmit({ clientId }: Peer, payload: Uint8Array): boolean {
   if (!clientId.startsWith('taskctl-')) return false;
   const header = readHeader(payload, 0);

@@ -48,8 +48,6 @@ type CommandCall = ServerCall<taskd.ICommandResponse>;
 interface Prepared {
   readonly shard: number;
   readonly record: NewRecord;
-  /** Is appended before `record`. A repeated command appends it again, so that must change nothing. */
-  readonly earlier?: NewRecord | undefined;
   readonly appId: number;
   readonly job?: string;
 }
@@ -101,7 +99,7 @@ export class CommandService {
     driverOf: (shard: number) => ShardDriver,
   ): Promise<void> {
     const { requestId } = request;
-    const { shard, record, earlier, appId, job } = await this.#prepare(request, call, driverOf);
+    const { shard, record, appId, job } = await this.#prepare(request, call, driverOf);
     const driver = driverOf(shard);
     if (driver.state !== 'active') throw driver.notOwner();
     const { principal } = call.peer;
@@ -111,26 +109,13 @@ export class CommandService {
         BatchClass.CLIENT,
       );
     }
-    checkRequestId(requestId, driver);
-    const work = request.submit ?? request.putJob ?? request.runJob;
-    if (work?.argumentsArtifact) checkRules(driver, replayRulesArtifacts, 'artifacts as arguments');
-    if (usesPolicies(request)) checkRules(driver, replayRulesPolicies, 'policies, idempotency keys and backfills');
-    if (request.submit?.debounce != null) checkRules(driver, replayRulesTiming, 'debounced runs');
-    const needs = needsOf(request.submit ?? request.putJob ?? {}).sort((a, b) => a.rules - b.rules);
-    for (const { rules, scheduler } of needs) checkRules(driver, rules, scheduler);
-    if (request.runJob?.labels?.length) checkRules(driver, replayRulesTasks, "labels for one of a job's runs");
-    if (request.runJob?.worker) checkRules(driver, replayRulesCentre, 'runs of a job for one worker');
-    if (request.replay != null) checkRules(driver, replayRulesTasks, 'replays with options');
-    if (request.command === 'signal') checkRules(driver, replayRulesSteps, 'signals');
-    if (request.signal?.runKey || request.signal?.wantsReply)
-      checkRules(driver, replayRulesMailbox, 'signals by key, and replies');
+    checkRequestId(requestId);
     // This append may pass no broker's admission.
     this.checkRoom(driver, [record]);
-    const key = requestId === '' ? '' : await commandKey(driver, record, requestId);
+    const key = requestId === '' ? '' : commandKey(record, requestId);
     const authored = isAuditedCommand(record.type!) ? { ...record, headers: headersOf(call.peer) } : record;
     const keyed = key === '' ? authored : { ...authored, key: Buffer.from(key) };
     const log = this.#deps.taskLog(this.#jobsTopicId, shard);
-    if (earlier !== undefined) await log.append([{ ...authored, ...earlier }], BatchClass.CLIENT);
     const [offset = 0] = await log.append([keyed], BatchClass.CLIENT);
     const answerFor = <A>(reply: (message: A) => void): ServerCall<A> => new InnerCall(call, reply);
     await new Promise<void>((resolve, reject) => {
@@ -216,11 +201,9 @@ export class CommandService {
       }
       case 'cancelRun': {
         const { shard, run } = parseRunId(request.cancelRun!);
-        const { core } = driverOf(shard);
-        const isCancelling = core.views.stateOf(run) === RunState.CANCELLING;
-        const values = cancelRecords(run, { force: request.force ?? undefined, isCancelling, rules: core.rules });
-        const [record, earlier] = values.map((value) => ({ type: RecordType.RUN_CANCEL, value })).reverse();
-        return { shard, appId: 0, record: record!, earlier };
+        const isSecond = driverOf(shard).core.views.stateOf(run) === RunState.CANCELLING && request.force !== false;
+        const value = taskd.RunCancel.encode({ run, isSecond, force: request.force ?? null }).finish();
+        return { shard, appId: 0, record: { type: RecordType.RUN_CANCEL, value } };
       }
       case 'replayRun': {
         const replay = checkedStart(request.replay ?? {});
@@ -274,53 +257,25 @@ export class CommandService {
   }
 }
 
-function usesPolicies({ submit, putJob, runJob }: taskd.CommandRequest): boolean {
-  const fields = [submit?.policy, submit?.parent, putJob?.policy, putJob?.jobPolicy, runJob?.fireMs];
-  return Boolean(submit?.idempotencyKey) || fields.some((field) => field != null);
-}
-
 function forRun(id: string, type: number, encode: (run: number) => Uint8Array): Prepared {
   const { shard, run } = parseRunId(id);
   return { shard, appId: 0, record: { type, value: encode(run) } };
 }
 
-function checkRequestId(requestId: string, driver: ShardDriver): void {
-  if (requestId === '') return;
+function checkRequestId(requestId: string): void {
   if (requestId.length > requestIdLengthMax) {
     throw invalid(`request_id has ${requestId.length} characters; at most ${requestIdLengthMax} are allowed`);
   }
-  checkRules(driver, replayRulesRequests, 'request ids');
-}
-
-function checkRules(driver: ShardDriver, rules: number, what: string): void {
-  if (driver.core.rules >= rules) return;
-  const message = `${what} are unavailable while a scheduler of an older release is still running: ${completeUpgrade}`;
-  throw notReady(message, 1_000);
 }
 
 /**
  * Turns a command's request id into the key of its record. Replay compares keys across the whole shard, so the key is
  * specific to the kind of command and to its app or run. As a hash, it is never longer than the longest request id.
  */
-async function commandKey(driver: ShardDriver, record: NewRecord, requestId: string): Promise<string> {
-  // While an older scheduler runs, it may get the retry of this command, and it knows no other key.
-  if (driver.core.rules < replayRulesBackfills) return requestId;
-  const scope = scopeOf(record);
-  // Older schedulers used the request id itself as the key. Recognise the retry of a command that they stored.
-  const offset = driver.core.views.requestOffset(requestId);
-  const earlier = offset === undefined ? undefined : await driver.records.at(offset);
-  if (earlier !== undefined && earlier.type === record.type && scopeOf(earlier) === scope) return requestId;
+function commandKey({ type, value }: NewRecord, requestId: string): string {
+  // Field 1 of every command is the id of its app or run, so one decoder reads them all.
+  const scope = `${type} ${taskd.RunCancel.decode(value!).run}`;
   return Buffer.from(digestOf(Buffer.from(`${scope} ${requestId}`))).toString('base64url');
-}
-
-function scopeOf({ type, value }: Pick<NewRecord, 'type' | 'value'>): string {
-  try {
-    // Field 1 of every command is the id of its app or run, so one decoder reads them all.
-    return `${type} ${taskd.RunCancel.decode(value!).run}`;
-  } catch {
-    // A client can write a malformed record to the log.
-    return '';
-  }
 }
 
 /**

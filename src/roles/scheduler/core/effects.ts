@@ -174,9 +174,6 @@ export class EffectQueue {
   }
 }
 
-/** A head without an origin tells the worker that steps can't be stored, so that it calls no step's function. */
-const noSteps: taskd.JournalHead.$Properties = { originMs: 0 };
-
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(
   state: Tables<
@@ -216,7 +213,7 @@ export function dispatchOf(
     createdMs: runs.created.get(row),
     journal:
       state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row)) ??
-      (state.hasSteps ? null : noSteps),
+      null,
     timeoutMs,
     number: session.nextNumber,
     guarded: runs.hasFlag(row, Flag.UNBEGUN),

@@ -149,9 +149,6 @@ export class ErasureRelay {
       .filter(({ app }) => app)
       .map((each) => ({ type, value: taskd.Erasure.encode(each).finish() }));
     if (records.length === 0) return;
-    if ((await this.#deps.historyObeysErasures?.()) === false) {
-      throw new Error('the leading broker runs an older release, which erases nothing: update it');
-    }
     const { topicId } = await this.#deps.ensureTopic(historyTopicName, 1, { retentionBytes: historyTopicBytes });
     await this.#deps.taskLog(topicId, 0).append(records, BatchClass.OWNER, [log]);
   }

@@ -47,10 +47,9 @@ export class ErasureService {
     queries.checkMayView(appId, call.peer);
     queries.whenApplied(driver, atLeast, call, () => {
       checkAccepted(driver, atLeast);
-      // Under older rules the record is void, or deletes an app without erasing it.
+      // A shard with old data keeps its rules until it is acquired. Under them, the record is void, or erases nothing.
       if (driver.core.views.verdict(atLeast) === undefined || driver.core.erasures.lastAt < atLeast) {
-        const text =
-          'the record had no effect, because a scheduler of an older release was running: update it, and repeat the call';
+        const text = 'the record had no effect, because the shard had no owner yet: repeat the call';
         throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });
       }
       replyWith(

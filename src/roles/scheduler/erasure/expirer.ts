@@ -64,7 +64,7 @@ export class Expirer {
   #due(driver: ShardDriver, isForWipe: boolean): NewRecord[] {
     const { core, shard } = driver;
     const { epoch, erasures, views } = core;
-    if (driver.state !== 'active' || core.rules < replayRulesErasure) return [];
+    if (driver.state !== 'active') return [];
     const retentions = this.#retentionsIn(driver);
     // Leave room for clients' erasures while the relay is stuck.
     if (retentions.size === 0 || erasures.unrelayed.length > unrelayedMax / 2) return [];

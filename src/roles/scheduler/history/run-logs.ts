@@ -143,7 +143,7 @@ export class RunLogs {
   /** Appends at once, so that the record comes before the attempt's report. Resolves with its offset, if there is one. */
   async #appendProgress(driver: ShardDriver, runs: taskd.RunProgress.$Properties[]): Promise<number | undefined> {
     const { core, log } = driver;
-    if (runs.length === 0 || core.rules < replayRulesTasks) return undefined;
+    if (runs.length === 0) return undefined;
     if (!core.isActive) throw driver.notOwner();
     // The last room on a full disk is for reports.
     if (log.pressure !== undefined && log.pressure.roomBytes <= log.pressure.keptBytes) return undefined;

@@ -44,7 +44,7 @@ export class Forgetter {
 
   #forget(driver: ShardDriver): void {
     const { core, log, shard, state, isCurrent } = driver;
-    if (state !== 'active' || !isCurrent || core.rules < replayRulesFullDisk) return;
+    if (state !== 'active' || !isCurrent) return;
     if (this.#history?.hasAllEvictedRuns(driver) === false) return;
     const historyEnd = this.#history?.writtenBefore(driver) ?? Number.POSITIVE_INFINITY;
     const before = core.memory.olderHalf(Math.min(this.#ends[shard]!, historyEnd));

@@ -18,7 +18,7 @@ export function describeFill({ usedBytes, budgetBytes, limitBytes, source }: Mem
   return `${mib(usedBytes)} of ${mib(budgetBytes)} for data are in use; ${limitNames[source]} is ${mib(limitBytes)}`;
 }
 
-/** The error has the code of a full disk, so that older clients know it. Like that error, it is final. */
+/** The error has the code of a full disk, because clients treat both alike: it is final. */
 export function memoryRefusal(nodeId: string, fill: string): TaskdError {
   const cause = `the memory of server ${nodeId} is nearly full (${fill})`;
   return new TaskdError(

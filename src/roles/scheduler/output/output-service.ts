@@ -72,9 +72,6 @@ export class OutputService {
   store(driver: ShardDriver, request: taskd.StoreOutputRequest, call: StoreCall): void {
     const { core, shard } = driver;
     if (!core.isActive) throw driver.notOwner();
-    if (core.rules < replayRulesBudgets) {
-      throw new TaskdError(ErrorCode.UNKNOWN_METHOD, 'a scheduler of an older release is running');
-    }
     if (this.#storingBytes > poolBytes(this.#server, 'output')) throw busy('too much output is being stored', 200);
     const leases = request.leases as taskd.LeaseOutput[];
     const ids = new Set<string>();

@@ -20,7 +20,6 @@ const kinds: { readonly [Name in keyof Methods]?: Rule<Methods[Name]> } = {
   // Runs.
   getRun: ({ untilFinal }) => (untilFinal ? 'direct' : 'confirmed'),
   findRun: ({ idempotencyKey }) => (idempotencyKey === '' ? 'direct' : 'latest'),
-  awaitRuns: 'direct',
   pollWaits: 'direct',
   awaitSignal: 'direct',
   listRuns: 'latest',

@@ -75,9 +75,6 @@ export class EventService {
   #answer(driver: ShardDriver, request: taskd.ReadEventsRequest, call: Call, mayWait: boolean): void {
     const { core } = driver;
     const { appId } = request;
-    if (core.rules < replayRulesTiming) {
-      throw notReady('events need newer schedulers, but one from an older release is still running: update it', 500);
-    }
     if (!core.unwritten.isSorted) throw notReady('many runs have just ended, and are being sorted: try again', 250);
     const { offset, appendMs } = driver.sessions.lastRead;
     const extraShards = this.#sources.queries.extraShards(appId);

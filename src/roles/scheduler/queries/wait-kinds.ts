@@ -13,8 +13,9 @@ import { lacksValues, type OutputService } from '../output/output-service.js';
 import { mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { answerAwaitSignal } from '../steps/await-signal.js';
-import { outcomeBytes, ownRunView } from './await-runs.js';
 import { isAsSeen, type QueryService } from './query-service.js';
+import { settingsLength } from '../../../model/run-settings.js';
+import { endedRunView } from './run-view.js';
 import type { Waiter } from './waiters.js';
 
 export interface WaitServices {
@@ -114,8 +115,10 @@ function ownRunOf({ apps }: WaitServices, driver: ShardDriver, id: number, runId
   const run = driver.core.views.run(runId);
   if (run === undefined || run.causeAt < 0) return { id };
   const outcomeOf = (cause: StoredRecord | undefined): Outcome => {
-    const ended = ownRunView(driver.shard, apps, run, cause);
-    return ended === undefined ? { id } : { id, ended, bytes: viewBytes + outcomeBytes(ended) };
+    // A replay, or a run with a status, needs other records than the one that ended it.
+    if (cause === undefined || run.isReplay || run.statusAt !== undefined) return { id };
+    const ended = endedRunView(driver.shard, apps.nameOf(run.appId), run, cause);
+    return { id, ended, bytes: viewBytes + ended.result!.length + 3 * (ended.error!.length + settingsLength(ended)) };
   };
   const cause = driver.records.justReplayed(run.causeAt);
   if (cause !== undefined) return outcomeOf(cause);

@@ -64,10 +64,6 @@ export class RemoteLogs implements SchedulerDeps {
     return (await this.#clients.topics.ask(historyEnds, {})).ends as taskd.HistoryEnd[];
   }
 
-  async historyObeysErasures(): Promise<boolean> {
-    return (await this.#clients.topics.ask(historyEnds, {})).obeysErasures;
-  }
-
   pastRun(id: string): Promise<PastRun | undefined> {
     return pastRun(this.#clients.topics, id);
   }

@@ -159,10 +159,6 @@ export class SessionService {
       adopter: request.adopter || undefined,
       generation: request.generation || undefined,
     };
-    if (info.adopter !== undefined && this.#core.isActive && this.#core.rules < replayRulesGateway) {
-      stream.end(notReady(adoptionRulesMissing, 1_000));
-      return;
-    }
     if (this.#core.isLocked(info)) {
       stream.end(new TaskdError(ErrorCode.CONFLICT, `another process stands in for the worker ${request.workerId}`));
       return;

@@ -175,7 +175,7 @@ export class SessionStream {
     this.#claim = call;
   }
 
-  claimed({ epoch, kept, held }: Extract<Effect, { kind: 'claimed' }>, rules: number, skipsTime: boolean): void {
+  claimed({ epoch, kept, held }: Extract<Effect, { kind: 'claimed' }>, skipsTime: boolean): void {
     // Adopted attempts must arrive before the answer.
     if (this.#dispatches.length > 0) this.flush();
     this.#claim?.reply({
@@ -184,8 +184,8 @@ export class SessionStream {
       held: [...held],
       sessionKey: this.key,
       takesLogs: true,
-      takesArtifacts: rules >= replayRulesArtifacts,
-      takesJobSets: rules >= replayRulesDeclarations,
+      takesArtifacts: true,
+      takesJobSets: true,
       skipsTime,
       readOffset: this.#lastRead.offset,
       readAppendMs: this.#lastRead.appendMs,

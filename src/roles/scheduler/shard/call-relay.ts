@@ -127,7 +127,7 @@ export class CallRelay {
   #renew(own: ShardDriver): void {
     const { shard, core } = own;
     this.#terms.delete(shard);
-    if (!core.isActive || core.rules < replayRulesSteps) return;
+    if (!core.isActive) return;
     this.#terms.set(shard, { own, epoch: core.epoch, sinceMs: this.#runtime.clock.monotonicMs(), lanes: new Map() });
     for (const other of this.#drivers()) this.#sweep(shard, other.shard);
   }
@@ -259,7 +259,7 @@ export class CallRelay {
       if (!isLate) return windDownChange(epoch, windDown, from, to, guest);
       return this.#answer(epoch, link, from.core.calls.callerOf(windDown.waiter!).appId, guest);
     }
-    if (own === to && windDown !== undefined && own.core.rules >= replayRulesTogether) {
+    if (own === to && windDown !== undefined) {
       const value = taskd.CallDropped.encode({ epoch, call: id, windsDown: true }).finish();
       return { type: RecordType.CALL_DROPPED, value };
     }
@@ -274,16 +274,9 @@ export class CallRelay {
       if (app === '' && callerAppId !== call.appId) throw new Error("a caller's app is not in the list of apps yet");
       const { caller } = from.core.calls.callerOf(call.run, { shard: id.shard, app });
       const child = (record && childIn(record)) ?? null;
-      // Shards take up new rules one by one. Labels need none.
-      const newer = settingBeyond(child?.policy, Math.max(own.core.rules, replayRulesErasure));
-      if (newer !== undefined) throw new Error(`a child has ${newer.name}, and waits until all schedulers know that`);
       const origin = from.core.calls.originOf(call.run, from.core.calls.nameOf(call), from === to ? -1 : id.shard)!;
       const earlier = to.core.calls.earlierChild(call.appId, origin) ?? null;
-      if (earlier !== null && from.core.calls.isCorrected(call.run)) {
-        if (own.core.rules < replayRulesTasks)
-          throw new Error('a child has new arguments, and waits until all schedulers know that');
-        earlier.isCorrected = true;
-      }
+      if (earlier !== null && from.core.calls.isCorrected(call.run)) earlier.isCorrected = true;
       // The record is void if the earlier child changes first, so compare again.
       if (earlier !== null) this.#queue(childShard, id.shard, link);
       const taken = { epoch, call: id, caller: { ...caller, ...origin, shard: id.shard }, callerAppId, child, earlier };

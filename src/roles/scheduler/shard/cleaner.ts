@@ -195,8 +195,7 @@ export class Cleaner {
       this.start();
       if (this.#isReclaiming) return;
       const driver = this.#drivers[this.#checks++ % this.#drivers.length]!;
-      const isReady = driver.state === 'active' && driver.core.rules >= replayRulesCheckpoints;
-      if (isReady && !this.#busy.has(driver)) void this.#check(driver);
+      if (driver.state === 'active' && !this.#busy.has(driver)) void this.#check(driver);
     });
   }
 
@@ -478,6 +477,6 @@ async function trim(driver: ShardDriver, progress: Progress): Promise<void> {
 }
 
 /** True if the reclaimer is in charge of the shard's log. */
-function isShort({ log, core }: ShardDriver): boolean {
-  return log.pressure !== undefined && core.rules >= replayRulesFullDisk;
+function isShort({ log }: ShardDriver): boolean {
+  return log.pressure !== undefined;
 }

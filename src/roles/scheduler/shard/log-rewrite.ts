@@ -32,7 +32,6 @@ const appendPieces = 16;
 export const copyBytesMax: number = recordBytesMax - MIB;
 
 const replayWaitMs = 10;
-const tooLarge = `older releases read checkpoints of at most ${Math.ceil(readBytesMax / MIB)} MiB, and this one is larger: update all servers, and start them without ${settingName('--compatible-with')}`;
 
 /** A shard's state, ready to be written. */
 export interface TakenCheckpoint {
@@ -92,15 +91,12 @@ export class LogRewrite {
   async takeCheckpoint(bufferBytes: number, needed?: NumberList): Promise<TakenCheckpoint> {
     const about = { asOf: 0, bytes: 0, weight: 0, logBytes: 0 };
     const taken: TakenCheckpoint = { pieces: [], unwritten: new ByteQueue(), about };
-    const { core, standstill } = this.#driver;
-    // Schedulers with earlier rules read a checkpoint as one message.
-    const isLimited = core.rules < replayRulesAdmission;
+    const { standstill } = this.#driver;
     const add = (part: Uint8Array): void => {
       taken.unwritten.add(part);
       about.bytes += part.length;
-      if (isLimited && about.bytes > readBytesMax) throw new RangeError(tooLarge);
     };
-    const mayWrite = !isLimited && Number.isFinite(bufferBytes);
+    const mayWrite = Number.isFinite(bufferBytes);
     const appendBytes = Math.min(bufferBytes, appendPieces * this.#pieceBytes);
     const isFull = (): boolean => mayWrite && taken.unwritten.bytes >= (standstill.isOn ? bufferBytes : appendBytes);
     const onFreeze = ({ asOf, weight, space }: Checkpoints): void =>

@@ -117,9 +117,7 @@ export class Reclaimer {
     unitBytes: number,
   ): Promise<boolean> {
     const { shard } = this.#driver;
-    const { wasLow, missingBytes } = pressure;
-    // Brokers up to 0.4.0 send only the minimum.
-    const sparedBytes = pressure.sparedBytes || pressure.minFreeBytes / 2;
+    const { wasLow, missingBytes, sparedBytes } = pressure;
     const { deleted, others, halfAt } = await this.#forgettable(endedBefore);
     const bytesOf = async ({ count, offsets }: typeof deleted): Promise<number> =>
       count * runBytes + (await this.#sizes.sum(offsets));

@@ -768,7 +768,7 @@ export class ShardDriver {
         this.sessions.find(effect.sessionId)?.pong(effect.sentMs, effect.epoch);
         break;
       case 'claimed':
-        this.sessions.find(effect.sessionId)?.claimed(effect, this.core.rules, this.core.skips.areEnabled);
+        this.sessions.find(effect.sessionId)?.claimed(effect, this.core.skips.areEnabled);
         break;
       case 'notOwner': {
         const session = this.sessions.find(effect.sessionId);

@@ -108,8 +108,7 @@ export class SharedControls {
     const key = `${extra.shard}/${appId}`;
     const homeEnd = home.core.nextOffset;
     const pauses = home.core.views.app(appId)?.pauses;
-    const rules = pauses?.workers.size ? replayRulesCentre : replayRulesTiming;
-    if (extra.state !== 'active' || extra.core.rules < rules || this.#copying.has(key)) return;
+    if (extra.state !== 'active' || this.#copying.has(key)) return;
     // Half of a checkpoint has the offset without the pauses, so its copy would resume the app.
     if (home.isLoading || homeEnd < (extra.core.views.app(appId)?.pauses?.homeEnd ?? 0)) return;
     if (!this.#apps.extraShards(appId).includes(extra.shard)) return;

@@ -51,7 +51,7 @@ export class SharedThrottles {
   #copy(from: ShardDriver, to: ShardDriver, appId: number): void {
     const throttles = from.core.throttles.ofApp(appId);
     if (throttles === undefined || from.state === 'reading') return;
-    if (to.state !== 'active' || to.core.rules < replayRulesBudgets) return;
+    if (to.state !== 'active') return;
     const copies = this.#copies.of(to);
     for (const throttle of [...throttles.processor.values(), ...throttles.budget.values()]) {
       if (!copies.has(throttle)) copies.set(throttle, { cause: 0, isWriting: false });

@@ -169,10 +169,6 @@ export class Splits {
     }
     const before = this.#apps.splits.of(app.appId);
     if (before === undefined && groups === 0) return [app.shard];
-    if (core.rules < replayRulesCheckpoints) {
-      const text = 'apps cannot be split while a scheduler of an older release is still running: update it first';
-      throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.NEVER });
-    }
     const shards = [app.shard, ...(before?.open ?? none)].slice(0, Math.max(1, groups));
     const candidates = this.candidates(app.appId);
     while (shards.length < groups) {
@@ -187,13 +183,9 @@ export class Splits {
   }
 }
 
-/**
- * True if the shard can take runs of a split app. The check of `core.rules` ensures that all schedulers support splits:
- * a shard switches to `replayRulesCheckpoints` only when all schedulers know these rules, and every release with these
- * rules supports splits.
- */
+/** True if the shard can take runs of a split app. */
 function isUsable({ isCurrent, isDamaged, core }: ShardDriver): boolean {
-  return isCurrent && !isDamaged && core.owner !== undefined && core.rules >= replayRulesCheckpoints;
+  return isCurrent && !isDamaged && core.owner !== undefined;
 }
 
 function tryAgain(cause: string): TaskdError {

@@ -233,19 +233,13 @@ function prepareCalls(
   apps: Apps,
   principal: Principal | undefined,
   problems: ReadonlyMap<string, TaskdError> | undefined,
-  core: Pick<ShardCore, 'rules' | 'labelsOf'>,
+  core: Pick<ShardCore, 'labelsOf'>,
 ): Cut | undefined {
   for (let index = 0; index < steps.length; index++) {
     const step = steps[index] as taskd.Step;
     if (step.kind !== StepKind.STEP_KIND_CALL) continue;
     try {
       if (step.child?.parent != null) throw invalid("a child can't be an item of a map: omit parent");
-      const newer = settingBeyond(step.child?.policy, core.rules);
-      if (newer !== undefined) {
-        throw invalid(
-          `${newer.name} is unavailable while a scheduler of an older release is running: ${completeUpgrade}`,
-        );
-      }
       if (step.app === apps.directory.nameOf(ownAppId)) step.app = '';
       if (step.app !== '') principal?.demand('submit', step.app);
       const appId = step.app === '' ? ownAppId : apps.directory.find(step.app)?.appId;
@@ -256,7 +250,7 @@ function prepareCalls(
         const own = step.child.policy?.labels ?? [];
         step.child.policy = { ...step.child.policy, labels: childLabels(inherited, own) };
         const passedLabels = inherited.flatMap(({ name }) => (labelValue(own, name!) === undefined ? name! : []));
-        if (core.rules >= replayRulesDeclarations) step.child.retry = { ...step.child.retry, passedLabels };
+        step.child.retry = { ...step.child.retry, passedLabels };
       }
       step.childShard = apps.childShard(run, step);
     } catch (error) {

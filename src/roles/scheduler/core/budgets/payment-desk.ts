@@ -249,11 +249,6 @@ export class PaymentDesk {
   #handle(request: Request): void {
     const { session, message, payers } = request;
     if (!session.isCurrent) return;
-    if (this.#state.rules < replayRulesPayments) {
-      const text = `steps and batches can't pay, and costs can't be corrected, while a scheduler of an older release is running: ${completeUpgrade}`;
-      this.#answer(request, { code: ErrorCode.UNSUPPORTED_VERSION, message: text });
-      return;
-    }
     const problem = formProblem(message);
     if (problem !== '') {
       this.#answer(request, { code: ErrorCode.INVALID, message: problem });

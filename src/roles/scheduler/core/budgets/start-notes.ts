@@ -74,9 +74,9 @@ export class StartNotes {
 
   /** True if `ms` have passed since an append time, and a record can be written. */
   #isDue(sinceMs: number, ms: number): boolean {
-    const { logClock, rules } = this.#state;
+    const { logClock } = this.#state;
     // The broker's clock may have been set back.
     const isLong = Math.abs(logClock.nowMs - sinceMs) >= ms;
-    return isLong && rules >= replayRulesPayments && this.#owner.decisions.room > 0;
+    return isLong && this.#owner.decisions.room > 0;
   }
 }

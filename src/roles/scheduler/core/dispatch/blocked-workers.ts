@@ -2,7 +2,7 @@ import { blockedGraceMs, leaseMs } from './lease-times.js';
 import type { ReadyQueue } from './ready-queue.js';
 import { offers, type SessionInfo } from './session.js';
 
-/** What a watchdog thread says about its worker. Older releases send no processors. */
+/** What a watchdog thread says about its worker. */
 export type BlockedWorker = Pick<SessionInfo, 'appId' | 'workerId' | 'incarnation' | 'processors' | 'tags'>;
 
 interface Heard {

@@ -251,7 +251,7 @@ export class Dispatcher {
     const completed = this.#takenSpec(row, own, queue, session);
     const { attemptsMax, timeoutMs } = completed ?? own;
     const needsGuard = attemptsMax === 1 || session.info.adopter !== undefined || lateStarts.applies(row);
-    const isGuarded = needsGuard && session.info.announces === true && this.#state.rules >= replayRulesBegun;
+    const isGuarded = needsGuard && session.info.announces === true;
     return this.#writer.leased(
       ownership.epoch,
       runs.id.get(row),

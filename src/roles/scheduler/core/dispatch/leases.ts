@@ -369,11 +369,11 @@ export class Leases {
 
   /** For a report with `refuses_arguments`. Returns the report to take, which ends the run if no worker is left to try. */
   judgeRefusal(session: Session, report: Report): Report {
-    const { runs, rules } = this.#state;
+    const { runs } = this.#state;
     const row = runs.find(report.run ?? 0);
     const isLeased = row !== 0 && runs.isLeased(row) && runs.lease.get(row) === report.token;
     const isNew = isLeased && this.#owner.isActive && this.#isInApp(row, session) && !this.#reports.has(row);
-    const isLast = rules < replayRulesDeclarations || (isNew && !this.#owner.avoidance.refusals.passOn(row, session));
+    const isLast = isNew && !this.#owner.avoidance.refusals.passOn(row, session);
     return isLast ? { ...report, refusesArguments: false } : report;
   }
 

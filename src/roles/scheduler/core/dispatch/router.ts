@@ -36,7 +36,7 @@ interface Eligible {
 /** The name of one of a tier's shortlists. */
 type ListName = 'serving' | 'responsive' | 'free';
 
-type State = Tables<'runs' | 'jobs' | 'logClock' | 'relations' | 'ownership' | 'hasResumptions'>;
+type State = Tables<'runs' | 'jobs' | 'logClock' | 'relations' | 'ownership'>;
 
 /**
  * Chooses the worker for a run whose ready queue has a route, or whose app has a worker that takes any processor. Other
@@ -95,7 +95,7 @@ export class Router {
 
   /** True if a run can't leave a stand-in that lacks its processor. The part of a broadcast can: see orphans.ts. */
   isTied({ route }: ReadyQueue, row: number): boolean {
-    return Boolean(route?.worker) && !(this.#state.hasResumptions && this.#state.relations.pinned.has(row));
+    return Boolean(route?.worker) && !this.#state.relations.pinned.has(row);
   }
 
   /** The connected stand-ins for a queue, including those that lack its processor. */

@@ -148,18 +148,16 @@ export class Erasures {
     for (const mention of this.mentions.saved()) yield { mention };
     if (lastAt < 0) return;
     yield { progress: { lastAt, sweptBefore, unsweptSinceMs } };
-    // Schedulers with earlier rules don't join the parts of an entry.
-    const recordsMax = this.#state.rules < replayRulesTogether ? Number.POSITIVE_INFINITY : partRunsMax;
     for (const { runs, records, digests, ...same } of this.unrelayed) {
       const packed = {
         runs: packNumbers(runs),
-        records: packNumbers(records.slice(0, recordsMax)),
+        records: packNumbers(records.slice(0, partRunsMax)),
         digests: Buffer.from(digests.map(({ hex }) => hex).join(''), 'hex'),
         digestsMs: packNumbers(digests.map(({ appendMs }) => appendMs)),
       };
       yield { unrelayed: { ...same, ...packed } };
-      for (let at = recordsMax; at < records.length; at += recordsMax) {
-        yield { unrelayed: { ...same, records: packNumbers(records.slice(at, at + recordsMax)) } };
+      for (let at = partRunsMax; at < records.length; at += partRunsMax) {
+        yield { unrelayed: { ...same, records: packNumbers(records.slice(at, at + partRunsMax)) } };
       }
     }
     for (const [appId, { before, runs }] of this.#unswept) {

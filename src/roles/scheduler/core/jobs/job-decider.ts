@@ -90,11 +90,7 @@ export class JobDecider {
     this.#plan(shortage?.memory);
     this.#replan();
     this.#correctPlans();
-    // Older rules can't record a hold, so a held fire could be lost.
-    if (
-      this.#state.rules < replayRulesFullDisk ||
-      this.#held.mayFire(shortage !== undefined, this.#dueJobs.size > 0, wallMs)
-    ) {
+    if (this.#held.mayFire(shortage !== undefined, this.#dueJobs.size > 0, wallMs)) {
       this.#fire();
       this.#fireDownstream();
     }
@@ -128,12 +124,11 @@ export class JobDecider {
   }
 
   #plan(memory: Shortage['memory']): void {
-    const hasDialects = this.#state.rules >= replayRulesDialects;
     for (const job of this.#state.jobs.proposed) {
       if (this.#decisions.room <= 0) return;
       if (this.#decisions.isJobPending(job)) continue;
       const proposal = job.proposals[0]!;
-      const plan = this.#planner.judge(job, proposal, this.#wallMs, hasDialects);
+      const plan = this.#planner.judge(job, proposal, this.#wallMs, true);
       const about = { epoch: this.#epoch, appId: job.appId, name: job.name, version: proposal.offset };
       if (!plan.accepted) {
         this.#add(job, RecordType.JOB_REFUSED, taskd.JobRefused.encode({ ...about, ...plan }));
@@ -179,7 +174,7 @@ export class JobDecider {
       const message = { ...this.#about(job), nextFireMs };
       if (job.nextFireMs !== undefined)
         this.#add(job, RecordType.FIRE_SKIPPED, taskd.FireSkipped.encode({ ...message, fireMs: job.nextFireMs }));
-      else if (this.#state.hasPolicies)
+      else
         this.#add(job, RecordType.FIRE_PLANNED, taskd.FirePlanned.encode({ ...message, events: job.events }));
     }
   }

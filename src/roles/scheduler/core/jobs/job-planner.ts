@@ -6,7 +6,7 @@ import { newNameProblem } from '../../../../model/name-rules.js';
 import { isSet, needsOf, settingBeyond } from '../../../../model/needed-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
 import { completeUpgrade } from '../../../../model/releases.js';
-import { replayRulesCentre, replayRulesErasure, replayRulesTasks } from '../../../../model/replay-rules.js';
+import { replayRulesFloor, replayRulesErasure, replayRulesTasks } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -54,10 +54,8 @@ export interface Fire {
 }
 
 const refuse = (code: number, message: string): Plan => ({ accepted: false, code, message });
-const olderScheduler =
-  'another scheduler of this cluster is older and would read the expression differently: update it first';
 
-type State = Tables<'queues' | 'logClock' | 'budgets' | 'rules'>;
+type State = Tables<'queues' | 'logClock' | 'budgets'>;
 
 /**
  * Accepts or refuses proposals, and computes the fires of jobs. Replay must not use this class, because the results
@@ -77,8 +75,8 @@ export class JobPlanner {
   }
 
   /**
-   * Accepts or refuses a proposal. `hasDialects` is true if every scheduler of the cluster supports cron dialects. If
-   * it is false, cron expressions are read by the rules of taskd's first release, which all schedulers support.
+   * Accepts or refuses a proposal. `hasDialects` is false only when salvage replaces a lost decision from before
+   * `replayRulesDialects`. Cron expressions are then read by the rules of taskd's first release.
    */
   judge(job: Job, proposal: Proposal, wallMs: number, hasDialects: boolean): Plan {
     const plan = this.#fromNow(job, proposal, wallMs, hasDialects);
@@ -229,7 +227,6 @@ export class JobPlanner {
     const problem =
       putProblem(put) ||
       aboutProblem(put) ||
-      earlySetting(put, this.#state.rules) ||
       droppedSetting(job, put) ||
       newNames(job, put) ||
       this.#policyProblem(job, put);
@@ -252,7 +249,7 @@ export class JobPlanner {
   }
 
   #firstByOldRules(job: Job, put: taskd.JobPut, afterMs: number): Plan {
-    if (put.dialect === CronDialect.CRON_DIALECT_QUARTZ) return refuse(ErrorCode.CONFLICT, olderScheduler);
+    if (put.dialect === CronDialect.CRON_DIALECT_QUARTZ) return refuse(ErrorCode.CONFLICT, 'the dialect quartz did not exist when the job was put');
     return this.#first(job, put, afterMs, CronDialect.CRON_DIALECT_FORMAT_1);
   }
 
@@ -353,25 +350,10 @@ function putProblem(put: taskd.JobPut): string {
   return runSpec(retry, put.timeoutMs).problem;
 }
 
-/** A worker's job set passes no client's check of the shard's rules. Sets exist only with all earlier settings. */
-function earlySetting(put: taskd.JobPut, rules: number): string {
-  const need = needsOf(put).find((each) => each.rules >= replayRulesCentre && each.rules > rules);
-  return need === undefined ? '' : `${need.scheduler} need newer schedulers: ${completeUpgrade}`;
-}
-
-/** An update reads the job and puts it again, so an older client would drop the settings that it doesn't know. */
+/** An update reads the job and puts it again, so a client would drop the settings that it doesn't know. */
 function droppedSetting(job: Job, put: taskd.JobPut): string {
   if (!put.expectedVersion) return '';
-  if (put.knowsRules < replayRulesCentre) {
-    if (job.policy.onlyWorkdays && !put.jobPolicy?.onlyWorkdays) return unknownToClient('the setting onlyWorkdays');
-    const spring = CronDialect.CRON_DIALECT_SPRING;
-    if (job.dialect === spring && put.dialect !== spring) return unknownToClient('the dialect spring');
-  }
-  const lacksSet = put.knowsRules < replayRulesTasks && job.put?.jobPolicy?.set;
-  const name = lacksSet ? 'set' : settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesErasure))?.name;
-  if (name === undefined || isSet(Reflect.get((lacksSet ? put.jobPolicy : put.policy) ?? {}, name))) return '';
-  return unknownToClient(`the setting ${name}`);
+  const name = settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesFloor))?.name;
+  if (name === undefined || isSet(Reflect.get(put.policy ?? {}, name))) return '';
+  return `the job has the setting ${name}, which this client doesn't know and would remove: use a newer client`;
 }
-
-const unknownToClient = (what: string): string =>
-  `the job has ${what}, which this client doesn't know and would remove: use a newer client`;

@@ -26,10 +26,10 @@ export class StrandedRuns {
   }
 
   decide(monoMs: number): void {
-    const { jobs, rules } = this.#state;
+    const { jobs } = this.#state;
     const { decisions, router, isCutOff } = this.#owner;
     if (jobs.outdated.size === 0 || monoMs - this.#checkedMs < checkMs) return;
-    if (rules < replayRulesJobChanges || isCutOff || !router.isSettled(monoMs)) return;
+    if (isCutOff || !router.isSettled(monoMs)) return;
     for (const job of jobs.outdated) {
       const ids = [...job.liveRuns(), ...(job.replayedParts ?? [])];
       if (ids.some((id) => this.#differs(id, job))) this.#revise(job, monoMs);

@@ -145,11 +145,6 @@ export class AlarmFacts {
     return this.#state.queues.apps.get(appId)?.refusals?.appendMs ?? 0;
   }
 
-  /** False while a scheduler that doesn't know the kinds `refused`, `deadlock`, `failing` and `paused` may read alarms. */
-  get hasNewKinds(): boolean {
-    return this.#state.rules >= replayRulesAdmission;
-  }
-
   /**
    * Returns the status of a run that was a dead letter:
    * - `dead`: it still is one.

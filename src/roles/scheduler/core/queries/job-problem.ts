@@ -49,8 +49,5 @@ export function jobProblem(
   const needs = needsOf(queues.at(revised));
   queues.release(revised);
   if (revised === queue.index) return undefined;
-  const wait = waitReason(state, owner, row)!;
-  return state.rules >= replayRulesJobChanges
-    ? { code: 'formerSettings', wait, needs }
-    : { code: 'formerSettingsKept', wait };
+  return { code: 'formerSettings', wait: waitReason(state, owner, row)!, needs };
 }

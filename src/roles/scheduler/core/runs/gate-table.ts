@@ -118,12 +118,9 @@ export class GateTable {
   /** A gate outlasts the runs of its key, which may be erased. So only the hash of its name is saved. */
   *saved(): Generator<taskd.SavedWindow.$Properties | undefined> {
     let index = 0;
-    const hashes = this.#state.rules >= replayRulesErasure;
     for (const { name, windows } of this.byName.values()) {
       if (isBreak(index++)) yield;
-      // Release 0.3.0 keeps only the last window of a gate.
-      for (const window of windows.toSorted((a, b) => a.perMs - b.perMs))
-        if (!window.isEmpty) yield window.saved(hashes && !isKeyHash(name) ? keyHash(name) : name);
+      for (const window of windows) if (!window.isEmpty) yield window.saved(isKeyHash(name) ? name : keyHash(name));
     }
   }
 

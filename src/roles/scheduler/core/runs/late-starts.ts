@@ -10,7 +10,7 @@ import { Flag } from './run-table.js';
 
 const { RecordType, RunState } = taskd;
 
-type State = Tables<'runs' | 'deadlines' | 'logClock' | 'ownership' | 'appendMs' | 'hasTiming'>;
+type State = Tables<'runs' | 'deadlines' | 'logClock' | 'ownership' | 'appendMs'>;
 
 /** Keeps attempts from starting after their deadlines. start-deadlines.ts has the rules. */
 export class LateStarts {
@@ -30,9 +30,9 @@ export class LateStarts {
   }
 
   *activate(): Sliced {
-    const { runs, deadlines, hasTiming } = this.#state;
-    this.#isActive = hasTiming;
-    if (hasTiming && deadlines.size > 0) yield* runs.eachRow((row) => deadlines.of(row) && this.#timers.takeOver(row));
+    const { runs, deadlines } = this.#state;
+    this.#isActive = true;
+    if (deadlines.size > 0) yield* runs.eachRow((row) => deadlines.of(row) && this.#timers.takeOver(row));
   }
 
   added(row: number): void {

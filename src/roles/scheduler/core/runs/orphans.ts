@@ -19,7 +19,7 @@ export function orphanError(worker: string): string {
   return `its worker ${worker} has been disconnected for ${workerGoneMs / 1_000} s`;
 }
 
-type State = Tables<'runs' | 'queues' | 'relations' | 'ownership' | 'hasResumptions' | 'keepsDecisions'>;
+type State = Tables<'runs' | 'queues' | 'relations' | 'ownership'>;
 
 /**
  * Decides what becomes of an *orphan*: a part of a broadcast whose worker is gone. It goes to a *replacement*, a worker
@@ -44,7 +44,7 @@ export class Orphans {
   decide(monoMs: number): void {
     if (monoMs - this.#checkedMs < checkMs) return;
     this.#checkedMs = monoMs;
-    const { runs, queues, relations, ownership, keepsDecisions } = this.#state;
+    const { runs, queues, relations, ownership } = this.#state;
     const { router, sessions, decisions, activeSinceMs, isCutOff } = this.#owner;
     const before = this.#goneSinceMs;
     this.#goneSinceMs = new Map();
@@ -54,7 +54,7 @@ export class Orphans {
       if (runs.state.get(row) !== RunState.READY || decisions.isPending(row)) continue;
       const queue = queues.of(row);
       if (router.isServed(queue) || sessions.blocked.isAwaitedFor(queue, monoMs)) continue;
-      if (this.#state.hasResumptions && router.standIns(queue).length > 0) {
+      if (router.standIns(queue).length > 0) {
         if (!isCutOff) this.#passOn(row, { lacksProcessor: true });
         continue;
       }
@@ -62,7 +62,7 @@ export class Orphans {
       const sinceMs = Math.max(before.get(run) ?? monoMs, activeSinceMs);
       this.#goneSinceMs.set(run, sinceMs);
       const isOverdue = monoMs - sinceMs >= workerGoneMs;
-      const isReplayed = keepsDecisions && relations.isPartReplayed(runs, row);
+      const isReplayed = relations.isPartReplayed(runs, row);
       if (isCutOff || !(isOverdue || (isReplayed && monoMs - sinceMs >= replayGoneMs))) continue;
       if (queue.bars(queue.route!.worker)) {
         this.#passOn(row, { isPaused: true });
@@ -71,11 +71,6 @@ export class Orphans {
       const { group, index } = relations.parts.get(row)!;
       const worker = group.workers[index]!;
       const { epoch } = ownership;
-      if (!keepsDecisions) {
-        const refusal = { epoch, run, code: ErrorCode.NOT_FOUND, message: orphanError(worker) };
-        decisions.addOnRun(row, RecordType.RUN_REFUSED, taskd.RunRefused.encode(refusal).finish());
-        continue;
-      }
       const busy = taken.get(group) ?? new Set(group.workers);
       const able = this.#workersFor(row).map(({ info }) => info.workerId);
       const replacement = able.find((id) => !busy.has(id)) ?? (isReplayed ? able[index % able.length] : '') ?? '';

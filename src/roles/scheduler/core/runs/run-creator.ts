@@ -614,7 +614,6 @@ export class RunCreator {
     let problem = index === 0 ? '' : runs.policies.problem(index);
     if (problem === '' && index !== 0) {
       problem = this.#state.budgets.problem(app, runs.policies.at(index).uses, row);
-      // A scheduler of 0.3.0 that loads this state rejects the submit only if it finds this verdict.
       if (problem !== '') this.#state.refuse(runs.id.get(row), ErrorCode.INVALID, problem);
     }
     let refusal = asInvalid(problem);

@@ -42,13 +42,10 @@ function frozenOrder(
     ended,
     journals,
     gates,
-    rules,
-  }: Tables<'runs' | 'ended' | 'deadLetters' | 'journals' | 'gates' | 'rules'>,
+  }: Tables<'runs' | 'ended' | 'deadLetters' | 'journals' | 'gates'>,
   freeze: Freeze,
   frozen: FrozenRuns,
 ): FrozenContent<taskd.SavedOrder.$Properties> {
-  // Schedulers with earlier rules take only one entry.
-  const idsMax = rules < replayRulesTogether ? Number.POSITIVE_INFINITY : entryRunsMax;
   const isForgotten = journals.forgotten.frozen(freeze);
   const lineRanks = new OptionalColumn();
   const inBursts = new NumberList();
@@ -69,18 +66,18 @@ function frozenOrder(
         for (let i = 0; i < heads.length; i++) {
           for (let row = heads.at(i); row !== 0; row = frozen.next.get(row)) {
             if (isBreak(due.push(frozen.id.get(row)))) yield;
-            if (due.length === idsMax) yield { due: packNumbers(due.splice(0)) };
+            if (due.length === entryRunsMax) yield { due: packNumbers(due.splice(0)) };
           }
         }
       }
       for (let i = 0; i < inBursts.length; i++) {
         if (isBreak(endedIds.push(inBursts.at(i)))) yield;
-        if (endedIds.length === idsMax) yield { ended: packNumbers(endedIds.splice(0)) };
+        if (endedIds.length === entryRunsMax) yield { ended: packNumbers(endedIds.splice(0)) };
       }
       for (let i = 0; i < rows.length; i++) {
         if (isBreak(i)) yield;
         if (isForgotten.get(rows[i]!) === 1) forgotten.push(frozen.id.get(rows[i]!));
-        if (forgotten.length === idsMax) yield { forgottenJournals: packNumbers(forgotten.splice(0)) };
+        if (forgotten.length === entryRunsMax) yield { forgottenJournals: packNumbers(forgotten.splice(0)) };
       }
       yield {
         due: packNumbers(due),

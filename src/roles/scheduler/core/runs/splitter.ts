@@ -16,7 +16,7 @@ const unbornMax = 10_000;
 /** While memory is low, a parent isn't split while this many runs of its processor are ready: the workers have enough. */
 const readyMax = 5_000;
 
-type State = FixedState & Tables<'windDowns' | 'ownership' | 'hasResumptions' | 'keepsDecisions'>;
+type State = FixedState & Tables<'windDowns' | 'ownership'>;
 
 /** Decides when to split a parent run into parts, when to join the parts, and when to replay the parent. See part-group.ts. */
 export class Splitter {

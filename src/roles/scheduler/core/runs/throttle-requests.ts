@@ -47,13 +47,12 @@ export function throttledBudget(
 }
 
 export function checkThrottles(
-  state: Tables<'runs' | 'queues' | 'budgets' | 'rules'>,
+  state: Tables<'runs' | 'queues' | 'budgets'>,
   timers: ThrottleTimers,
   app: { readonly id: number; readonly lookUp: BudgetLookup },
   throttles: readonly taskd.RunThrottle[],
   elapsedMs: number,
 ): CheckedThrottles {
-  if (state.rules < replayRulesBudgets) return { records: [], answers: [] };
   const longest = new Map<string, taskd.RunThrottle.$Properties>();
   const answers = throttles.map(({ run, token, budget: given, delayMs }) => {
     const row = leasedRow(state, app.id, { run, token });

@@ -21,23 +21,9 @@ const leaseEnded: Refusal = {
   code: ErrorCode.CONFLICT,
   message: 'the lease has ended, so this execution can store no more steps',
 };
-const oldRules: Refusal = {
-  code: ErrorCode.UNSUPPORTED_VERSION,
-  message: 'steps need a newer release on every scheduler: finish the upgrade of the servers',
-};
-
-const noMailbox: Refusal = {
-  code: ErrorCode.UNSUPPORTED_VERSION,
-  message: `statuses, replies and waits for several names need a newer release on every server: ${completeUpgrade}`,
-};
-
-const noUndo: Refusal = {
-  code: ErrorCode.UNSUPPORTED_VERSION,
-  message: `steps and calls with an undo need a newer release on every server: ${completeUpgrade}`,
-};
 
 export function checkSteps(
-  state: Tables<'runs' | 'queues' | 'journals' | 'hasSteps' | 'rules'>,
+  state: Tables<'runs' | 'queues' | 'journals' | 'rules'>,
   appId: number,
   lease: taskd.LeaseSteps,
 ): CheckedSteps {
@@ -45,7 +31,6 @@ export function checkSteps(
   const records: NewRecord[] = [];
   const row = leasedRow(state, appId, lease);
   if (row === 0) return { records, refusal: leaseEnded };
-  if (!state.hasSteps) return { records, refusal: oldRules };
   const journal = state.journals.of(row);
   const next = (journal?.stored?.length ?? 0) + 1;
   if (first < 1 || first > next) {
@@ -53,16 +38,10 @@ export function checkSteps(
     return { records, refusal: { code: ErrorCode.INVALID, message } };
   }
   const usage = usageOf(journal);
-  const hasMailbox = state.rules >= replayRulesMailbox;
-  const lastWait = hasMailbox ? first + lease.steps.findLastIndex(isEvent) : 0;
+  const lastWait = first + lease.steps.findLastIndex(isEvent);
   for (let sequence = next; sequence < first + lease.steps.length; sequence++) {
     const step = lease.steps[sequence - first] as taskd.Step;
-    const isTooNew = state.rules < replayRulesUndo && needsUndo(step);
-    const refusal = isTooNew
-      ? noUndo
-      : !hasMailbox && needsMailbox(step)
-        ? noMailbox
-        : stepRefusal(step, usage, state.rules);
+    const refusal = stepRefusal(step, usage, state.rules);
     if (refusal !== undefined) return { records: withoutMore(records), refusal };
     usage.steps++;
     usage.bytes += step.value.length;
@@ -95,17 +74,17 @@ const staleBusyMsMax = 60_000;
 
 /** Like `checkSteps`, for a request with `busy_ms`. A worker can wake only the runs of its own app. */
 export function checkWake(
-  state: Tables<'runs' | 'queues' | 'hasResumptions' | 'rules'>,
+  state: Tables<'runs' | 'queues'>,
   appId: number,
   { run, token, busyMs, error }: taskd.LeaseSteps,
 ): CheckedSteps {
-  const { runs, queues, hasResumptions } = state;
+  const { runs, queues } = state;
   const row = runs.find(run);
   const records: NewRecord[] = [];
   // A later execution has already repeated the code that has failed.
   const isStale = (busyMs === 0 || busyMs! > staleBusyMsMax) && runs.lease.get(row) > token;
-  if (hasResumptions && row !== 0 && !isStale && runs.isLive(row) && queues.of(row).app.id === appId) {
-    const isFailure = busyMs === 0 && state.rules >= replayRulesUndo && !runs.isErased(row);
+  if (row !== 0 && !isStale && runs.isLive(row) && queues.of(row).app.id === appId) {
+    const isFailure = busyMs === 0 && !runs.isErased(row);
     const woken = { run, busyMs: busyMs!, ...(isFailure && { token, error: error.slice(0, errorLengthMax) }) };
     records.push({ type: taskd.RecordType.RUN_WOKEN, value: taskd.RunWoken.encode(woken).finish() });
   }
@@ -113,12 +92,12 @@ export function checkWake(
 }
 
 export function storedSteps(
-  state: Tables<'runs' | 'queues' | 'journals' | 'hasResumptions' | 'rules'>,
+  state: Tables<'runs' | 'queues' | 'journals' | 'rules'>,
   appId: number,
   lease: taskd.LeaseSteps,
   refusal: Refusal | undefined,
 ): taskd.StoredSteps.$Properties {
-  if (lease.busyMs != null) return { isWoken: state.hasResumptions };
+  if (lease.busyMs != null) return { isWoken: true };
   const row = leasedRow(state, appId, lease);
   if (row === 0) return { indexes: [], ids: [], ...leaseEnded };
   const journal = state.journals.of(row);

@@ -67,16 +67,6 @@ export function stepRefusal(step: taskd.Step, usage: Usage, rules: number): Refu
   return { code: ErrorCode.QUOTA, message: `the step ${JSON.stringify(step.name)} can't be stored, because ${limit}` };
 }
 
-/** True if the step has a field that replay ignores before `replayRulesMailbox`. */
-export function needsMailbox({ signalNames, isStatus, repliesTo }: taskd.Step): boolean {
-  return signalNames.length > 0 || isStatus || repliesTo != null;
-}
-
-/** The same for `replayRulesUndo`. */
-export function needsUndo({ kind, hasUndo, undoes }: taskd.Step): boolean {
-  return kind === StepKind.STEP_KIND_MARK || kind === StepKind.STEP_KIND_UNMARK || hasUndo || undoes != null;
-}
-
 function undoProblem(step: taskd.Step, { compensates, hasMarks }: Usage): string {
   if (compensates && isMarking(step))
     return `the step ${JSON.stringify(step.name)} has an undo, so it can't begin after the run was stopped`;

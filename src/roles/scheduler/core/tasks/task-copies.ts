@@ -51,7 +51,6 @@ export class TaskCopies {
   }
 
   decide(): void {
-    if (this.#state.rules < replayRulesDeclarations) return;
     for (const [appId, copy] of this.#byApp) {
       const home = this.#homeTasks(appId);
       if (home === 'here') this.#byApp.delete(appId);

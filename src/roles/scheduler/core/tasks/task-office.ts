@@ -23,7 +23,7 @@ const needingStates = [
   RunState.TIMED_OUT,
 ];
 
-type State = Tables<'tasks' | 'queues' | 'jobs' | 'rules' | 'ownership'>;
+type State = Tables<'tasks' | 'queues' | 'jobs' | 'ownership'>;
 
 /** The elections of tasks. */
 export class TaskOffice implements Office<taskd.TaskDeclaration> {
@@ -38,7 +38,6 @@ export class TaskOffice implements Office<taskd.TaskDeclaration> {
   }
 
   decidesFor(appId: number): boolean | undefined {
-    if (this.#state.rules < replayRulesDeclarations) return false;
     const home = this.#homeTasks(appId);
     return home === 'unknown' ? undefined : home === 'here';
   }
