@@ -73,8 +73,6 @@ export interface WorkerProfile {
   readonly jobSet?: taskd.JobSet.$Properties | undefined;
   /** An HTTP worker has had a session through an earlier login. See `AttachRequest.is_reconnecting`. */
   readonly isResuming?: boolean;
-  /** See `AttachRequest.defaults`. */
-  readonly defaults?: readonly taskd.ProcessorDefaults.$Properties[];
   readonly slots: number;
   readonly prefetch: number;
   readonly tags?: readonly string[];
@@ -430,7 +428,6 @@ export class OwnerSession {
         jobSet: this.#profile.jobSet ?? null,
         isReconnecting: this.#hasHadSession || this.#profile.isResuming === true,
         tasks: withFittingSchemas(this.#profile.declarations ?? []),
-        defaults: [...(this.#profile.defaults ?? [])],
         batches: Array.from(this.#profile.batches ?? [], ([processor, { size, waitMs }]) => ({
           processor,
           size,

@@ -69,7 +69,7 @@ export function clusterApi(
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },
     createDriver: (token, worker, profile) => {
-      const { app, processors, slots, placement, steps, undoesSteps, prefetch = 0, defaults = [], jobSet } = profile;
+      const { app, processors, slots, placement, steps, undoesSteps, prefetch = 0, jobSet } = profile;
       const servers = serversFor(token);
       const link = new ClusterLink(runtime, parseServers(servers), app, worker.id).workDuringUpgrade();
       link.loadPayload = loadingStandIns(link.loadPayload, pools);
@@ -82,7 +82,6 @@ export function clusterApi(
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         batches: worker.batches,
         codec: quietJson,
-        defaults,
         declarations: profile.declarations ?? [],
         ownJobs: jobSet && ownJobs(jobSet.name, async () => jobSet.jobs, runtime.logger),
         isResuming: profile.resumes !== undefined,

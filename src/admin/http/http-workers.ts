@@ -37,7 +37,6 @@ export interface HttpWorkerProfile extends StepUse {
   readonly slots: number;
   /** The batch processors, by name. */
   readonly batches?: Readonly<Record<string, BatchSettings>> | undefined;
-  readonly defaults?: WorkerProfile['defaults'] | undefined;
   readonly declarations?: WorkerProfile['declarations'] | undefined;
   readonly jobSet?: { readonly name: string; readonly jobs: ReadonlyMap<string, JobDefinition> } | undefined;
   readonly placement: Placement;
@@ -216,20 +215,6 @@ function checkedBatches({ batches = {}, processors, slots }: HttpWorkerProfile):
     }
   }
   return new Map(Object.entries(batches));
-}
-
-/** Converts the field `defaults` of a login. Throws INVALID. */
-export function checkedDefaults(
-  defaults: Readonly<Record<string, WorkBody>>,
-  processors: readonly string[],
-): WorkerProfile['defaults'] {
-  return Object.entries(defaults).map(([processor, settings]) => {
-    const what = `processor ${shown(processor)}`;
-    if (!processors.includes(processor)) throw invalid(`"defaults" names the ${what}: add it to "processors"`);
-    const { retry, timeoutMs = 0 } = workOf(settings);
-    checkInteger(timeoutMs, `${what}: defaults.timeoutMs`, 0, timeoutMsMax);
-    return { processor, retry: checkRetry(retry, `${what}: defaults`), timeoutMs };
-  });
 }
 
 function gone(id: string): HttpProblem {

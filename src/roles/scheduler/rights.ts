@@ -4,7 +4,6 @@
  */
 
 import { ErrorCode, notReady, TaskdError } from '../../base/errors.js';
-import { completeUpgrade } from '../../model/releases.js';
 import { replayRulesMailbox } from '../../model/replay-rules.js';
 import type { Principal, Verb } from '../../net/rpc/access.js';
 import type { Peer } from '../../net/rpc/service.js';

@@ -9,7 +9,6 @@ import * as methods from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { ListedAlarm } from './alarms/direct-alarm.js';
 import { findingRuns } from './commands/found-runs.js';
-import { answerAwaitRuns } from './queries/await-runs.js';
 import { type CallRegistry, type ReadSource, withFreshReads } from './queries/fresh-reads.js';
 import { answerNamedArtifacts } from './queries/named-artifacts.js';
 import { withNamedPauses } from './queries/paused-calls.js';
@@ -138,7 +137,7 @@ function addClusterRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler
     call.reply({});
   });
   onCurrent(methods.readAudit, ({ audit }, request, call) => audit.read(request, call));
-  services.onCall(methods.listAlarms, (request, call) => {
+  services.onCall(methods.listAlarms, (_request, call) => {
     const { alarms } = opened(scheduler);
     if (alarms === undefined) call.reply({});
     else alarms.list(call, scheduler.directAlarms);

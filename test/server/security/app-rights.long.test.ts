@@ -8,7 +8,7 @@ import { TaskdClient } from '../../../src/client/client.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
 import { parseRunId } from '../../../src/model/run-id.js';
 import { dial } from '../../../src/net/rpc/connection.js';
-import { awaitRuns, pollWaits } from '../../../src/net/wire/methods.js';
+import { pollWaits } from '../../../src/net/wire/methods.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { roleNames } from '../../../src/server/role-names.js';
 import { startRoles } from '../../../src/server/roles.js';

@@ -327,9 +327,7 @@ const profileShape = {
       }),
     )
     .optional()
-    .describe(
-      'Settings for processors without a declaration. A run takes those that it lacks before its first attempt',
-    ),
+    .describe('Declares these settings for processors that "tasks" does not name'),
   name: z.string().default('http').describe("Prefix for the worker's id, such as the name of its machine"),
   tags: z.array(z.string()).nullish().describe('Runs with "tags" go only to workers that have all of them'),
   zone: z.string().optional().describe('Runs with this "workerZone" prefer this worker'),
@@ -390,14 +388,13 @@ export const workerRoutes: readonly Route[] = [
       warnings: z.array(z.string()).optional().describe(`About the schedules in "jobs", for the worker's log`),
     }),
     handle: async ({ workers, token, path, body }) => {
-      const { tags, zone, weight, defaults: given, tasks, jobSet: set, jobs, ...profile } = body;
+      const { tags, zone, weight, defaults, tasks, jobSet: set, jobs, ...profile } = body;
       if (jobs !== undefined && set === undefined) throw invalid('"jobs" needs a name for them: add "jobSet"');
       const jobSet = set === undefined ? undefined : { name: set, jobs: checkedDefinitions(jobs ?? {}) };
       const placement = placementOf(definedFields({ tags: tags ?? undefined, zone, weight }), profile.slots);
       const app = path['app']!;
-      const declarations = tasks && checkedDeclarations(app, tasks, profile.processors);
-      const defaults = given && checkedDefaults(given, profile.processors);
-      const { id, running } = await workers.open(token, { app, ...profile, placement, defaults, declarations, jobSet });
+      const declarations = checkedDeclarations(app, { ...defaults, ...tasks }, profile.processors);
+      const { id, running } = await workers.open(token, { app, ...profile, placement, declarations, jobSet });
       const warnings = scheduleWarnings(jobSet?.jobs ?? new Map());
       return {
         id,

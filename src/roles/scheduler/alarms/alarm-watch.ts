@@ -214,11 +214,7 @@ export class AlarmWatch {
     }
   }
 
-  #refusalAlarm(
-    { run, appId, processor, sinceMs }: RefusalFact,
-    rule: AlarmRule,
-    app: string,
-  ): NewAlarm {
+  #refusalAlarm({ run, appId, processor, sinceMs }: RefusalFact, rule: AlarmRule, app: string): NewAlarm {
     return { ...this.#alarm('refused', `${appId}`, rule, app, sinceMs), run, appId, processor };
   }
 

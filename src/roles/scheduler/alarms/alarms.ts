@@ -14,7 +14,6 @@ import {
   jobAlarmKinds,
   withDefaultRules,
 } from '../../../model/alarm-rules.js';
-import { replayRulesCentre } from '../../../model/replay-rules.js';
 import { alarmsTopicName } from '../../../model/system-topics.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -36,7 +35,7 @@ import { AlarmTable } from './alarm-table.js';
 import { AlarmWatch, isDeadlockAlarm, type ShardView } from './alarm-watch.js';
 import { type DeadlockSearch, DeadlockWatch } from './deadlock-watch.js';
 import type { ListedAlarm } from './direct-alarm.js';
-import { groupsShard, isProblemAlarm, ProblemCheck } from './problem-check.js';
+import { groupsShard, ProblemCheck } from './problem-check.js';
 import type { StallAlarm } from './stall-alarm.js';
 
 /**
@@ -114,10 +113,7 @@ export class Alarms {
     this.#log?.close();
   }
 
-  list(
-    call: ServerCall<taskd.IListAlarmsResponse>,
-    direct: readonly ListedAlarm[],
-  ): void {
+  list(call: ServerCall<taskd.IListAlarmsResponse>, direct: readonly ListedAlarm[]): void {
     const { principal } = call.peer;
     this.#assertReady();
     const all = this.#table

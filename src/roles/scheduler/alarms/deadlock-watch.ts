@@ -67,7 +67,15 @@ export class DeadlockWatch {
       const rule = lasting.has(key) ? undefined : rules.find('deadlock', alarm.app, alarm.job);
       if (rule === undefined || room-- <= 0) continue;
       const error = inEnglish({ code: 'deadlockAlarm', runs, more });
-      const began = { ...alarm, shard, key, kind: 'deadlock', error, sinceMs: Math.floor(wallMs), receivers: [...rule.receivers] };
+      const began = {
+        ...alarm,
+        shard,
+        key,
+        kind: 'deadlock',
+        error,
+        sinceMs: Math.floor(wallMs),
+        receivers: [...rule.receivers],
+      };
       propose(key, alarm.run, { began });
     }
     return changes;

@@ -1,7 +1,6 @@
 /** Answers searches in the audit trails of all shards. */
-import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { notReady } from '../../../base/errors.js';
 import { type AuditPosition, auditPageMax, firstShardSource, newestFirst, splitSource } from '../../../model/audit.js';
-import { replayRulesTeam } from '../../../model/replay-rules.js';
 import { parseRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';

@@ -5,22 +5,8 @@
  */
 
 import { digestOf } from '../../../base/digest.js';
-import { ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../../../base/errors.js';
 import type { Reason } from '../../../base/reason.js';
-import { needsOf } from '../../../model/needed-rules.js';
-import { completeUpgrade } from '../../../model/releases.js';
-import {
-  replayRulesArtifacts,
-  replayRulesBackfills,
-  replayRulesCentre,
-  replayRulesMailbox,
-  replayRulesPolicies,
-  replayRulesRequests,
-  replayRulesSteps,
-  replayRulesTasks,
-  replayRulesTiming,
-} from '../../../model/replay-rules.js';
-import { cancelRecords } from '../../../model/run-cancel.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import type { ServerCall } from '../../../net/rpc/service.js';

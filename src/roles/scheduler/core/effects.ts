@@ -128,7 +128,7 @@ export interface DispatchEffect {
   readonly timeoutMs: number;
   /**
    * Identifies this dispatch within its session. The worker sends the number back when it announces the start of the
-   * attempt (see starts.ts). 0 if the worker doesn't announce starts.
+   * attempt (see starts.ts).
    */
   readonly number: number;
   /** True if the worker must ask for permission (BeginLeases) before it calls the processor. */
@@ -211,9 +211,7 @@ export function dispatchOf(
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
-    journal:
-      state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row)) ??
-      null,
+    journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row)) ?? null,
     timeoutMs,
     number: session.nextNumber,
     guarded: runs.hasFlag(row, Flag.UNBEGUN),

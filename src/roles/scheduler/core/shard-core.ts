@@ -578,7 +578,7 @@ export class ShardCore {
   /** See `SessionPingRequest.has_held`. */
   held(sessionId: number): void {
     const session = this.#owner.sessions.find(sessionId);
-    if (session?.hold === 'requested') session.hold = 'confirmed';
+    if (session !== undefined) session.isHoldRequested = false;
   }
 
   // Steps.

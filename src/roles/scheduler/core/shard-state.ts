@@ -179,7 +179,7 @@ export class ShardState {
   readonly notes: LeaseNotes = new LeaseNotes(this.runs);
   readonly verdicts: Verdicts = new Verdicts();
   readonly audit: AuditTrail = new AuditTrail();
-  readonly erasures: Erasures = new Erasures(this);
+  readonly erasures: Erasures = new Erasures();
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;
   readonly space: LogSpace = new LogSpace();

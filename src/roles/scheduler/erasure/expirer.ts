@@ -1,4 +1,3 @@
-import { replayRulesErasure } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';

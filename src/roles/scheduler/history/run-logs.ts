@@ -10,7 +10,6 @@ import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { poolBytes } from '../../../base/pool-sizes.js';
 import type { Labels } from '../../../model/labels.js';
 import { isMark } from '../../../model/lack-marks.js';
-import { replayRulesTasks } from '../../../model/replay-rules.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
 import {

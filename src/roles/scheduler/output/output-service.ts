@@ -14,7 +14,6 @@
 import { busy, ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
 import type { OutputLease } from '../../../model/output-ledger.js';
-import { replayRulesBudgets } from '../../../model/replay-rules.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';

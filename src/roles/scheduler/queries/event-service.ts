@@ -4,7 +4,6 @@
  */
 import { notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax } from '../../../model/history-limits.js';
-import { replayRulesTiming } from '../../../model/replay-rules.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { pageSize } from '../../../runtime/paging.js';

@@ -3,6 +3,7 @@
  * it ends without an answer, and the client gets the error from the wait's own call.
  */
 import { isFinal } from '../../../model/run.js';
+import { settingsLength } from '../../../model/run-settings.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Codec } from '../../../net/wire/methods.js';
@@ -14,7 +15,6 @@ import { mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { answerAwaitSignal } from '../steps/await-signal.js';
 import { isAsSeen, type QueryService } from './query-service.js';
-import { settingsLength } from '../../../model/run-settings.js';
 import { endedRunView } from './run-view.js';
 import type { Waiter } from './waiters.js';
 

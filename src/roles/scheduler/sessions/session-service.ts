@@ -1,10 +1,8 @@
-import { ErrorCode, invalid, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
-import { adoptionRulesMissing } from '../../../model/adoption.js';
 import { batchSizeMax, batchWaitMsMax } from '../../../model/batches.js';
 import { paymentRequestsMax } from '../../../model/budget-rules.js';
 import { tagsMax } from '../../../model/policy-rules.js';
-import { replayRulesGateway } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -104,7 +102,7 @@ export class SessionService {
     return session === undefined ? '' : formatAddress(session.peer.address);
   }
 
-  /** Opens a worker's session. For the parameter `extraShards`, see `SessionStream.extraShards`. Throws for a bad declaration. */
+  /** Opens a worker's session. `extraShards` lists those of its app. Throws for a bad declaration. */
   attach(
     request: taskd.AttachRequest,
     stream: ServerStream<taskd.ISessionPush>,
@@ -128,8 +126,7 @@ export class SessionService {
     // The key lets the worker's watchdog thread refer to this session (see `#sessionOf`). It has 48 random bits, which
     // are too many to guess and still fit in a safe integer.
     const key = 1 + Buffer.from(this.#runtime.random.bytes(6)).readUIntBE(0, 6);
-    const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead);
-    if (request.followsSplits) session.extraShards = extraShards;
+    const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead, extraShards);
     const info = {
       sessionId: session.id,
       appId: request.appId,
@@ -147,12 +144,8 @@ export class SessionService {
         size: size!,
         waitMs: waitMs!,
       })),
-      defaults: defaultsIn(request),
       tasks,
       jobSet: offeredSet(request, authorOf(stream.peer)),
-      announces: request.announces,
-      readsArtifacts: request.readsArtifacts,
-      holdsLeases: request.holdsLeases,
       takesSteps: request.takesSteps,
       takesMarks: request.takesMarks,
       anyProcessor: request.anyProcessor,
@@ -225,7 +218,6 @@ export class SessionService {
       unreported: [...request.unreported],
       inherited: [...request.inherited],
       unstarted: [...request.unstarted],
-      holdsSteps: request.holdsSteps,
       acknowledgedOffset: request.acknowledgedOffset ?? undefined,
     };
     this.#core.claim(session.id, claim, this.#runtime.clock.monotonicMs());
@@ -348,20 +340,17 @@ export class SessionService {
   }
 }
 
-function defaultsIn({ defaults }: taskd.AttachRequest): Map<string, TaskDefaults> | undefined {
-  if (defaults.length === 0) return undefined;
-  return new Map(defaults.map((each) => [each.processor!, new TaskDefaults(declaredSpec(each))]));
-}
-
 /** Returns what is wrong with a worker's request to attach, or undefined if it is valid. */
 function attachProblem(request: taskd.AttachRequest): string | undefined {
   const { workerId, processors, capacity } = request;
   if (workerId === '' || Buffer.byteLength(workerId) > nameLengthMax) {
     return `the worker id has ${Buffer.byteLength(workerId)} bytes; 1 to ${nameLengthMax} are allowed`;
   }
-  if (request.adopter !== 0 && (request.incarnation !== 0 || !request.announces)) {
-    return 'an adopter must have the incarnation 0, and announce its starts';
+  // Such a worker could start a run with one attempt twice, or execute a run without its arguments.
+  if (!request.announces || !request.readsArtifacts) {
+    return 'a worker must announce its starts and read artifacts: update its library, or follow docs/internals/protocol.md';
   }
+  if (request.adopter !== 0 && request.incarnation !== 0) return 'an adopter must have the incarnation 0';
   if (capacity < 1 || capacity > capacityMax) return `the capacity is ${capacity}; 1 to ${capacityMax} are allowed`;
   if (processors.length > processorsMax) {
     return `there are ${processors.length} processors; at most ${processorsMax} are allowed`;
@@ -370,12 +359,6 @@ function attachProblem(request: taskd.AttachRequest): string | undefined {
     !processors.includes(processor!) || size! < 1 || size! > batchSizeMax || waitMs! > batchWaitMsMax;
   if (request.batches.length > processors.length || request.batches.some(isWrong)) {
     return `a batch needs a listed processor, a size from 1 to ${batchSizeMax}, and a wait of at most ${batchWaitMsMax} ms`;
-  }
-  if (request.defaults.length > processors.length) return 'there are more defaults than processors';
-  for (const each of request.defaults) {
-    if (!processors.includes(each.processor!)) return 'defaults need a listed processor';
-    const { problem } = declaredSpec(each);
-    if (problem !== '') return `the defaults of a processor are invalid: ${problem}`;
   }
   const long = processors.find((name) => Buffer.byteLength(name) > nameLengthMax);
   if (long !== undefined) return `a processor's name has more than ${nameLengthMax} bytes`;

@@ -1,7 +1,6 @@
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import { listsLength } from '../../../model/labels.js';
-import { replayRulesArtifacts, replayRulesDeclarations } from '../../../model/replay-rules.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Effect } from '../core/effects.js';
@@ -50,11 +49,8 @@ export class SessionStream {
    * the session by this key.
    */
   readonly key: number;
-  /**
-   * Returns the extra shards of a split app. The worker needs a session in each of them too. This field is undefined if
-   * the worker doesn't support split apps.
-   */
-  extraShards: (() => readonly number[]) | undefined;
+  /** Returns the extra shards of a split app. The worker needs a session in each of them too. */
+  readonly #extraShards: () => readonly number[];
   /** Identifies the worker, in the form `appId/workerId`. */
   worker = '';
   appId = 0;
@@ -82,7 +78,8 @@ export class SessionStream {
   #aheadMs = Number.NEGATIVE_INFINITY;
   #earlierAheadMs = Number.NEGATIVE_INFINITY;
 
-  constructor(id: number, key: number, stream: Stream, lastRead: LastRead) {
+  constructor(id: number, key: number, stream: Stream, lastRead: LastRead, extraShards: () => readonly number[]) {
+    this.#extraShards = extraShards;
     this.#lastRead = lastRead;
     this.id = id;
     this.key = key;
@@ -167,7 +164,7 @@ export class SessionStream {
     const at = this.#pings.findIndex((ping) => ping.sentMs === sentMs);
     if (at < 0) return;
     const [ping] = this.#pings.splice(at, 1);
-    ping!.call.reply({ epoch, sentMonotonicMs: sentMs, extraShards: [...(this.extraShards?.() ?? [])] });
+    ping!.call.reply({ epoch, sentMonotonicMs: sentMs, extraShards: [...this.#extraShards()] });
   }
 
   awaitClaim(call: ServerCall<taskd.IClaimResponse>): void {

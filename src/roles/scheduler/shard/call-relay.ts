@@ -17,13 +17,6 @@
 import { loggedText } from '../../../base/logged-error.js';
 import { isBreak, type Sliced } from '../../../base/sliced.js';
 import { flagsOf } from '../../../model/marks.js';
-import { settingBeyond } from '../../../model/needed-rules.js';
-import {
-  replayRulesErasure,
-  replayRulesSteps,
-  replayRulesTasks,
-  replayRulesTogether,
-} from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import { runSlices } from '../../../runtime/slices.js';

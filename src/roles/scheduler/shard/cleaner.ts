@@ -35,7 +35,6 @@ import { lastAtMost, NumberList } from '../../../base/number-list.js';
 import { ampleBytes } from '../../../base/pool-sizes.js';
 import { eachOf, type Sliced } from '../../../base/sliced.js';
 import type { HealthProblem } from '../../../model/health-problem.js';
-import { replayRulesCheckpoints, replayRulesFullDisk } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Timer } from '../../../runtime/clock.js';
 import type { Runtime } from '../../../runtime/runtime.js';

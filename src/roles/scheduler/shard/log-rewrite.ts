@@ -3,10 +3,7 @@
 import { ByteQueue } from '../../../base/byte-queue.js';
 import { recordBytesMax } from '../../../base/limits.js';
 import { lastAtMost, NumberList } from '../../../base/number-list.js';
-import { settingName } from '../../../base/setting-names.js';
 import type { Sliced } from '../../../base/sliced.js';
-import { replayRulesAdmission } from '../../../model/replay-rules.js';
-import { readBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { inSlices } from '../../../runtime/slices.js';

@@ -7,7 +7,6 @@
  */
 
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
-import { replayRulesCentre, replayRulesTiming } from '../../../model/replay-rules.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';

@@ -1,12 +1,3 @@
-/**
- * Carries the throttle of a processor or a budget from the shard in which a run has reported it to the other shards of
- * a split app. Runs with a key are all in the home shard, so a key's throttle needs no copy.
- *
- * The owner of each shard compares it with the others, and writes a ThrottleCopy for each report that it has not
- * copied. A copy is not copied again, and each shard ends its own throttle. A new owner copies again, which does no
- * harm.
- */
-import { replayRulesBudgets } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { SplitTable } from '../apps/split-table.js';

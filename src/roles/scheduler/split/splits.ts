@@ -9,9 +9,8 @@
  * open sessions with.
  */
 
-import { ErrorCode, notReady, Retry, TaskdError } from '../../../base/errors.js';
+import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
-import { replayRulesCheckpoints } from '../../../model/replay-rules.js';
 import { Bit } from '../../../model/setting-origins.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -123,22 +122,21 @@ export class Splits {
   }
 
   /**
-   * Returns the processors whose runs are allowed in extra shards. A processor qualifies if it has at least one worker,
-   * and all its workers support split apps. Its task must give it no setting that would send a submit to the home shard. The
+   * Returns the processors whose runs are allowed in extra shards. A processor qualifies if it has at least one worker.
+   * Its task must give it no setting that would send a submit to the home shard. The
    * list is empty if the app has limits (see shared-limits.ts). Call this only if this process owns the app's home shard.
    */
   spreadProcessors({ appId, shard }: BoundApp): string[] {
     const { core, sessions } = this.#drivers[shard]!;
     if (core.views.app(appId)?.limits !== undefined) return [];
     const served = new Set<string>();
-    const homeOnly = new Set<string>();
     for (const { sessionId, processors } of core.views.stats(appId).workers) {
       const session = sessions.find(sessionId);
       if (session === undefined || session.isDraining) continue;
-      for (const processor of processors) (session.extraShards === undefined ? homeOnly : served).add(processor);
+      for (const processor of processors) served.add(processor);
     }
     return [...served].filter(
-      (processor) => !homeOnly.has(processor) && ((core.tasks.find(appId, processor)?.bits ?? 0) & ~spreadBits) === 0,
+      (processor) => ((core.tasks.find(appId, processor)?.bits ?? 0) & ~spreadBits) === 0,
     );
   }
 

@@ -10,9 +10,6 @@
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
 import { childLabels, labelValue } from '../../../model/labels.js';
-import { settingBeyond } from '../../../model/needed-rules.js';
-import { completeUpgrade } from '../../../model/releases.js';
-import { replayRulesDeclarations } from '../../../model/replay-rules.js';
 import { MemoryLevel } from '../../../model/state-growth.js';
 import { beginsWait } from '../../../model/step-kinds.js';
 import type { Principal } from '../../../net/rpc/access.js';

@@ -8,8 +8,6 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { LabelList } from '../../../../model/labels.js';
-import { completeUpgrade } from '../../../../model/releases.js';
-import { replayRulesPayments } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
 import type { App } from '../dispatch/ready-queue.js';

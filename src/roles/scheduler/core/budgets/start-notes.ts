@@ -8,7 +8,6 @@
  * While paid work may still start, the owner also writes at least every few seconds. See `BudgetLedger.batchRead`.
  */
 
-import { replayRulesPayments } from '../../../../model/replay-rules.js';
 import type { Decisions } from '../decisions.js';
 import { leaseMs } from '../dispatch/lease-times.js';
 import type { SessionTable } from '../dispatch/session-table.js';

@@ -1,4 +1,4 @@
-import { replayRulesBegun, replayRulesDeclarations, replayRulesTasks } from '../../../../model/replay-rules.js';
+import { replayRulesDeclarations, replayRulesTasks } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { LeaseCheck } from '../holds/hold.js';
 import { holds, holdsIn, maskOf } from '../holds/holds.js';
@@ -239,19 +239,18 @@ export class Dispatcher {
     session.fleet.leasing++;
     session.leasing++;
     if (mask !== 0) for (const hold of holdsIn(mask)) hold.granted?.(this.#state, this.#owner, row);
-    decisions.addOnRun(row, taskd.RecordType.RUN_LEASED, this.#encodeLease(row, queue, session), session, queue);
+    decisions.addOnRun(row, taskd.RecordType.RUN_LEASED, this.#encodeLease(row, session), session, queue);
     return true;
   }
 
-  #encodeLease(row: number, queue: ReadyQueue, session: Session): Uint8Array {
+  #encodeLease(row: number, session: Session): Uint8Array {
     const { runs, workers, specs, ownership } = this.#state;
     const { lateStarts } = this.#owner;
     const { bytes, incarnation } = workers.at(session.worker);
     const own = specs.at(runs.spec.get(row));
-    const completed = this.#takenSpec(row, own, queue, session);
+    const completed = nextSpec(this.#state, row);
     const { attemptsMax, timeoutMs } = completed ?? own;
-    const needsGuard = attemptsMax === 1 || session.info.adopter !== undefined || lateStarts.applies(row);
-    const isGuarded = needsGuard && session.info.announces === true;
+    const isGuarded = attemptsMax === 1 || session.info.adopter !== undefined || lateStarts.applies(row);
     return this.#writer.leased(
       ownership.epoch,
       runs.id.get(row),
@@ -263,15 +262,5 @@ export class Dispatcher {
       isGuarded,
       completed?.retry,
     );
-  }
-
-  #takenSpec(row: number, own: RunSpec, { processor }: ReadyQueue, { info }: Session): TakenSpec | undefined {
-    const { runs, rules } = this.#state;
-    const task = taskOf(this.#state, row);
-    if (task !== undefined) return nextSpec(this.#state, row, task);
-    if (runs.attempts.get(row) > 0 || rules < replayRulesTasks) return undefined;
-    return info.defaults
-      ?.get(processor)
-      ?.complete(own, rules < replayRulesDeclarations ? 0 : own.explicit & attemptBits);
   }
 }

@@ -15,7 +15,6 @@
  * - All sessions end when the shard gets a new owner, or when the same owner acquires it again.
  */
 
-import { replayRulesDeclarations } from '../../../../model/replay-rules.js';
 import { restoreGapMin } from '../../../../model/run-id.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../../storage/batch/header.js';
@@ -173,10 +172,9 @@ export class Leases {
     }
   }
 
-  /** False if the chosen worker has been paused since, or if an update (see debounces.ts) has made the arguments an artifact. */
+  /** False if the chosen worker has been paused since. */
   #mayGet(row: number, session: Session): boolean {
-    if (session.isPaused && session.isBarredFrom(this.#state.queues.of(row))) return false;
-    return session.info.readsArtifacts === true || !this.#state.queues.of(row).needsArtifacts;
+    return !session.isPaused || !session.isBarredFrom(this.#state.queues.of(row));
   }
 
   // Workers.
@@ -305,7 +303,7 @@ export class Leases {
     }
     this.#keepIsolation(session, nowMs);
     const { sessionId } = session.info;
-    if (claim.holdsSteps === true) session.hold = held.length > 0 ? 'requested' : 'confirmed';
+    session.isHoldRequested = held.length > 0;
     this.#effects.add({ kind: 'claimed', sessionId, epoch: this.#state.ownership.epoch, kept, held });
     for (const row of cancels) this.#cancel(session, row);
     for (const row of again) this.#dispatch(row, session);

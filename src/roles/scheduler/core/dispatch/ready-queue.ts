@@ -132,7 +132,7 @@ export class ReadyQueue {
   readonly app: App;
   readonly processor: string;
   readonly tally: Tally;
-  /** True if the runs' arguments are artifacts. They get their own queue, because not every worker can read them. */
+  /** True if the runs' arguments are artifacts. Any worker can read them, but checkpoints have these queues. */
   readonly needsArtifacts: boolean;
   /** Undefined if any worker with the processor may get the runs. */
   readonly route: Route | undefined;

@@ -3,7 +3,7 @@
  * *outdates* the leases that were granted without it.
  *
  * Only the worker knows which of its runs have started, so the owner *recalls* its session: it pushes `not_owner`.
- * Workers of every release then stop starting runs, open a new session, and claim the attempts that are running. So a
+ * The worker then stops starting runs, opens a new session, and claims the attempts that are running. So a
  * recall and a takeover lead to the same claim:
  * - The owner returns the controlled leases that the claim omits, which counts no attempt.
  * - Its answer names the running attempts that must *hold* their steps: they suspend instead of beginning another one.
@@ -15,7 +15,7 @@
  * still report that on the session: see stall.ts.
  *
  * Throttles are frequent, and no client waits for them to hold. So the owner only names the leases that one covers, and
- * the worker keeps its session. Only an older worker is recalled.
+ * the worker keeps its session.
  */
 
 import { coversWorker } from '../../../../base/worker-name.js';
@@ -55,7 +55,6 @@ type State = Tables<
   | 'jobs'
   | 'workers'
   | 'notes'
-  | 'journals'
   | 'budgets'
   | 'throttles'
 >;
@@ -97,26 +96,22 @@ export class Recalls {
   }
 
   #recallIfOutdated(control: Control, session: Session): void {
-    if (!session.isRecalled && this.#outdated(control, session.leases).length > 0) this.#recallSession(session);
+    if (session.isRecalled || this.#outdated(control, session.leases).length === 0) return;
+    session.isRecalled = true;
+    this.#effects.add({ kind: 'recall', sessionId: session.info.sessionId });
   }
 
   /** Takes back the unstarted leases that a new throttle covers, and makes the others hold their steps. */
   throttled(throttle: Throttle): void {
     const { runs, throttles } = this.#state;
     for (const session of this.#sessions.all()) {
-      const { appId, sessionId, holdsLeases } = session.info;
+      const { appId, sessionId } = session.info;
       if (appId !== throttle.appId) continue;
       for (let row = session.leases.head; row !== 0 && !session.isRecalled; row = runs.next.get(row)) {
         if (this.#reports.has(row) || !throttles.covers(throttle, row)) continue;
-        if (holdsLeases) this.#effects.add({ kind: 'hold', sessionId, token: runs.lease.get(row) });
-        else if (this.#starts.isWaiting(row)) this.#recallSession(session);
+        this.#effects.add({ kind: 'hold', sessionId, token: runs.lease.get(row) });
       }
     }
-  }
-
-  #recallSession(session: Session): void {
-    session.isRecalled = true;
-    this.#effects.add({ kind: 'recall', sessionId: session.info.sessionId });
   }
 
   /** Call this when a decision on the run was read back. Returns true if a control has overtaken it. */
@@ -163,11 +158,8 @@ export class Recalls {
     return { mayStart: [...mayStart], mayStep: [...mayStep] };
   }
 
-  #mayStep({ info, isRecalled, hold }: Session, row: number): boolean {
-    if (info.takesSteps !== true || !this.mustHold(row)) return false;
-    if (hold !== 'unsupported') return isRecalled || hold === 'requested';
-    // An older worker learns of a pause when it stores a step, and then suspends the run.
-    return this.#state.queues.of(row).isPaused && this.#state.journals.hasEntries(row);
+  #mayStep({ info, isRecalled, isHoldRequested }: Session, row: number): boolean {
+    return info.takesSteps === true && (isRecalled || isHoldRequested) && this.mustHold(row);
   }
 
   #outdated(control: Control, leases: RunList): number[] {
@@ -198,10 +190,7 @@ export class Recalls {
   }
 }
 
-/**
- * True until the worker has acted on the recall, by closing the session or reporting a stall. If the worker doesn't
- * announce its starts, only its next claim tells which runs it has started.
- */
-function isUnanswered({ isRecalled, isClosed, stall, info }: Session): boolean {
-  return isRecalled && stall === undefined && !(isClosed && info.announces === true);
+/** True until the worker has acted on the recall, by closing the session or reporting a stall. */
+function isUnanswered({ isRecalled, isClosed, stall }: Session): boolean {
+  return isRecalled && stall === undefined && !isClosed;
 }

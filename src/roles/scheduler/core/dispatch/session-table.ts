@@ -132,7 +132,7 @@ export class SessionTable {
     this.blocked.remove(info);
     const name = toUtf8.encode(info.workerId);
     const worker = workers.intern(name, 0, name.length, info.incarnation);
-    const served = (info.readsArtifacts === true ? [false, true] : [false]).flatMap((needsArtifacts) =>
+    const served = [false, true].flatMap((needsArtifacts) =>
       [...new Set(info.processors)].map((each) => queues.at(queues.internName(info.appId, each, needsArtifacts))),
     );
     const index = this.#free.pop() ?? this.#byIndex.length;

@@ -33,17 +33,9 @@ export interface SessionInfo {
   readonly processorSlots?: readonly number[];
   /** The batch processors among `processors`. */
   readonly batches?: readonly (BatchSettings & { readonly processor: string })[];
-  /** By processor. See `AttachRequest.defaults`. */
-  readonly defaults?: ReadonlyMap<string, TaskDefaults> | undefined;
   /** By name. See `AttachRequest.tasks`. */
   readonly tasks?: ReadonlyMap<string, Offered<taskd.TaskDeclaration>> | undefined;
   readonly jobSet?: OfferedSet | undefined;
-  /** True if the worker announces its starts, and asks permission to start single-attempt runs. See starts.ts. */
-  readonly announces?: boolean;
-  /** True if the worker can load arguments that are artifacts. */
-  readonly readsArtifacts?: boolean;
-  /** See `AttachRequest.holds_leases`. */
-  readonly holdsLeases?: boolean;
   /** The worker accepts runs whose journal has entries. */
   readonly takesSteps?: boolean;
   /** See `AttachRequest.takes_marks`. */
@@ -73,8 +65,6 @@ export interface Claim {
   readonly unstarted?: readonly number[];
   /** See `ClaimRequest.inherited`. */
   readonly inherited?: readonly number[];
-  /** See `ClaimRequest.holds_steps`. */
-  readonly holdsSteps?: boolean;
 }
 
 export type SessionFilter = (session: Session) => boolean;
@@ -194,8 +184,8 @@ export class Session {
   isFenced = false;
   /** Set when the owner asks a worker with outdated leases to open a new session. See recalls.ts. */
   isRecalled = false;
-  /** How far the worker is with `ClaimResponse.held`. */
-  hold: 'unsupported' | 'requested' | 'confirmed' = 'unsupported';
+  /** True until the worker confirms that the attempts in `ClaimResponse.held` begin no more steps. */
+  isHoldRequested = false;
   /** When the session was attached. Monotonic clock. */
   attachedMs = 0;
   /** When a ping was last answered. Monotonic clock. */
@@ -217,10 +207,7 @@ export class Session {
    * no credit, so it would otherwise get the same runs again.
    */
   #isOverrun = false;
-  /**
-   * A ring buffer with the `RunTable` rows of the most recently dispatched runs, indexed by dispatch number. Empty if
-   * the worker doesn't announce starts.
-   */
+  /** A ring buffer with the `RunTable` rows of the most recently dispatched runs, indexed by dispatch number. */
   readonly #dispatched: Uint32Array;
   #dispatchedTotal = 0;
   /** The virtual finish time in weighted fair queuing. See `SessionTable.useCredit`. */
@@ -244,7 +231,7 @@ export class Session {
     this.lacks = info.anyProcessor === true ? new Lacks() : undefined;
     this.#inUseBy = info.anyProcessor === true ? new Map() : undefined;
     this.offers = queues.map((queue) => ({ session: this, queue, rank: 0, index: -1 }));
-    const { capacity, slots, processorSlots, announces } = info;
+    const { capacity, slots, processorSlots } = info;
     this.#credit = new Credit(Math.min(slots || capacity, capacity), capacity);
     info.processors.forEach((name, i) => {
       if (processorSlots?.[i]) this.#ownCredits.set(name, new Credit(processorSlots[i], capacity));
@@ -253,7 +240,7 @@ export class Session {
       this.#batches = new Map(info.batches.map((each) => [each.processor, new BatchCredit(each, this.#credit)]));
     }
     const leasesMax = capacity + (this.#batches === undefined ? 0 : batchLeasesMax);
-    this.#dispatched = new Uint32Array(announces === true ? 2 ** Math.ceil(Math.log2(leasesMax + 1) + 1) : 0);
+    this.#dispatched = new Uint32Array(2 ** Math.ceil(Math.log2(leasesMax + 1) + 1));
   }
 
   /** Like `Credit.inUse`, but counts each lease of a batch. */
@@ -290,9 +277,9 @@ export class Session {
   }
 
   #mayTry(queue: ReadyQueue): boolean {
-    const { app, needsArtifacts, route } = queue;
+    const { app, route } = queue;
     if (app.id !== this.info.appId || route?.steps !== undefined) return false;
-    return (!needsArtifacts || this.info.readsArtifacts === true) && isOnRoute(this.info, queue);
+    return isOnRoute(this.info, queue);
   }
 
   /** Like `suits`, but only if the worker has listed the queue's processor. */
@@ -300,7 +287,7 @@ export class Session {
     if (queue.route === undefined) return this.queues.includes(queue);
     if (queue.route.steps !== undefined && this.info.takesSteps !== true) return false;
     if (queue.route.marks && this.info.takesMarks !== true) return false;
-    return (!queue.needsArtifacts || this.info.readsArtifacts === true) && offers(this.info, queue);
+    return offers(this.info, queue);
   }
 
   /** The session with the lowest rank gets the next run. Full workers come after all others. */
@@ -383,20 +370,20 @@ export class Session {
     this.#credit.inherit(previous.#credit);
   }
 
-  /** The number of the next dispatch, with which the worker announces its start. 0 if it announces none. */
+  /** The number of the next dispatch, with which the worker announces its start. */
   get nextNumber(): number {
-    return this.#dispatched.length === 0 ? 0 : (this.#dispatchedTotal % numbersMax) + 1;
+    return (this.#dispatchedTotal % numbersMax) + 1;
   }
 
   /** Gives the run `nextNumber`. Returns the row of a run whose start can't be announced from now on, or 0. */
   dispatched(row: number): number {
-    return this.#dispatched.length === 0 ? row : this.#exchange(this.#dispatchedTotal++ % numbersMax, row);
+    return this.#exchange(this.#dispatchedTotal++ % numbersMax, row);
   }
 
   /** The worker announced the start of the dispatch with this number. Returns its row, or 0. */
   started(number: number): number {
     this.startsTotal++;
-    return number === 0 || this.#dispatched.length === 0 ? 0 : this.#exchange(number - 1, 0);
+    return number === 0 ? 0 : this.#exchange(number - 1, 0);
   }
 
   #exchange(position: number, row: number): number {

@@ -84,7 +84,7 @@ export class Starts {
     this.#decisions.addOnRun(row, taskd.RecordType.LEASE_BEGUN, value);
   }
 
-  /** True if the worker has announced the start or has claimed the lease, or if no announcement can come. */
+  /** True if the worker has announced the start or has claimed the lease, or if the lease is too old for an announcement. */
   hasStarted(row: number): boolean {
     return this.#started.has(row);
   }
@@ -115,8 +115,7 @@ export class Starts {
 
   /** True if the worker has announced the start of this leased run. The worker won't start the same lease again. */
   isAnnounced(row: number): boolean {
-    const session = this.#sessions.holderOf(row);
-    return session?.info.announces === true && this.hasStarted(row);
+    return this.#sessions.holderOf(row) !== undefined && this.hasStarted(row);
   }
 
   /**
@@ -128,7 +127,7 @@ export class Starts {
     const { runs, specs } = this.#state;
     if (runs.hasFlag(row, Flag.UNBEGUN)) return true;
     if (specs.at(runs.spec.get(row)).attemptsMax === 1 || this.#state.notes.of(row) !== undefined) return false;
-    return session?.info.announces === true && session.isClosedByWorker && !this.hasStarted(row);
+    return session?.isClosedByWorker === true && !this.hasStarted(row);
   }
 
   /** Counts the slots of a worker that its started leases occupy. It takes batches to be as full as they can be. */

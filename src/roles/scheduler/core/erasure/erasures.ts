@@ -11,7 +11,6 @@
 import { digestAt, hexOf } from '../../../../base/digest.js';
 import { NumberList } from '../../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
-import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from '../checkpoints/packed-numbers.js';
 import { inParts } from '../checkpoints/section.js';
@@ -66,11 +65,6 @@ export class Erasures {
   readonly #unswept = new Map<number, Unswept>();
   #unsweptRuns = 0;
   #lateEntries = 0;
-  readonly #state: { readonly rules: number };
-
-  constructor(state: { readonly rules: number }) {
-    this.#state = state;
-  }
 
   get needsSweep(): boolean {
     return this.lastAt >= this.sweptBefore;

@@ -98,7 +98,6 @@ function unservedReason({ router, sessions, monoMs }: Owner, queue: ReadyQueue):
     if (standIns.length === 1) return { code: 'workerLacks', worker: info.workerId, ...fields };
     return { code: 'workersLack', count: standIns.length, ...fields };
   }
-  if (queue.needsArtifacts) return { code: 'noArtifactsWorker', needs };
   return route?.worker || route?.tags.length ? { code: 'noRoutedWorker', needs } : { code: 'noWorker', processor };
 }
 

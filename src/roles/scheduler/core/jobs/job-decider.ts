@@ -1,6 +1,5 @@
 import { ErrorCode, isTaskdError } from '../../../../base/errors.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
-import { replayRulesDialects, replayRulesFullDisk } from '../../../../model/replay-rules.js';
 import { FieldWriter, fieldBytesMax } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
@@ -174,8 +173,7 @@ export class JobDecider {
       const message = { ...this.#about(job), nextFireMs };
       if (job.nextFireMs !== undefined)
         this.#add(job, RecordType.FIRE_SKIPPED, taskd.FireSkipped.encode({ ...message, fireMs: job.nextFireMs }));
-      else
-        this.#add(job, RecordType.FIRE_PLANNED, taskd.FirePlanned.encode({ ...message, events: job.events }));
+      else this.#add(job, RecordType.FIRE_PLANNED, taskd.FirePlanned.encode({ ...message, events: job.events }));
     }
   }
 

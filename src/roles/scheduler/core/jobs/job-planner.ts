@@ -3,10 +3,9 @@ import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js'
 import { dialectNames, mergedMax } from '../../../../model/job.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
-import { isSet, needsOf, settingBeyond } from '../../../../model/needed-rules.js';
+import { isSet, settingBeyond } from '../../../../model/needed-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
-import { completeUpgrade } from '../../../../model/releases.js';
-import { replayRulesFloor, replayRulesErasure, replayRulesTasks } from '../../../../model/replay-rules.js';
+import { replayRulesFloor } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -249,7 +248,8 @@ export class JobPlanner {
   }
 
   #firstByOldRules(job: Job, put: taskd.JobPut, afterMs: number): Plan {
-    if (put.dialect === CronDialect.CRON_DIALECT_QUARTZ) return refuse(ErrorCode.CONFLICT, 'the dialect quartz did not exist when the job was put');
+    if (put.dialect === CronDialect.CRON_DIALECT_QUARTZ)
+      return refuse(ErrorCode.CONFLICT, 'the dialect quartz did not exist when the job was put');
     return this.#first(job, put, afterMs, CronDialect.CRON_DIALECT_FORMAT_1);
   }
 

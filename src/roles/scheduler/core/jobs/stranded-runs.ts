@@ -1,4 +1,3 @@
-import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Owner } from '../owner.js';

@@ -1,6 +1,5 @@
 import { inEnglish } from '../../../../base/reason-sentences.js';
 import type { Outcomes } from '../../../../model/processor-figures.js';
-import { replayRulesAdmission } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Session } from '../dispatch/session.js';

@@ -1,5 +1,4 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
-import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { waitReason } from '../holds/holds.js';
 import { needsOf } from '../holds/worker-holds.js';

@@ -1,6 +1,5 @@
 import { LargeMap } from '../../../../base/large-map.js';
 import { isBreak } from '../../../../base/sliced.js';
-import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { isKeyHash, keyHash } from '../erasure/key-hash.js';
 import { isLimiting, type LimitState, limitKeyOf } from '../tasks/applied-limits.js';

@@ -1,4 +1,3 @@
-import { ErrorCode } from '../../../../base/errors.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { routeOf, withSteps } from '../dispatch/route.js';
 import type { Session } from '../dispatch/session.js';

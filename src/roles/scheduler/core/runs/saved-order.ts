@@ -2,7 +2,6 @@
 
 import { NumberList } from '../../../../base/number-list.js';
 import { eachBelow, eachOf, isBreak, type Sliced } from '../../../../base/sliced.js';
-import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Freeze } from '../checkpoints/freeze.js';
 import type { FrozenSection } from '../checkpoints/frozen-section.js';
@@ -36,13 +35,7 @@ export function orderSection(
 
 /** Saves three lists of run ids: due runs, dead letters from oldest to newest, and other ended runs likewise. */
 function frozenOrder(
-  {
-    runs,
-    deadLetters,
-    ended,
-    journals,
-    gates,
-  }: Tables<'runs' | 'ended' | 'deadLetters' | 'journals' | 'gates'>,
+  { runs, deadLetters, ended, journals, gates }: Tables<'runs' | 'ended' | 'deadLetters' | 'journals' | 'gates'>,
   freeze: Freeze,
   frozen: FrozenRuns,
 ): FrozenContent<taskd.SavedOrder.$Properties> {

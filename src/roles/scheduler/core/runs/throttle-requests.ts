@@ -6,7 +6,6 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import { nameLengthMax } from '../../../../base/limits.js';
 import { retryDelayMsMax } from '../../../../model/job-definition.js';
-import { replayRulesBudgets } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
 import { missingLabel } from '../budgets/budget-ledger.js';

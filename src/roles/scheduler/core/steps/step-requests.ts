@@ -2,14 +2,12 @@
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { traceparentLength } from '../../../../base/traceparent.js';
-import { completeUpgrade } from '../../../../model/releases.js';
-import { replayRulesMailbox, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
 import { errorLengthMax } from '../hot-records.js';
 import type { Tables } from '../shard-state.js';
-import { needsMailbox, needsUndo, opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
+import { opensWait, type Refusal, stepRefusal, usageOf } from './step-rules.js';
 
 export interface CheckedSteps {
   /** A RunStep for each step that isn't stored yet, up to the first that is refused. */

@@ -174,11 +174,10 @@ export class Inquiries {
 
   /** Returns the worker that it has asked. The workers take turns, but one that has failed to answer comes last. */
   #ask(task: TaskEntry, row: number, inquiry: Inquiry, wanted: number, free: readonly Session[]): Session | undefined {
-    const { runs, queues } = this.#state;
-    const able = queues.of(row).needsArtifacts ? free.filter((each) => this.#canRead(each, row)) : free;
-    if (able.length === 0) return undefined;
+    const { runs } = this.#state;
+    if (free.length === 0) return undefined;
     const number = ++this.#numbers;
-    const worker = able[(number + Number(able[number % able.length] === inquiry.asked)) % able.length]!;
+    const worker = free[(number + Number(free[number % free.length] === inquiry.asked)) % free.length]!;
     const untilMs = this.#owner.monoMs + answerMs;
     Object.assign(inquiry, { asked: worker, number, untilMs });
     const bits = wanted & functionsOf(worker, task);
@@ -194,10 +193,6 @@ export class Inquiries {
       argumentsAt: inquiry.argumentsAt,
     });
     return worker;
-  }
-
-  #canRead({ info }: Session, row: number): boolean {
-    return info.readsArtifacts === true || !this.#state.queues.of(row).needsArtifacts;
   }
 
   #hasRoom(worker: Session): boolean {

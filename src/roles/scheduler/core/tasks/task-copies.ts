@@ -1,6 +1,5 @@
 /** Copies the current declarations of a split app from its home shard to this one, before this one leases its runs. */
 
-import { replayRulesDeclarations } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';

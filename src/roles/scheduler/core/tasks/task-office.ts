@@ -1,5 +1,4 @@
 import { dayMs } from '../../../../base/typed-numbers.js';
-import { replayRulesDeclarations } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
