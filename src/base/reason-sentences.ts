@@ -66,10 +66,8 @@ const ofRunsAndJobs = {
     'memory for its next steps: it goes on when other runs have ended or are cancelled, or the limit is raised',
   noWorker: 'a worker with a processor {processor}; none is connected',
   noRoutedWorker: 'a worker with {needs}; none is connected',
-  noStepsWorker:
-    "a worker with {needs} that can go on after stored steps; none is connected (workers of older releases can't)",
-  noArtifactsWorker:
-    "a worker with {needs} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)",
+  noStepsWorker: 'a worker with {needs} that can go on after stored steps; none is connected',
+  noLibraryWorker: 'a worker with {needs} that has the library of taskd {release} or later; none is connected',
   noBroadcastWorker: 'at least one worker with {needs}',
   workerPaused: 'its paused worker {worker} to be resumed',
   workersPaused: 'a worker with {needs}; all that are connected are paused: {workers|, }[ and {more} more]',
@@ -117,8 +115,6 @@ const ofRunsAndJobs = {
   allExcluded: 'its calendars exclude every scheduled time: change the calendars or the schedule',
   neverFires: 'it has never fired, and its schedule has no time left: change the schedule, or run the job by hand',
   formerSettings: "an earlier run with the job's former settings waits for {wait}: start a worker with {needs}",
-  formerSettingsKept:
-    "an earlier run with the job's former settings waits for {wait}: cancel the waiting runs of this job",
   trialWaits: 'a run that was started for one worker waits for {wait}: start that worker, or cancel the run',
   afterMissing: 'it runs after {job}, which doesn\'t exist: create that job, or remove it from "after"',
   notShared: 'the job {job} is not shared with this app: add "{app}" to its sharedWith',

@@ -41,6 +41,22 @@ export function releaseFor(rules: number): Release {
   return { name: releases.find((release) => release.rules >= rules)!.name, rules };
 }
 
+/**
+ * The replay rules of the release that a library belongs to. `software` is such as `taskd-node/0.6.0` or
+ * `taskd-python/0.6.0.dev0`. A newer release than this one counts as this one, and any other text as the floor.
+ */
+export function libraryRulesOf(software: string): number {
+  const version = /^taskd-[a-z]+\/(\d+\.\d+)\.\d/.exec(software)?.[1] ?? '0.0';
+  const known = releases.findLast(({ name }) => rankOf(name) <= rankOf(version));
+  return Math.max(known?.rules ?? 0, floorRelease.rules);
+}
+
+/** Orders versions by their first two numbers. */
+function rankOf(version: string): number {
+  const [major, minor] = version.split('.').map(Number);
+  return major! * 1_000_000 + minor!;
+}
+
 /** The error of a program that acts as the release `own`, and has found that `what` needs a newer one. */
 export function newerData(what: string, needed: Release, own: Release = ownRelease): TaskdError {
   const isKnown = needed.rules <= ownRelease.rules;

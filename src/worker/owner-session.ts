@@ -82,6 +82,8 @@ export interface WorkerProfile {
   readonly takesSteps?: boolean;
   /** False if the worker must not get runs with a step or a call that has an undo. Default: true. */
   readonly takesMarks?: boolean;
+  /** See `AttachRequest.software`. */
+  readonly software?: string;
   /** See `AttachRequest.any_processor`. */
   readonly takesAny?: boolean;
   /** Called for each ping. See `SessionPingRequest.is_serial`. */
@@ -423,6 +425,7 @@ export class OwnerSession {
         holdsLeases: true,
         takesSteps,
         takesMarks: takesSteps && takesMarks,
+        software: this.#profile.software ?? null,
         anyProcessor: this.#profile.takesAny === true,
         processorSlots: [...processorSlots],
         jobSet: this.#profile.jobSet ?? null,

@@ -11,7 +11,7 @@ import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
-import { address, homeOnlyWorker, shardOf } from '../roles/scheduler/split/split-stage.js';
+import { address, shardOf } from '../roles/scheduler/split/split-stage.js';
 import { EveryEndOnce } from './every-end-once.js';
 import { EverySubmitEnds } from './every-submit-ends.js';
 import { expectDiskFailure } from './expect-disk-failure.js';
@@ -61,7 +61,7 @@ export class SplitCluster {
     this.ends = new EverySubmitEnds(fail);
     this.starts = new NoDoubleStart(fail);
     this.#singles = new OneRunEach(fail);
-    const names = ['server', 'scheduler-1', 'scheduler-2', 'client', 'worker-1', 'worker-2', 'old-worker', 'reader'];
+    const names = ['server', 'scheduler-1', 'scheduler-2', 'client', 'worker-1', 'worker-2', 'reader'];
     this.processes = names.map((name) => world.process(name));
   }
 
@@ -127,7 +127,7 @@ export class SplitCluster {
     const isKeyed = random.below(10) === 0;
     const isFickle = random.below(10) === 0;
     const { id } = await client.runs.submit(app, {
-      processor: random.below(10) === 0 ? 'legacy' : 'task',
+      processor: 'task',
       arguments: { ...task },
       retry: { attemptsMax: 4, delaysMs: [random.below(4_000)] },
       ...(isKeyed && { key: 'k', concurrency: 1 }),
@@ -202,7 +202,6 @@ export class SplitCluster {
   }
 
   async #work(runtime: Runtime, name: string, isMine: () => boolean): Promise<void> {
-    const isOld = name === 'old-worker';
     const worker = `${name}#${runtime.process.pid}`;
     let running = 0;
     const work = async (task: Task, context: RunContext): Promise<{ key: string }> => {
@@ -214,9 +213,8 @@ export class SplitCluster {
         hasSlot = false;
       };
       // This processor ignores its signal. The worker then frees its slot after 10 s.
-      if (!isOld) context.signal.addEventListener('abort', () => void elapse(runtime.clock, 9_999).then(freeSlot));
-      if (++running > slots && !isOld)
-        this.#world.fail(new Error(`${worker} executes ${running} runs in ${slots} slots`));
+      context.signal.addEventListener('abort', () => void elapse(runtime.clock, 9_999).then(freeSlot));
+      if (++running > slots) this.#world.fail(new Error(`${worker} executes ${running} runs in ${slots} slots`));
       if (isMine()) {
         this.#singles.started(task.key, run);
         this.starts.started({
@@ -235,17 +233,15 @@ export class SplitCluster {
       if (task.fate === 'is retried' && attempt === 1) throw new Error(`${task.key} fails once`);
       return { key: task.key };
     };
-    const driver = isOld
-      ? homeOnlyWorker(runtime, app, { legacy: work })
-      : new Worker({
-          servers: [address],
-          app,
-          processors: { task: work },
-          slots,
-          prefetch: 3,
-          workerId: name,
-          runtime,
-        });
+    const driver = new Worker({
+      servers: [address],
+      app,
+      processors: { task: work },
+      slots,
+      prefetch: 3,
+      workerId: name,
+      runtime,
+    });
     runtime.process.onStop(() => void driver.drain().then(() => runtime.process.exit(0)));
     await driver.start();
   }

@@ -35,7 +35,8 @@ class Probe {
     const connection = await dial(runtime, addressOf(owner), { clientId: workerId, kind: 'worker' });
     const probe = new Probe(connection, shard);
     const profile = { workerId, incarnation: 1, processors: ['probe'], capacity: 8, slots: 8, weight: 8 };
-    connection.open(attach, { ...appFields({ shard, appId, jobsTopicId }), ...profile }, 128, {
+    const abilities = { announces: true, readsArtifacts: true };
+    connection.open(attach, { ...appFields({ shard, appId, jobsTopicId }), ...profile, ...abilities }, 128, {
       push: ({ dispatches, notOwner }) => {
         probe.leases += dispatches.length;
         if (notOwner) probe.end ??= 'not the owner';

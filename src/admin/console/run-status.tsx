@@ -156,7 +156,7 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
 
 // biome-ignore format: a list of codes
 const workerCodes = [
-  'noWorker', 'noRoutedWorker', 'noStepsWorker', 'noArtifactsWorker', 'noBroadcastWorker', 'workerLacks', 'workersLack',
+  'noWorker', 'noRoutedWorker', 'noStepsWorker', 'noLibraryWorker', 'noBroadcastWorker', 'workerLacks', 'workersLack',
   'workersBlocked', 'workersReserved', 'suspect', 'strategy', 'slot', 'batch', 'freeSlot', 'otherSlot', 'workerPaused', 'workersPaused',
 ];
 

@@ -170,6 +170,7 @@ export class HttpApi {
       query,
       body,
       traceparent,
+      userAgent: headers['user-agent'],
       gone,
       holdsScarceMemory: memory.isScarce,
       ...streams,

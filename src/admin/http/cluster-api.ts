@@ -91,6 +91,7 @@ export function clusterApi(
         prefetch,
         takesSteps: steps === true,
         takesMarks: undoesSteps === true,
+        software: profile.software ?? '',
         mayStart: worker.mayStart,
         sessionEnded: worker.sessionEnded,
       });

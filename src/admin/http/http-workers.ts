@@ -1,12 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../base/limits.js';
-import { checkInteger } from '../../base/option-values.js';
 import { shown } from '../../base/options.js';
 import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
 import type { JobDefinition } from '../../model/job-definition.js';
-import { checkName, checkRetry, timeoutMsMax } from '../../model/job-definition.js';
+import { checkName } from '../../model/job-definition.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter } from '../../runtime/waiting.js';
 import type { WorkerProfile } from '../../worker/owner-session.js';
@@ -14,8 +13,6 @@ import type { Placement } from '../../worker/placement.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import { HttpWorker, type StepUse } from './http-worker.js';
 import { HttpProblem } from './problems.js';
-import type { WorkBody } from './shapes.js';
-import { workOf } from './work-body.js';
 
 /** What a slot counts in the pool `httpWorkers`. */
 const slotBytes = 4 * 1024;
@@ -40,6 +37,8 @@ export interface HttpWorkerProfile extends StepUse {
   readonly declarations?: WorkerProfile['declarations'] | undefined;
   readonly jobSet?: { readonly name: string; readonly jobs: ReadonlyMap<string, JobDefinition> } | undefined;
   readonly placement: Placement;
+  /** The `User-Agent` of the login, which names the worker's library. */
+  readonly software?: string | undefined;
   /** The worker is lost if it sends no request for this long. */
   readonly silentMsMax?: number | undefined;
   readonly prefetch?: number;

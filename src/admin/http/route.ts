@@ -22,6 +22,7 @@ export interface ApiCall<Q = unknown, B = unknown> {
   readonly workers: HttpWorkers;
   /** The request's `traceparent` header, or undefined if it is missing or malformed. */
   readonly traceparent: string | undefined;
+  readonly userAgent: string | undefined;
   /** Aborted when the caller no longer waits for the answer. */
   readonly gone: AbortSignal;
   /** True if other requests may wait for the memory of this one. */

@@ -9,9 +9,10 @@ import type { Peer } from './service.js';
 export class PeerConnection implements Peer {
   readonly id: number;
   readonly address: Address;
-  /** The id that the client sent in the hello handshake. That handshake also sets the next three fields. */
+  /** The id that the client sent in the hello handshake. That handshake also sets the next four fields. */
   clientId = '';
   kind = '';
+  software = '';
   replayRules = 0;
   principal: Principal | undefined;
   /**

@@ -1,6 +1,6 @@
 import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { connectionsMax, drainMs, preHelloConnectionsMax } from '../../base/limits.js';
+import { connectionsMax, drainMs, nameLengthMax, preHelloConnectionsMax } from '../../base/limits.js';
 import { ByHost } from '../../runtime/by-host.js';
 import { type Address, type Connection, formatAddress, isLoopback, type Listener } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -186,6 +186,7 @@ export class RpcServer extends Routes {
           peer.principal = principal;
           peer.clientId = request.clientId;
           peer.kind = request.kind;
+          peer.software = request.software.slice(0, nameLengthMax);
           peer.replayRules = request.replayRules;
           codec.takesTurns = !/broker|scheduler/.test(request.kind);
           codec.isUrgent = request.kind === 'worker';

@@ -12,6 +12,8 @@ export interface Peer {
   /** The id that the client sent in its hello, the first request on a connection. */
   readonly clientId: string;
   readonly kind: string;
+  /** See `Hello.software`. */
+  readonly software?: string | undefined;
   /** See `Hello.replay_rules`. */
   readonly replayRules?: number | undefined;
   /** The holder of the client's token. Undefined on a server without access control, where everything is allowed. */

@@ -25,7 +25,10 @@ function open(connection: RpcConnection, request: taskd.AttachRequest.$Propertie
   const ended = new Promise<Error | undefined>((resolve) => {
     end = resolve;
   });
-  connection.open(attach, request, 10, { push: (push) => void pushes.push(push), end });
+  connection.open(attach, { announces: true, readsArtifacts: true, ...request }, 10, {
+    push: (push) => void pushes.push(push),
+    end,
+  });
   return { pushes, ended };
 }
 
@@ -55,6 +58,8 @@ t.test('a peer that breaks the rules gets an error, and other clients are not af
   const wrong: taskd.AttachRequest.$Properties[] = [
     { workerId: '' },
     { workerId: 'x'.repeat(200) },
+    { announces: false },
+    { readsArtifacts: false },
     { capacity: 0 },
     { capacity: 5_000 },
     { processors: new Array(1_001).fill('p') },

@@ -17,7 +17,7 @@ import { shapeOf } from '../answer-shapes.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpRun, HttpSuccess } from '../http-worker.js';
-import { checkedDefaults, runsAtOnceMax, silentMsMax } from '../http-workers.js';
+import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
 import { costs, labels as runLabels } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
@@ -387,14 +387,14 @@ export const workerRoutes: readonly Route[] = [
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
       warnings: z.array(z.string()).optional().describe(`About the schedules in "jobs", for the worker's log`),
     }),
-    handle: async ({ workers, token, path, body }) => {
+    handle: async ({ workers, token, path, body, userAgent: software }) => {
       const { tags, zone, weight, defaults, tasks, jobSet: set, jobs, ...profile } = body;
       if (jobs !== undefined && set === undefined) throw invalid('"jobs" needs a name for them: add "jobSet"');
       const jobSet = set === undefined ? undefined : { name: set, jobs: checkedDefinitions(jobs ?? {}) };
       const placement = placementOf(definedFields({ tags: tags ?? undefined, zone, weight }), profile.slots);
       const app = path['app']!;
       const declarations = checkedDeclarations(app, { ...defaults, ...tasks }, profile.processors);
-      const { id, running } = await workers.open(token, { app, ...profile, placement, declarations, jobSet });
+      const { id, running } = await workers.open(token, { app, ...profile, placement, declarations, jobSet, software });
       const warnings = scheduleWarnings(jobSet?.jobs ?? new Map());
       return {
         id,

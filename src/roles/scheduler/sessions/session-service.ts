@@ -3,6 +3,7 @@ import { nameLengthMax } from '../../../base/limits.js';
 import { batchSizeMax, batchWaitMsMax } from '../../../model/batches.js';
 import { paymentRequestsMax } from '../../../model/budget-rules.js';
 import { tagsMax } from '../../../model/policy-rules.js';
+import { libraryRulesOf } from '../../../model/releases.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -10,8 +11,6 @@ import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import { authorOf } from '../audit/authors.js';
-import { TaskDefaults } from '../core/dispatch/task-defaults.js';
-import { declaredSpec } from '../core/runs/retry-policy.js';
 import type { ShardCore } from '../core/shard-core.js';
 import { offeredSet } from '../core/tasks/offered-set.js';
 import { offeredTasks } from '../core/tasks/offered-tasks.js';
@@ -148,6 +147,7 @@ export class SessionService {
       jobSet: offeredSet(request, authorOf(stream.peer)),
       takesSteps: request.takesSteps,
       takesMarks: request.takesMarks,
+      libraryRules: libraryRulesOf(request.software ?? stream.peer.software ?? ''),
       anyProcessor: request.anyProcessor,
       adopter: request.adopter || undefined,
       generation: request.generation || undefined,

@@ -135,9 +135,7 @@ export class Splits {
       if (session === undefined || session.isDraining) continue;
       for (const processor of processors) served.add(processor);
     }
-    return [...served].filter(
-      (processor) => ((core.tasks.find(appId, processor)?.bits ?? 0) & ~spreadBits) === 0,
-    );
+    return [...served].filter((processor) => ((core.tasks.find(appId, processor)?.bits ?? 0) & ~spreadBits) === 0);
   }
 
   /** The shards that could take runs of the app now. */

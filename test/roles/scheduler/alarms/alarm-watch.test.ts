@@ -119,7 +119,7 @@ t.test('of thousands of dead runs, most are only counted', (t) => {
 
 t.test('a run is slow after its limit, also after a takeover', (t) => {
   const h = new Watched({ slow: 60_000 });
-  const session = h.worker('w', { announces: true });
+  const session = h.worker('w', { startsByHand: true });
   const run = h.client(encode.submit({}));
   const { token, number } = h.dispatch();
   h.pass(100_000, [session]);
@@ -224,7 +224,7 @@ t.test('runs whose leases are being written count in the alarms about queues', (
 
 t.test('runs that wait at a worker count in the alarms about queues until they start', (t) => {
   const h = new Watched({ queueLength: 2, queueAge: 60_000 });
-  const session = h.worker('w', { announces: true });
+  const session = h.worker('w', { startsByHand: true });
   for (let i = 0; i < 3; i++) h.client(encode.submit({}));
   const numbers = h.take('dispatch').map(({ number }) => number);
   t.equal(numbers.length, 3);

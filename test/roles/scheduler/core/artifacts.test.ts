@@ -33,7 +33,7 @@ for (const [name, create] of Object.entries(sources)) {
     const plain = h.client(encode.submit({ arguments: Buffer.from('1') }));
     t.match(h.dispatch(), { run: plain, sessionId: older });
 
-    const newer = h.worker('newer', { readsArtifacts: true });
+    const newer = h.worker('newer');
     const dispatch = h.dispatch();
     t.match(dispatch, { run: waiting!.run, sessionId: newer });
     t.equal(dispatch.arguments, undefined, 'the digest must be read from the log');

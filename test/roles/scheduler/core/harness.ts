@@ -101,6 +101,11 @@ export const encode = {
   }),
 };
 
+export interface WorkerFields extends Partial<SessionInfo> {
+  /** The test itself announces the worker's starts. Otherwise the worker starts each dispatch at once. */
+  readonly startsByHand?: boolean;
+}
+
 /** A core with a clock that the test controls, and with a log that commits records immediately. */
 export class Harness {
   readonly core: ShardCore;
@@ -112,6 +117,8 @@ export class Harness {
   nextOffset = 1;
   #nonce = 0;
   #sessions = 0;
+  /** The sessions whose workers start each dispatch at once. */
+  readonly #eager = new Set<number>();
 
   constructor(options: Partial<ShardCoreOptions> = {}) {
     this.core = new ShardCore(this.nowMs, { planner: everyPlanner, ...options });
@@ -178,12 +185,19 @@ export class Harness {
   }
 
   drain(): void {
+    const from = this.effects.length;
     this.core.drain((effect) => this.effects.push(effect));
+    for (const effect of this.effects.slice(from)) {
+      if (effect.kind !== 'dispatch' || !this.#eager.has(effect.sessionId)) continue;
+      if (effect.guarded) this.core.begin(effect.sessionId, [effect.run], [effect.token], []);
+      this.core.started(effect.sessionId, [effect.number]);
+    }
   }
 
   /** Attaches a worker that is ready for leases. Returns the id of its session. */
-  worker(workerId = 'w', fields: Partial<SessionInfo> = {}, running: readonly number[] = []): number {
+  worker(workerId = 'w', { startsByHand, ...fields }: WorkerFields = {}, running: readonly number[] = []): number {
     const sessionId = ++this.#sessions;
+    if (!startsByHand) this.#eager.add(sessionId);
     const session = {
       sessionId,
       appId,

@@ -69,7 +69,7 @@ t.test('dead letters are paged by id, in whatever order they have failed', async
 t.test('the statistics of all apps equal those of each app', async (t) => {
   const h = new Harness();
   h.acquire();
-  h.worker('w', { announces: true });
+  h.worker('w', { startsByHand: true });
   h.client(encode.submit({}));
   h.append([encode.submit({ appId: 8 })], BatchClass.CLIENT);
   const all = new Map(h.core.views.allStats());

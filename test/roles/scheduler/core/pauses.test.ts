@@ -115,7 +115,7 @@ t.test('a pause waits until the worker has held the steps of its attempts', (t) 
   shard.client(encode.pauseApp({}));
   const session = shard.worker('w', info, running);
   t.same(shard.core.views.unconfirmed({ appId }).mayStep, [], 'an older worker never confirms that');
-  const claim = { incarnation: 1, running, unreported: [], acknowledgedOffset: undefined, holdsSteps: true };
+  const claim = { incarnation: 1, running, unreported: [], acknowledgedOffset: undefined };
   shard.core.claim(session, claim, shard.nowMs);
   shard.pass(1_000, [session]);
   t.same(shard.core.views.unconfirmed({ appId }), { mayStart: [], mayStep: ['w'] });
@@ -127,7 +127,7 @@ t.test('a pause waits until the worker has held the steps of its attempts', (t) 
 t.test("a run that waits for its app's other shards says so", async (t) => {
   const h = new Harness({ allowance: () => 0 });
   h.acquire();
-  h.worker('w', { announces: true });
+  h.worker('w', { startsByHand: true });
   const run = h.client(encode.submit({}));
   t.same(h.take('dispatch'), []);
   t.same(h.core.views.run(run)?.waitReason, { code: 'appShards' });

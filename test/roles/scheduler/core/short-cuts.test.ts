@@ -85,6 +85,7 @@ t.test('routes differ in each of their fields', async (t) => {
     throttledBudget: 'b',
     marks: true,
     isTrial: true,
+    libraryRules: 31,
   };
   t.ok(isSameRoute(full, structuredClone(full)));
   t.notOk(isSameRoute(plain, undefined));

@@ -93,7 +93,6 @@ export class SimWorker implements SimProcess {
   readonly id: string;
   readonly #world: WorkerWorld;
   /** False for a worker of the first release. */
-  readonly #announces: boolean;
   incarnation = 1;
   isUp = true;
   pausedUntilMs = 0;
@@ -108,7 +107,6 @@ export class SimWorker implements SimProcess {
   constructor(world: WorkerWorld, id: string) {
     this.#world = world;
     this.id = id;
-    this.#announces = world.random.unit() < 0.8;
     this.boot();
   }
 
@@ -181,7 +179,7 @@ export class SimWorker implements SimProcess {
   /** A processor blocks the event loop until `untilMs`. Only the thread that watches the event loop runs. */
   stall(untilMs: number): void {
     const { connection } = this;
-    if (connection === undefined || !this.#announces) return;
+    if (connection === undefined) return;
     this.pausedUntilMs = Math.max(this.pausedUntilMs, untilMs);
     const { events, random } = this.#world;
     const { scheduler, info, workerIncarnation } = connection;
@@ -310,7 +308,7 @@ export class SimWorker implements SimProcess {
       incarnation: this.incarnation,
       processors: ['p'],
       capacity,
-      ...(this.#announces ? { slots, announces: true } : {}),
+      slots,
       weight: 100,
       ...this.#world.sessionFields(this),
     };

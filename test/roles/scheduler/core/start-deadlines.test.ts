@@ -30,7 +30,7 @@ const expires = [RunState.READY, RunState.TIMED_OUT];
 
 function announcing(): TwinShard {
   const h = new TwinShard();
-  h.session = h.worker('w', { announces: true, takesSteps: true });
+  h.session = h.worker('w', { startsByHand: true, takesSteps: true });
   return h;
 }
 
@@ -140,7 +140,7 @@ t.test('a start that reaches the disk too late is not confirmed', async (t) => {
 t.test('a worker that has forgotten a confirmed start must ask again', async (t) => {
   const h = announcing();
   begin(h, h.start({ policy }));
-  h.worker('w', { announces: true });
+  h.worker('w', { startsByHand: true });
   t.equal(h.dispatch().guarded, true);
 });
 

@@ -228,10 +228,10 @@ t.test('an operator ends the throttles of a run with retryNow, and the deletion 
 
 t.test('a storm names each prefetched lease once, and recalls only an older worker', async (t) => {
   const h = StepShard.owned();
-  const session = h.worker('new', { announces: true, holdsLeases: true });
+  const session = h.worker('new', { startsByHand: true });
   for (const key of ['a', 'a', 'a', 'b']) h.client(encode.submit(keyed(key)));
   const [first, second, third] = h.take('dispatch');
-  const old = h.worker('old', { announces: true });
+  const old = h.worker('old', { startsByHand: true });
   const prefetched = h.client(encode.submit(keyed('a')));
   t.equal(h.dispatch().sessionId, old);
   for (const lease of [first!, second!]) throttle(h, lease, 5_000);
@@ -241,7 +241,7 @@ t.test('a storm names each prefetched lease once, and recalls only an older work
   );
   t.same(h.take('recall'), [{ kind: 'recall', sessionId: old }]);
   t.equal(h.core.leaseOf(third!.run, third!.token), 'throttled');
-  h.worker('old', { announces: true });
+  h.worker('old', { startsByHand: true });
   t.same([started(h), h.state(prefetched)], [[], RunState.READY]);
 });
 

@@ -72,7 +72,7 @@ const lastRead = { offset: 0, appendMs: 0 };
 
 t.test('all messages of a turn are sent in one push', async (t) => {
   const stream = new FakeStream();
-  const session = new SessionStream(1, 77, stream, lastRead);
+  const session = new SessionStream(1, 77, stream, lastRead, () => []);
   for (let token = 1; token <= 50; token++) give(session, token);
   session.cancel(99);
   session.acknowledge(7, 400);
@@ -86,7 +86,7 @@ t.test('all messages of a turn are sent in one push', async (t) => {
 
 t.test('large arguments are split over several small frames, in order', async (t) => {
   const stream = new FakeStream();
-  const session = new SessionStream(1, 77, stream, lastRead);
+  const session = new SessionStream(1, 77, stream, lastRead, () => []);
   for (let token = 1; token <= 40; token++) give(session, token, 65_536);
   session.flush();
   t.same(
@@ -99,7 +99,7 @@ t.test('large arguments are split over several small frames, in order', async (t
 t.test('a cancel is never sent before the dispatch of its lease', async (t) => {
   const stream = new FakeStream();
   stream.credit = 0;
-  const session = new SessionStream(1, 77, stream, lastRead);
+  const session = new SessionStream(1, 77, stream, lastRead, () => []);
   for (let token = 1; token <= 20; token++) give(session, token, 65_536);
   session.flush();
   session.cancel(20);
@@ -113,7 +113,7 @@ t.test('a cancel is never sent before the dispatch of its lease', async (t) => {
 });
 
 t.test('waiting calls fail when the session is closed', async (t) => {
-  const session = new SessionStream(1, 77, new FakeStream(), lastRead);
+  const session = new SessionStream(1, 77, new FakeStream(), lastRead, () => []);
   const [ping, claim] = [call<never>(), call<never>()];
   session.awaitPong(10, ping as never);
   session.awaitClaim(claim as never);
@@ -124,7 +124,7 @@ t.test('waiting calls fail when the session is closed', async (t) => {
 t.test('without credit, messages wait until the worker grants some', async (t) => {
   const stream = new FakeStream();
   stream.credit = 0;
-  const session = new SessionStream(1, 77, stream, lastRead);
+  const session = new SessionStream(1, 77, stream, lastRead, () => []);
   give(session, 1);
   session.flush();
   give(session, 2);
@@ -139,7 +139,7 @@ t.test('without credit, messages wait until the worker grants some', async (t) =
 });
 
 t.test('pings and claims get one answer, and fail when the session ends', async (t) => {
-  const session = new SessionStream(1, 77, new FakeStream(), lastRead);
+  const session = new SessionStream(1, 77, new FakeStream(), lastRead, () => []);
   const [one, two, three] = [call<never>(), call<never>(), call<never>()];
   t.ok(session.awaitPong(10, one as never));
   t.ok(session.awaitPong(20, two as never));
@@ -152,7 +152,7 @@ t.test('pings and claims get one answer, and fail when the session ends', async 
   t.match(two.failures, [{ code: ErrorCode.NOT_OWNER }]);
   t.match(three.failures, [{ code: ErrorCode.NOT_OWNER }]);
   const many = Array.from({ length: 17 }, () => call<never>());
-  const other = new SessionStream(2, 78, new FakeStream(), lastRead);
+  const other = new SessionStream(2, 78, new FakeStream(), lastRead, () => []);
   const accepted = many.map((each, i) => other.awaitPong(i, each as never));
   t.same(accepted.indexOf(false), 16);
   t.match(many[16]!.failures, [{ code: ErrorCode.BUSY }]);
@@ -160,7 +160,7 @@ t.test('pings and claims get one answer, and fail when the session ends', async 
 
 t.test('the last push of a session has notOwner set', async (t) => {
   const stream = new FakeStream();
-  const session = new SessionStream(1, 77, stream, lastRead);
+  const session = new SessionStream(1, 77, stream, lastRead, () => []);
   session.acknowledge(4, 4);
   session.end(new TaskdError(ErrorCode.NOT_OWNER, 'gone'));
   session.end(new TaskdError(ErrorCode.NOT_OWNER, 'gone'));
@@ -170,7 +170,7 @@ t.test('the last push of a session has notOwner set', async (t) => {
 
 t.test('a dispatch is sent at once; an acknowledgement waits for the end of the turn', async (t) => {
   const stream = new FakeStream();
-  const session = new SessionStream(1, 1, stream, lastRead);
+  const session = new SessionStream(1, 1, stream, lastRead, () => []);
   session.acknowledge(1, 5);
   session.flush();
   t.same([stream.pushed.length, stream.flushed], [1, 0]);
@@ -181,7 +181,7 @@ t.test('a dispatch is sent at once; an acknowledgement waits for the end of the 
 
 t.test('long names count towards the size of a frame', async (t) => {
   const stream = new FakeStream();
-  const session = new SessionStream(1, 1, stream, lastRead);
+  const session = new SessionStream(1, 1, stream, lastRead, () => []);
   const texts = { processor: 'p'.repeat(128), traceparent: 't'.repeat(55), argumentsArtifact: 'a'.repeat(71) };
   for (let token = 1; token <= 4_096; token++) session.dispatch({ run: token, token, ...texts });
   session.flush();

@@ -1,10 +1,8 @@
 /** A simulated cluster with several schedulers, for tests of what users see of a split app. */
 import { MetricSet } from '../../../../src/base/counters.js';
 import { TaskdClient } from '../../../../src/client/client.js';
-import { parseServers } from '../../../../src/discovery/name-servers.js';
 import type { Submission } from '../../../../src/model/job-definition.js';
 import { parseRunId } from '../../../../src/model/run-id.js';
-import { attach } from '../../../../src/net/wire/methods.js';
 import type { SchedulerOptions } from '../../../../src/roles/scheduler/shard-set.js';
 import type { Paging } from '../../../../src/runtime/paging.js';
 import type { Runtime } from '../../../../src/runtime/runtime.js';
@@ -12,30 +10,12 @@ import type { SimProcess } from '../../../../src/runtime/sim/sim-process.js';
 import { SimWorld } from '../../../../src/runtime/sim/sim-world.js';
 import type { Role } from '../../../../src/server/role-names.js';
 import { startRoles } from '../../../../src/server/roles.js';
-import { ClusterLink } from '../../../../src/worker/cluster-link.js';
-import type { Processor } from '../../../../src/worker/processors/processor.js';
 import { Worker, type WorkerOptions } from '../../../../src/worker/worker.js';
-import { WorkerDriver } from '../../../../src/worker/worker-driver.js';
 import { range } from '../policy-world.js';
 
 export const address = { host: '127.0.0.1', port: 7400 };
 
 export const shardOf = (id: string): number => parseRunId(id).shard;
-
-/** A worker that doesn't tell the scheduler that it follows splits, like those of earlier releases. */
-export function homeOnlyWorker(runtime: Runtime, app: string, processors: Record<string, Processor>): WorkerDriver {
-  const link = new ClusterLink(runtime, parseServers([address]), app, 'old');
-  const dial = link.dial.bind(link);
-  link.dial = async (owner) => {
-    const connection = await dial(owner);
-    const open = connection.open.bind(connection);
-    connection.open = (method, request, credit, events) =>
-      open(method, method.id === attach.id ? { ...request, followsSplits: false } : request, credit, events);
-    return connection;
-  };
-  const profile = { workerId: 'old', incarnation: runtime.clock.wallMs(), slots: 4, prefetch: 4 };
-  return new WorkerDriver(runtime, link, { ...profile, processors: new Map(Object.entries(processors)) });
-}
 
 /** Has the app `a`. */
 export class SplitStage {

@@ -7,7 +7,7 @@ import { namedFinder } from '../../../../src/roles/broker/artifacts/named.js';
 import { NonRetryable, type RunContext } from '../../../../src/worker/worker.js';
 import t from '../../../support/tap.js';
 import { Peak, range } from '../policy-world.js';
-import { address, homeOnlyWorker, onSplitStage, shardOf } from './split-stage.js';
+import { address, onSplitStage, shardOf } from './split-stage.js';
 
 const noop = (): void => {};
 const fail = (): never => {
@@ -41,24 +41,6 @@ t.test('plain runs go to all shards, and everything else stays in the home shard
       );
     }
     t.same(shardsOf(await stage.submit(4, { processor: 'unknown' })), [shards[0]], 'a processor without a worker');
-  }),
-);
-
-t.test('a processor stays in the home shard while an old worker has it', (t) =>
-  onSplitStage(async (stage) => {
-    await stage.worker({ noop, both: noop });
-    const old = homeOnlyWorker(stage.runtime, 'a', { both: noop, legacy: noop });
-    await old.start();
-    const [home] = await stage.split(2);
-    const ids = [
-      ...(await stage.submit(4, { processor: 'both' })),
-      ...(await stage.submit(4, { processor: 'legacy' })),
-    ];
-    t.same(shardsOf(ids), [home]);
-    t.same(new Set(await stage.states(ids)), new Set(['SUCCEEDED']));
-    await old.drain();
-    await stage.refresh();
-    t.equal(shardsOf(await stage.submit(4, { processor: 'both' })).length, 2);
   }),
 );
 

@@ -23,7 +23,17 @@ async function session(rig: Rig, app: string, running: number[] = []) {
   const { appId, shard } = (await connection.call(methods.resolveApp, { app })).message;
   const dispatches: taskd.Dispatch.$Properties[] = [];
   let arrived = (): void => {};
-  const request = { shard, appId, workerId: 'w', incarnation: 1, processors: ['p'], capacity: 4, takesSteps: true };
+  const request = {
+    shard,
+    appId,
+    workerId: 'w',
+    incarnation: 1,
+    processors: ['p'],
+    capacity: 4,
+    takesSteps: true,
+    announces: true,
+    readsArtifacts: true,
+  };
   connection.open(methods.attach, request, 100, {
     push: (push) => {
       dispatches.push(...push.dispatches);

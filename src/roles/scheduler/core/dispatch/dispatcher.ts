@@ -1,14 +1,11 @@
-import { replayRulesDeclarations, replayRulesTasks } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { LeaseCheck } from '../holds/hold.js';
 import { holds, holdsIn, maskOf } from '../holds/holds.js';
 import { HotWriter } from '../hot-records.js';
 import type { Owner } from '../owner.js';
-import { attemptBits, type RunSpec, type TakenSpec } from '../runs/retry-policy.js';
 import type { ShardState } from '../shard-state.js';
 import type { Shortage } from '../shortage.js';
 import { nextSpec } from '../tasks/attempt-settings.js';
-import { taskOf } from '../tasks/fixed-settings.js';
 import { AwaitedBatches } from './awaited-batches.js';
 import { JobSpread } from './external-ids.js';
 import { OpenQueue, OpenQueues } from './open-queues.js';

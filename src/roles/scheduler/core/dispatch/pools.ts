@@ -122,8 +122,9 @@ export class Pools {
 }
 
 function keyOf({ app, processor, needsArtifacts, route }: ReadyQueue): string {
-  const needs = route && [route.tags, route.worker, route.zone, route.steps !== undefined, route.marks, route.isTrial];
-  return JSON.stringify([app.id, processor, needsArtifacts, needs]);
+  const requirements = route && [route.steps !== undefined, route.marks, route.libraryRules];
+  const place = route && [route.tags, route.worker, route.zone, route.isTrial];
+  return JSON.stringify([app.id, processor, needsArtifacts, requirements, place]);
 }
 
 /** The *traits* that a worker has, or that a route asks for: the app, each tag, and the worker's id. */

@@ -13,7 +13,8 @@ import { RateWindow } from '../runs/rate-window.js';
 import { RunList } from '../runs/run-list.js';
 import { Place, type RunTable } from '../runs/run-table.js';
 import type { Pauses } from './pauses.js';
-import { heldBy, isSameRoute, type Route, withBudgets, withSteps, withThrottledBudget } from './route.js';
+import { isSameRequirements, type Requirements } from './requirements.js';
+import { heldBy, isSameRoute, type Route, withBudgets, withRequirements, withThrottledBudget } from './route.js';
 import type { AppThrottles } from './throttle.js';
 import { type ValueLine, ValueLines } from './value-lines.js';
 
@@ -632,10 +633,10 @@ export class ReadyQueues {
     return index;
   }
 
-  /** Gives the run the queue with these fields of `Route`. The run must not be leased or in a queue. */
-  routeSteps(row: number, steps: Route['steps'], marks: Route['marks']): void {
+  /** Gives the run the queue for these requirements. The run must not be leased or in a queue. */
+  routeRequirements(row: number, requirements: Requirements): void {
     const { route } = this.of(row);
-    if (route?.steps !== steps || route?.marks !== marks) this.#reroute(row, withSteps(route, steps, marks));
+    if (!isSameRequirements(route, requirements)) this.#reroute(row, withRequirements(route, requirements));
   }
 
   /** Gives the run the queue for the budgets of its policy. The run must not be in a queue. */

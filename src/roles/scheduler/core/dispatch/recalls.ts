@@ -47,16 +47,7 @@ interface OwnerParts {
 }
 
 type State = Tables<
-  | 'runs'
-  | 'specs'
-  | 'tasks'
-  | 'relations'
-  | 'queues'
-  | 'jobs'
-  | 'workers'
-  | 'notes'
-  | 'budgets'
-  | 'throttles'
+  'runs' | 'specs' | 'tasks' | 'relations' | 'queues' | 'jobs' | 'workers' | 'notes' | 'budgets' | 'throttles'
 >;
 
 export class Recalls {

@@ -2,7 +2,7 @@ import { isSameList } from '../../../../base/lists.js';
 import { keyPartition } from '../../../../base/murmur2.js';
 import { pluginPrefix } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Journals } from '../steps/journals.js';
+import { isSameRequirements, type Requirements } from './requirements.js';
 
 /**
  * The strategy `consistent-hash` and strategies from plugins hash each run's key into one of this many buckets. Each
@@ -11,7 +11,7 @@ import type { Journals } from '../steps/journals.js';
 const hashBuckets = 256;
 
 /** Which workers may get the runs of a ready queue, and how one of them is chosen. `isSameRoute` names each field. */
-export interface Route {
+export interface Route extends Requirements {
   /** The load-balancing strategy. Empty for the default, `least-dispatched`. */
   readonly strategy: string;
   readonly tags: readonly string[];
@@ -21,28 +21,22 @@ export interface Route {
   readonly zone: string;
   /** The hash bucket of the runs' keys (see `hashBuckets`). 0 if the strategy doesn't choose workers by key. */
   readonly bucket: number;
-  /** Set if only workers with `takes_steps` may get the runs. 'resumed': the runs go on after a suspension. */
-  readonly steps?: 'stored' | 'resumed' | undefined;
   /** The names of the budgets that a lease needs, sorted. Undefined if there are none. See budgets/budget-turns.ts. */
   readonly budgets?: readonly string[] | undefined;
   /** Those of `budgets` that the lease pays for a step. See `RunReport.awaited_step`. */
   readonly stepBudgets?: readonly string[] | undefined;
   /** A budget that the runs don't use, but have throttled. They wait while it is throttled, and take nothing of it. */
   readonly throttledBudget?: string | undefined;
-  /** Set if only workers with `takes_marks` may get the runs. */
-  readonly marks?: true | undefined;
   /** See `RunPolicy.is_trial`. */
   readonly isTrial?: true | undefined;
 }
 
-export function stepsRouteOf(journals: Journals, row: number): Route['steps'] {
-  if (journals.isResumed(row)) return 'resumed';
-  return journals.hasEntries(row) ? 'stored' : undefined;
-}
-
-/** Returns the route with other values of `steps` and `marks`. */
-export function withSteps(route: Route | undefined, steps: Route['steps'], marks: Route['marks']): Route | undefined {
-  return normalized({ ...route, steps, marks });
+/** Returns the route with other requirements. */
+export function withRequirements(
+  route: Route | undefined,
+  { steps, marks, libraryRules }: Requirements,
+): Route | undefined {
+  return normalized({ ...route, steps, marks, libraryRules });
 }
 
 /** Returns the route with the budgets of `policy`, and those of an awaited step. */
@@ -68,24 +62,36 @@ export function heldBy(route: Route | undefined): readonly string[] | undefined 
 /** A queue is identified by the JSON of its route, so the fields must always have the same order. */
 function normalized(route: Partial<Route>): Route | undefined {
   const { strategy = '', tags = [], worker = '', zone = '', bucket = 0 } = route;
-  const { steps, budgets, stepBudgets, throttledBudget, marks, isTrial } = route;
+  const { steps, budgets, stepBudgets, throttledBudget, marks, isTrial, libraryRules } = route;
   const isPlain =
-    (steps ?? budgets ?? throttledBudget) === undefined &&
+    (steps ?? budgets ?? throttledBudget ?? libraryRules) === undefined &&
     strategy === '' &&
     worker === '' &&
     zone === '' &&
     tags.length === 0;
   return isPlain
     ? undefined
-    : { strategy, tags, worker, zone, bucket, steps, budgets, stepBudgets, throttledBudget, marks, isTrial };
+    : {
+        strategy,
+        tags,
+        worker,
+        zone,
+        bucket,
+        steps,
+        budgets,
+        stepBudgets,
+        throttledBudget,
+        marks,
+        isTrial,
+        libraryRules,
+      };
 }
 
 /** True if both have the same JSON. */
 export function isSameRoute(a: Route | undefined, b: Route | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
   return (
-    a.steps === b.steps &&
-    a.marks === b.marks &&
+    isSameRequirements(a, b) &&
     a.isTrial === b.isTrial &&
     a.bucket === b.bucket &&
     a.strategy === b.strategy &&

@@ -9,12 +9,12 @@ import { BatchCredit, batchLeasesMax } from './batch-credit.js';
 import { Credit } from './credit.js';
 import { Lacks } from './lacks.js';
 import type { ReadyQueue } from './ready-queue.js';
+import { type Abilities, meets } from './requirements.js';
 import type { Stall } from './stall.js';
 import type { Standing } from './standing.js';
-import type { TaskDefaults } from './task-defaults.js';
 
 /** What a worker says about itself when it connects. */
-export interface SessionInfo {
+export interface SessionInfo extends Abilities {
   /** Unique in this process. A later connection has a higher id. */
   readonly sessionId: number;
   readonly appId: number;
@@ -36,10 +36,6 @@ export interface SessionInfo {
   /** By name. See `AttachRequest.tasks`. */
   readonly tasks?: ReadonlyMap<string, Offered<taskd.TaskDeclaration>> | undefined;
   readonly jobSet?: OfferedSet | undefined;
-  /** The worker accepts runs whose journal has entries. */
-  readonly takesSteps?: boolean;
-  /** See `AttachRequest.takes_marks`. */
-  readonly takesMarks?: boolean;
   /** The worker can't list its processors, so it is tried for all that no other worker names. See lacks.ts. */
   readonly anyProcessor?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
@@ -279,15 +275,13 @@ export class Session {
   #mayTry(queue: ReadyQueue): boolean {
     const { app, route } = queue;
     if (app.id !== this.info.appId || route?.steps !== undefined) return false;
-    return isOnRoute(this.info, queue);
+    return meets(this.info, route) && isOnRoute(this.info, queue);
   }
 
   /** Like `suits`, but only if the worker has listed the queue's processor. */
   names(queue: ReadyQueue): boolean {
     if (queue.route === undefined) return this.queues.includes(queue);
-    if (queue.route.steps !== undefined && this.info.takesSteps !== true) return false;
-    if (queue.route.marks && this.info.takesMarks !== true) return false;
-    return offers(this.info, queue);
+    return meets(this.info, queue.route) && offers(this.info, queue);
   }
 
   /** The session with the lowest rank gets the next run. Full workers come after all others. */

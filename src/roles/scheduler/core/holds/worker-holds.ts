@@ -1,10 +1,13 @@
 /** A run's way to a worker. These holds only explain it: dispatch/dispatcher.ts asks for the worker. */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { releaseFor } from '../../../../model/releases.js';
+import { replayRulesFloor } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { pauseMsMax } from '../dispatch/lacks.js';
 import { isSuspect, type ReadyQueue } from '../dispatch/ready-queue.js';
-import type { Session } from '../dispatch/session.js';
+import { meets } from '../dispatch/requirements.js';
+import { offers, type Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import { Place } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
@@ -89,7 +92,8 @@ function unservedReason({ router, sessions, monoMs }: Owner, queue: ReadyQueue):
   if (sessions.blocked.idsFor(queue, monoMs).length > 0) return { code: 'workersBlocked' };
   const paused = pausedWorkersReason(sessions, queue);
   if (paused !== undefined) return paused;
-  if (route?.steps !== undefined) return { code: 'noStepsWorker', needs };
+  const unmet = requirementReason(sessions, queue);
+  if (unmet !== undefined) return unmet;
   const standIns = router.standIns(queue);
   if (standIns.length > 0) {
     if (router.mayReconnect(monoMs)) return { code: 'reconnect' };
@@ -99,6 +103,17 @@ function unservedReason({ router, sessions, monoMs }: Owner, queue: ReadyQueue):
     return { code: 'workersLack', count: standIns.length, ...fields };
   }
   return route?.worker || route?.tags.length ? { code: 'noRoutedWorker', needs } : { code: 'noWorker', processor };
+}
+
+/** For a queue that no worker serves now. Undefined if its runs have no requirements. */
+function requirementReason(sessions: Owner['sessions'], queue: ReadyQueue): OwnReason | undefined {
+  const { steps, libraryRules = 0 } = queue.route ?? {};
+  const needs = needsOf(queue);
+  const hasLibrary = ({ info }: Session): boolean => meets(info, { libraryRules }) && offers(info, queue);
+  // A worker with the library may still lack steps or marks.
+  if (libraryRules > replayRulesFloor && (steps === undefined || ![...sessions.attached()].some(hasLibrary)))
+    return { code: 'noLibraryWorker', needs, release: releaseFor(libraryRules).name };
+  return steps === undefined ? undefined : { code: 'noStepsWorker', needs };
 }
 
 /** For a queue that no worker serves now. Undefined unless the resume of a worker would help. */

@@ -20,7 +20,8 @@ import {
 import { Bit } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { isStricter } from '../dispatch/control.js';
-import { routeOf, stepsRouteOf, withSteps } from '../dispatch/route.js';
+import { requirementsOf } from '../dispatch/requirements.js';
+import { routeOf, withRequirements } from '../dispatch/route.js';
 import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
@@ -240,8 +241,7 @@ export function revisedQueue(
   const before = queues.of(row);
   const processor = relations.groups.has(row) ? policy.summary || before.processor : job.put!.processor;
   const { needsArtifacts } = takesArguments(state, row, before.processor, processor) ? queues.at(job.queue) : before;
-  const marks = state.journals.hasMarks(row) || undefined;
-  const route = withSteps(routeOf(policy, job.name), stepsRouteOf(state.journals, row), marks);
+  const route = withRequirements(routeOf(policy, job.name), requirementsOf(state, row));
   return queues.internName(job.appId, processor, needsArtifacts, route);
 }
 

@@ -1,5 +1,5 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { routeOf, withSteps } from '../dispatch/route.js';
+import { routeOf, withRequirements } from '../dispatch/route.js';
 import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
@@ -103,7 +103,7 @@ export class Orphans {
   #workersFor(row: number): Session[] {
     const { runs, queues } = this.#state;
     const { app, processor, needsArtifacts, route } = queues.of(row);
-    const unpinned = withSteps(routeOf(runs.policyOf(row), ''), route?.steps, route?.marks);
+    const unpinned = withRequirements(routeOf(runs.policyOf(row), ''), route!);
     const queue = queues.internName(app.id, processor, needsArtifacts, unpinned);
     const sessions = this.#owner.router.serving(queues.at(queue));
     queues.release(queue);

@@ -76,7 +76,10 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
 }
 
 /** The spec of a task's declaration, or of a worker's defaults. */
-export function declaredSpec({ retry, timeoutMs }: taskd.ProcessorDefaults.$Properties): RunSpec {
+export function declaredSpec({
+  retry,
+  timeoutMs,
+}: Pick<taskd.TaskDeclaration.$Properties, 'retry' | 'timeoutMs'>): RunSpec {
   return runSpec(taskd.RetryPolicy.encode(retry ?? {}).finish(), timeoutMs ?? 0);
 }
 

@@ -1,5 +1,5 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { stepsRouteOf } from '../dispatch/route.js';
+import { requirementsOf } from '../dispatch/requirements.js';
 import type { Keeping } from '../holds/hold.js';
 import { keepDue } from '../holds/holds.js';
 import { JobTurns } from '../jobs/job-turns.js';
@@ -119,8 +119,7 @@ export class RunWaiting {
       return;
     }
     this.setState(row, RunState.READY);
-    const { journals } = this.#state;
-    if (journals.has(row)) queues.routeSteps(row, stepsRouteOf(journals, row), journals.hasMarks(row) || undefined);
+    queues.routeRequirements(row, requirementsOf(this.#state, row));
     if (runs.policy.get(row) === 0 && tasks.isEmpty && runs.places.get(row) === 0) queues.of(row).push(runs, row);
     else gates.enter(row);
   }

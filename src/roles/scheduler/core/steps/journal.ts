@@ -100,6 +100,8 @@ export class Journal {
   seenEntries: number | null = null;
   answeredEntries = 0;
   busyMs = 0;
+  /** The oldest library that can read all entries, or 0 for any. See ../dispatch/requirements.ts. */
+  libraryRules = 0;
   /** The open waits by their id, oldest first. Undefined if there are none. */
   waits: SmallMap<Wait> | undefined;
   /** Oldest first. Undefined if it is empty. */
@@ -176,6 +178,11 @@ export class Journal {
 
   get length(): number {
     return this.#numbers.length / entryNumbers;
+  }
+
+  /** Keeps the run's later leases from workers whose library doesn't know these replay rules. */
+  requireLibrary(rules: number): void {
+    this.libraryRules = Math.max(this.libraryRules, rules);
   }
 
   /** Call this before the call's wait is closed. */

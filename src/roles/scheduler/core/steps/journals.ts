@@ -245,6 +245,11 @@ export class Journals {
     return (this.#byRow.summaryOf(row) & Summary.MARKS) !== 0;
   }
 
+  /** `Journal.libraryRules`, or undefined if any library will do. */
+  libraryRulesOf(row: number): number | undefined {
+    return (this.#byRow.summaryOf(row) & Summary.LIBRARY) === 0 ? undefined : this.of(row)!.libraryRules;
+  }
+
   hasEntries(row: number): boolean {
     return (this.#byRow.summaryOf(row) & Summary.ENTRIES) !== 0;
   }

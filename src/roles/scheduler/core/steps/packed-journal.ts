@@ -15,13 +15,21 @@ import {
 } from './journal.js';
 import { SmallMap } from './small-map.js';
 
-export const Summary = { ENTRIES: 1, SUSPENDED: 2, RESUMED: 4, CHILDREN_STOP: 8, MARKS: 16, LATE_DELAY: 32 } as const;
+export const Summary = {
+  ENTRIES: 1,
+  SUSPENDED: 2,
+  RESUMED: 4,
+  CHILDREN_STOP: 8,
+  MARKS: 16,
+  LATE_DELAY: 32,
+  LIBRARY: 64,
+} as const;
 
 // biome-ignore format: a table
 const Tag = {
   RUN: 1 * 8, ENTRIES: 4 * 8 + 2, WAITS: 5 * 8 + 2, INBOX: 6 * 8 + 2, IS_SUSPENDED: 7 * 8, IS_RESUMED: 8 * 8,
   STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2, MARKS: 46 * 8 + 2,
-  LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
+  LIBRARY_RULES: 51 * 8, LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
   WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
   SIGNAL_AT: 1 * 8,
 } as const;
@@ -36,14 +44,23 @@ const arrays: Float64Array[] = [];
 const arrayOf = (length: number): Float64Array =>
   length > 192 ? new Float64Array(length) : (arrays[length] ??= new Float64Array(length));
 
-export function summaryOf({ length, isSuspended, isResumed, stoppingChildren, marks, late }: Journal): number {
+export function summaryOf({
+  length,
+  isSuspended,
+  isResumed,
+  stoppingChildren,
+  marks,
+  late,
+  libraryRules,
+}: Journal): number {
   return (
     (length > 0 ? Summary.ENTRIES : 0) |
     (isSuspended ? Summary.SUSPENDED : 0) |
     (isResumed ? Summary.RESUMED : 0) |
     (stoppingChildren > 0 ? Summary.CHILDREN_STOP : 0) |
     (marks === undefined ? 0 : Summary.MARKS) |
-    (late?.delay === undefined ? 0 : Summary.LATE_DELAY)
+    (late?.delay === undefined ? 0 : Summary.LATE_DELAY) |
+    (libraryRules === 0 ? 0 : Summary.LIBRARY)
   );
 }
 
@@ -70,6 +87,7 @@ export function outlineOf(bytes: Uint8Array): Outline {
     } else {
       if (tag === Tag.FORMER_RUNS) outline.hasFormerRuns = true;
       else if (tag === Tag.MARKS) outline.summary |= Summary.MARKS;
+      else if (tag === Tag.LIBRARY_RULES) outline.summary |= Summary.LIBRARY;
       else if (tag === Tag.LATE_DELAY) outline.summary |= Summary.LATE_DELAY;
       reader.skip(tag);
     }
@@ -183,6 +201,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     lateDelay: journal.late?.delay ?? null,
     bytes: journal.bytes,
     busyMs: journal.busyMs,
+    libraryRules: journal.libraryRules || null,
     isWoken: journal.isWoken,
     stoppingChildren: journal.stoppingChildren,
     compensatesSinceMs: journal.compensatesSinceMs,
@@ -262,6 +281,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.late = restoredLateFailures(saved);
   journal.bytes = saved.bytes;
   journal.busyMs = saved.busyMs;
+  journal.libraryRules = saved.libraryRules;
   journal.isWoken = saved.isWoken;
   journal.stoppingChildren = saved.stoppingChildren;
   journal.compensatesSinceMs = saved.compensatesSinceMs;

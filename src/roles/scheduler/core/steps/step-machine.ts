@@ -2,6 +2,7 @@ import { closings, takesSignal } from '../../../../model/event-order.js';
 import { type ChildEnd, isMarking, Marks } from '../../../../model/marks.js';
 import {
   replayRulesDeclarations,
+  replayRulesLibraries,
   replayRulesMailbox,
   replayRulesTogether,
   replayRulesUndo,
@@ -89,6 +90,7 @@ export class StepMachine {
     if (step.closes == null) noteTry(journal, step, offset);
     if (rules >= replayRulesUndo && isMarking(step)) journal.marks ??= new Marks();
     journal.marks?.stored(step, offset);
+    if (rules >= replayRulesLibraries) journal.requireLibrary(Math.min(step.libraryRules, rules));
     if (journal.undoing !== undefined) noteUndoingStep(journal.undoing, step, offset);
     const isFirstWait = journal.waits === undefined && opensWait(step.kind);
     const isRetrying = journal.tries !== undefined && (journal.marks === undefined || isRetry(journal, step));

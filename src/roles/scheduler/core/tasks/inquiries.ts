@@ -156,7 +156,6 @@ export class Inquiries {
     const hashes = [...inquiry.refusals!.values()];
     const isLeft = (worker: Session): boolean =>
       !inquiry.refusals!.has(worker.info.workerId) &&
-      this.#canRead(worker, row) &&
       hashes.filter((hash) => hash === hashOf(worker, task)).length < refusalsMax;
     const left = (current.some(isLeft) ? current : workers).filter(isLeft);
     const computing = left.filter((each) => functionsOf(each, task) & wanted);

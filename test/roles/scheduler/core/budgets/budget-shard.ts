@@ -1,10 +1,9 @@
 import { inEnglish } from '../../../../../src/base/reason-sentences.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import type { SessionInfo } from '../../../../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
 import type { ShardCoreOptions } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import type { NewRecord } from '../../../../../src/storage/batch/record.js';
-import { appId, encode, Harness, Outcome } from '../harness.js';
+import { appId, encode, Harness, Outcome, type WorkerFields } from '../harness.js';
 
 export type Costs = Record<string, number>;
 export const usesOf = (costs: Costs): taskd.IUse[] => Object.entries(costs).map(([name, cost]) => ({ name, cost }));
@@ -21,7 +20,7 @@ export class Shard extends Harness {
 
   constructor(
     budgets: Record<string, taskd.IBudgetLimits>,
-    worker: Partial<SessionInfo> = {},
+    worker: WorkerFields = {},
     options: Partial<ShardCoreOptions> = {},
   ) {
     super(options);

@@ -48,7 +48,7 @@ t.test('a void lease takes nothing', async (t) => {
 });
 
 t.test('a lease that waits at its worker counts until a period after its start, or comes back unpaid', async (t) => {
-  const shard = new Shard({ api: perSecond(2) }, { announces: true });
+  const shard = new Shard({ api: perSecond(2) }, { startsByHand: true });
   const [a, b, c, d] = [0, 1, 2, 3].map(() => shard.submit({ api: 1 })) as [number, number, number, number];
   t.same(shard.started(), [a, b]);
   shard.wait(1_500);
@@ -184,7 +184,7 @@ t.test('parts use the budgets, and a summary does not', async (t) => {
 });
 
 t.test('a lower budget recalls leases, and sets aside the runs that are too expensive for it', async (t) => {
-  const shard = new Shard({ db: { concurrency: 5 } }, { announces: true });
+  const shard = new Shard({ db: { concurrency: 5 } }, { startsByHand: true });
   const prefetched = shard.submit({ db: 5 });
   const cheap = shard.submit({ db: 1 });
   shard.started();
@@ -224,7 +224,7 @@ t.test('the limits hold after a takeover, also from a checkpoint', async (t) => 
 
 t.test('a lease that has waited at its worker comes back unpaid after a takeover, and only once', async (t) => {
   for (const from of ['checkpoint', 'memory']) {
-    const shard = new Shard({ api: { rate: { count: 10, perMs: 3_600_000 } } }, { announces: true });
+    const shard = new Shard({ api: { rate: { count: 10, perMs: 3_600_000 } } }, { startsByHand: true });
     shard.submit({ api: 1 });
     shard.end(shard.started()[0]!);
     shard.submit({ api: 2 });

@@ -146,7 +146,7 @@ t.test('waiting for steps any number of times loses no lease', async (t) => {
 });
 
 t.test('a returned lease keeps the wait for its step, and a cancel or a new entry ends it', async (t) => {
-  const shard = new Desk({ db: { concurrency: 1 } }, { announces: true });
+  const shard = new Desk({ db: { concurrency: 1 } }, { startsByHand: true });
   const run = shard.leased();
   const steps = [{ kind: taskd.StepKind.STEP_KIND_SLEEP, name: 'nap', delayMs: 5_000 }];
   const lease = taskd.LeaseSteps.encode({ run, token: shard.leaseOf(run).token, sequence: 1, steps }).finish();
@@ -315,7 +315,10 @@ t.test('a step that its lease has paid waits again if the limit was lowered sinc
 });
 
 t.test('a test server may skip time while a batch only waits to pay', async (t) => {
-  const shard = new Desk({ api: perMinute(1) }, { announces: true, batches: [{ processor: 'p', size: 1, waitMs: 0 }] });
+  const shard = new Desk(
+    { api: perMinute(1) },
+    { startsByHand: true, batches: [{ processor: 'p', size: 1, waitMs: 0 }] },
+  );
   const [paid, waiting] = [shard.leased(), shard.leased()];
   for (const run of [paid, waiting]) shard.ask('PAY', run, { api: 1 }, { name: 'p', isBatch: true });
   t.ok(shard.core.skips.isAtWork);
@@ -338,7 +341,10 @@ t.test('an attempt that pays its rate again forgets its corrections', async (t) 
 });
 
 t.test('a batch does not wait for ever for the rate that its own run has taken', async (t) => {
-  const shard = new Desk({ api: perSecond(8) }, { announces: true, batches: [{ processor: 'p', size: 1, waitMs: 0 }] });
+  const shard = new Desk(
+    { api: perSecond(8) },
+    { startsByHand: true, batches: [{ processor: 'p', size: 1, waitMs: 0 }] },
+  );
   const answer = shard.ask('PAY', shard.leased({ api: 3 }), { api: 6 }, { name: 'p', isBatch: true });
   t.equal(answer(), 'waits');
   shard.wait(1_000);

@@ -5,7 +5,7 @@ import { encode, everyPlanner } from '../harness.js';
 import { Shard, usesOf } from './budget-shard.js';
 
 const perMs = 30_000;
-const announcing = { announces: true };
+const announcing = { startsByHand: true };
 
 const ways: Record<string, (shard: Shard) => void> = {
   'the same process': (shard) => shard.core.abandon(),

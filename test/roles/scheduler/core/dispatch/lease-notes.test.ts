@@ -4,7 +4,7 @@ import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, everyPlanner, Harness, Outcome, RunState } from '../harness.js';
 
-const fields = (adopter: number) => ({ incarnation: 0, announces: true, adopter });
+const fields = (adopter: number) => ({ incarnation: 0, startsByHand: true, adopter });
 const isLocked = (shard: Harness, adopter: number): boolean =>
   shard.core.isLocked({
     sessionId: 99,

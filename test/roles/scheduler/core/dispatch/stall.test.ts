@@ -11,7 +11,7 @@ function blocked(timeoutsMs: [number, number], known: 'blocker' | 'ended' | 'iso
   const h = new Harness();
   h.acquire();
   const processorSlots = [0, known === 'isolated' ? 1 : 0];
-  const session = h.worker('w', { announces: true, processors: ['p', 'q'], processorSlots });
+  const session = h.worker('w', { startsByHand: true, processors: ['p', 'q'], processorSlots });
   const start = (processor: string, timeoutMs: number) => {
     h.client(encode.submit({ processor, timeoutMs }));
     const dispatch = h.dispatch();

@@ -15,7 +15,7 @@ function withRuns(count: number, fields: taskd.IRunSubmit = {}): Harness {
 
 t.test('a run counts once, from its submit to its end', async (t) => {
   const h = withRuns(0);
-  const session = h.worker('w', { announces: true });
+  const session = h.worker('w', { startsByHand: true });
   h.append([encode.submit({})], BatchClass.CLIENT);
   t.equal(demand(h), 1);
   const lease = h.core.decide(h.wallMs, h.nowMs);

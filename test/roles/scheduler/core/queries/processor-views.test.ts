@@ -67,7 +67,7 @@ t.test('a processor whose limit is used up by another still asks for a worker', 
 
 t.test('the time in a prefetch is a wait, and no part of the duration', async (t) => {
   const h = StepShard.owned();
-  const session = h.worker('w', { announces: true });
+  const session = h.worker('w', { startsByHand: true });
   h.client(encode.submit({}));
   const { run, token } = h.dispatch();
   h.pass(8_000, [session]);

@@ -24,7 +24,7 @@ t.test('a page checks a limited number of runs, and the next pages find the rest
 t.test('a run counts as ready while its lease is written, and while it waits at a worker', (t) => {
   const h = new Harness();
   h.acquire();
-  const session = h.worker('w', { announces: true });
+  const session = h.worker('w', { startsByHand: true });
   const run = h.append([encode.submit({})], BatchClass.CLIENT);
   const waiting = { ready: 1, running: 0, earliestDueMs: h.wallMs };
   const lease = h.core.decide(h.wallMs, h.nowMs);

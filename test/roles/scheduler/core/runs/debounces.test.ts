@@ -43,7 +43,7 @@ t.test('if that update is an artifact, a worker that reads none does not get the
   h.append(lease, BatchClass.OWNER);
   h.pass(200);
   t.same(h.take('dispatch'), []);
-  const sessionId = h.worker('new', { readsArtifacts: true });
+  const sessionId = h.worker('new');
   t.match(h.dispatch(), { run, sessionId });
 });
 

@@ -251,7 +251,7 @@ t.test('a suspended run keeps its job busy, and outlasts a change and the deleti
 
 t.test('a run with one attempt needs permission for each execution, and is dead once one is lost', async (t) => {
   const shard = StepShard.owned();
-  const session = shard.worker('w', { announces: true });
+  const session = shard.worker('w', { startsByHand: true });
   const run = shard.client(encode.submit({ retry: { attemptsMax: 1 } }));
   const begun = () => {
     const lease = shard.dispatch();

@@ -1,8 +1,7 @@
 import { replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import type { SessionInfo } from '../../../../../src/roles/scheduler/core/dispatch/session.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
-import { appId, Harness, Outcome } from '../harness.js';
+import { appId, Harness, Outcome, type WorkerFields } from '../harness.js';
 
 const { StepKind } = taskd;
 
@@ -29,7 +28,7 @@ export class StepShard extends Harness {
     return shard;
   }
 
-  override worker(workerId = 'w', fields: Partial<SessionInfo> = {}, running: readonly number[] = []): number {
+  override worker(workerId = 'w', fields: WorkerFields = {}, running: readonly number[] = []): number {
     return super.worker(workerId, { takesSteps: true, ...fields }, running);
   }
 
