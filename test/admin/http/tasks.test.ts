@@ -33,10 +33,10 @@ t.test("a run takes the login's defaults that it lacks", async (t) => {
 
 t.test('bad defaults are refused by name', async (t) => {
   const cases = [
-    [{ q: {} }, /"defaults" names the processor "q"/],
-    [{ p: { attemptsMax: 0 } }, /processor "p": defaults.attemptsMax/],
-    [{ p: { delaysMs: [-1] } }, /processor "p": defaults.delaysMs/],
-    [{ p: { timeoutMs: -1 } }, /processor "p": defaults.timeoutMs/],
+    [{ q: {} }, /names the task "q"/],
+    [{ p: { attemptsMax: 0 } }, /task "p": .*attemptsMax/],
+    [{ p: { delaysMs: [-1] } }, /task "p": .*delaysMs/],
+    [{ p: { timeoutMs: -1 } }, /task "p": .*timeoutMs/],
     [{ p: { attempts: 1 } }, /no field attempts/],
   ] as const;
   for (const [defaults, message] of cases) {

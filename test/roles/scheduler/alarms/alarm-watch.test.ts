@@ -23,7 +23,7 @@ class Watched extends Harness {
   /** Makes upstream jobs unknown, as if their shard were being read. */
   isReading = false;
 
-  constructor(limits: AlarmRule['limits'], more: Partial<AlarmRule> = {}, rules?: number) {
+  constructor(limits: AlarmRule['limits'], more: Partial<AlarmRule> = {}) {
     super({
       directory: {
         nameOf: () => 'shop',
@@ -35,7 +35,7 @@ class Watched extends Harness {
       },
     });
     this.#rules = new AlarmRules([{ apps: ['shop'], jobs: ['*'], limits, receivers: ['chat'], ...more }]);
-    this.acquire('me', rules);
+    this.acquire();
     this.check();
   }
 
@@ -397,16 +397,12 @@ t.test('a pause raises no alarm, and the time for the backlog begins with the re
   t.end();
 });
 
-for (const [rules, kind] of [
-  [undefined, 'refused'],
-  [replayRulesBudgets, 'dead'],
-] as const) {
-  t.test(`refused runs share one alarm of the kind ${kind}, until none was refused for ten minutes`, async (t) => {
-    const h = new Watched({ refused: 0 }, {}, rules);
+  t.test('refused runs share one alarm, until none was refused for ten minutes', async (t) => {
+    const h = new Watched({ refused: 0 });
     const refuse = (): number => h.client(encode.submit({ priority: 10 }));
     const run = refuse();
     t.strictSame(h.check(), [`+refused/${appId}`]);
-    t.match(h.table.lasting(), [{ kind, run, processor: 'p' }]);
+    t.match(h.table.lasting(), [{ kind: 'refused', run, processor: 'p' }]);
     h.pass(500_000);
     refuse();
     h.pass(500_000);
@@ -419,7 +415,6 @@ for (const [rules, kind] of [
     h.takeOver();
     t.strictSame(h.check(), [`+refused/${appId}`], 'a later owner reports what the earlier one has not');
   });
-}
 
 /** Submits runs, and ends their first attempts. A failed one is retried after two hours. */
 function attempts(h: Watched, count: number, outcome: taskd.Outcome): number[] {
@@ -468,19 +463,6 @@ t.test('the alarm about a failing processor ends when no failed run is left', as
   for (const run of runs) h.client(encode.cancel(run));
   h.pass(360_000, [session]);
   t.strictSame(checksAround(h, 30_000, session), [`-failing/${appId}/p`]);
-});
-
-t.test('beside release 0.3.0, failing processors and long pauses have the kind dead', async (t) => {
-  const h = new Watched({ failing: 50, paused: 10_000 }, {}, replayRulesBudgets);
-  const session = h.worker();
-  attempts(h, 5, Outcome.OUTCOME_FAILED);
-  h.client(encode.pauseApp({}));
-  t.strictSame(checksAround(h, 30_000, session), [`+failing/${appId}/p`, `+paused/${appId}/`]);
-  t.strictSame(checksAround(h, 30_000, session), []);
-  const texts = h.table.lasting().map(({ kind, error }) => `${kind} ${error.split(':')[0]}`);
-  t.strictSame(texts.sort(), ['dead failing', 'dead paused']);
-  h.client(encode.pauseApp({ pause: false }));
-  t.strictSame(checksAround(h, 30_000, session), [`-paused/${appId}/`]);
 });
 
 t.test('a pause is timed from its record, also by a new owner and after a checkpoint', async (t) => {

@@ -10,9 +10,9 @@ const rules = new AlarmRules(withDefaultRules({ rules: [], receivers: ['chat'] }
 const noop = (): void => {};
 
 /** Of the callers, those for which `isStuck` holds wait for each other in pairs. */
-function watched(count: number, isStuck: (run: number) => boolean, hasNewKinds = true) {
+function watched(count: number, isStuck: (run: number) => boolean) {
   const graph = new WaitGraph(({ shard, run }) => (isStuck(run) ? { runs: [{ shard, run: run ^ 1 }] } : undefined));
-  const facts = { hasNewKinds, callers: () => new Array(count).keys(), unfinished: () => ({ appId: 1, job: '' }) };
+  const facts = { callers: () => new Array(count).keys(), unfinished: () => ({ appId: 1, job: '' }) };
   const view = { facts, nameOf: () => 'shop' } as unknown as ShardView;
   const watch = new DeadlockWatch(0, { graph, waiters: new Waiters() });
   return { graph, check: () => watch.check(view, new AlarmTable(noop, noop), rules, 0, 0) };
@@ -29,10 +29,4 @@ t.test('a cycle that only one check sees raises no alarm', async (t) => {
   let isStuck = true;
   const { check } = watched(2, () => isStuck);
   for (isStuck of [true, false, true]) t.same(check(), []);
-});
-
-t.test('the alarm has a kind that 0.3.0 knows until the upgrade is complete', async (t) => {
-  const { check } = watched(2, () => true, false);
-  check();
-  t.match(check(), [{ began: { kind: 'dead', run: 0, error: /^deadlock: the runs 0:0, 0:1 / } }]);
 });

@@ -93,13 +93,6 @@ t.test('an invalid command is refused with the reason', async (t) => {
   for (const [request, code, message] of refusals) await t.rejects(send(request), { code, message });
 });
 
-t.test('request ids are refused while a scheduler of an older release is running', async (t) => {
-  const { send } = await start(t, replayRulesBegun);
-  const submit = { app: 'mail', submit: { processor: 'p' } };
-  t.ok((await send(submit)).run);
-  await t.rejects(send({ ...submit, requestId: 'r' }), { code: ErrorCode.NOT_READY, message: /older release/ });
-});
-
 t.test('a debounced submit answers with the surviving run, and needs new schedulers', async (t) => {
   const submit = { processor: 'p', debounce: { key: 'k', delayMs: 3_600_000 } };
   const request = { app: 'mail', submit };
@@ -170,7 +163,7 @@ t.test('fields that the JavaScript client refuses are refused in commands too', 
   const late = { processor: 'p', runAtMs: 2 ** 50 };
   await t.rejects(send({ app, submit: late }), { code: ErrorCode.CONFLICT, message: /ten years/ });
   await send({ app, runJob: { name: 'j', argumentsArtifact: digest } });
-  t.match((await client.runs.list(app))[0], { waitReason: { code: 'noArtifactsWorker' } });
+  t.match((await client.runs.list(app))[0], { waitReason: { code: 'noWorker' } });
 });
 
 t.test('a request id applies only to one app and one kind of command', async (t) => {
@@ -184,17 +177,6 @@ t.test('a request id applies only to one app and one kind of command', async (t)
     t.match(await client.runs.get(run), { app, state: 'CANCELLED' });
     t.match((await send({ app, requestId, putJob: { name: 'j', processor: 'p' } })).job, { app });
   }
-});
-
-t.test('a retry is recognised if an older scheduler stored the command', async (t) => {
-  const { send, write, client } = await start(t);
-  const submit = { processor: 'p' };
-  await send({ app: 'mail', submit });
-  const encode = (appId: number) => taskd.RunSubmit.encode({ ...submit, appId }).finish();
-  const run = await write('mail', taskd.RecordType.RUN_SUBMIT, encode, 'r');
-  await client.runs.get(run);
-  t.equal((await send({ app: 'mail', submit, requestId: 'r' })).run, run);
-  t.ok((await send({ app: 'mail', putJob: { name: 'j', processor: 'p' }, requestId: 'r' })).job);
 });
 
 t.test('a command that creates no run names the cause', async (t) => {
@@ -223,9 +205,8 @@ t.test('a command that creates no run names the cause', async (t) => {
   for (const [request, code, message] of refusals) await t.rejects(send(request), { code, message });
 });
 
-for (const rules of [replayRulesMailbox, undefined]) {
-  t.test(`only a cancel with force ends a compensation, under ${rules ? 'older' : 'the newest'} rules`, async (t) => {
-    const { rig, send, client } = await start(t, rules);
+  t.test('only a cancel with force ends a compensation', async (t) => {
+    const { rig, send, client } = await start(t);
     const flow = (_: unknown, { waitFor }: ProcessorContext) => waitFor('go');
     const worker = rig.worker('mail', { flow });
     await worker.start();
@@ -239,7 +220,6 @@ for (const rules of [replayRulesMailbox, undefined]) {
     const states = await Promise.all(runs.map(async (id) => (await client.runs.get(id)).state));
     t.same(states, ['CANCELLING', 'CANCELLED', 'CANCELLED']);
   });
-}
 
 t.test('a replay names the idempotency key that an unfinished run has', async (t) => {
   const { send, client } = await start(t);

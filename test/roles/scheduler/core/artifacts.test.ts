@@ -21,21 +21,11 @@ const sources: Record<string, (h: Harness, session: number) => void> = {
 };
 
 for (const [name, create] of Object.entries(sources)) {
-  t.test(`${name} waits for a worker that reads artifacts, and blocks no other run`, (t) => {
+  t.test(`${name} is dispatched without its arguments, which are an artifact`, (t) => {
     const h = new Harness();
     h.acquire();
-    const older = h.worker('older');
-    create(h, older);
-    t.strictSame(h.take('dispatch'), []);
-    const [waiting] = h.core.views.runs({ appId: 7, states: [], job: '', before: undefined, max: 1 }).runs;
-    t.match(waiting, { state: RunState.READY, waitReason: { code: 'noArtifactsWorker', needs: { processor: 'p' } } });
-
-    const plain = h.client(encode.submit({ arguments: Buffer.from('1') }));
-    t.match(h.dispatch(), { run: plain, sessionId: older });
-
-    const newer = h.worker('newer');
+    create(h, h.worker());
     const dispatch = h.dispatch();
-    t.match(dispatch, { run: waiting!.run, sessionId: newer });
     t.equal(dispatch.arguments, undefined, 'the digest must be read from the log');
     t.end();
   });

@@ -28,14 +28,6 @@ t.test('a cron job fires on time, with its arguments', (t) => {
   t.end();
 });
 
-t.test("an update by a client that doesn't know sets can't drop a job's set", async (t) => {
-  const { h } = withWorker();
-  const expectedVersion = h.client(encode.put({ jobPolicy: { set: 'web' } }));
-  const update = (knowsRules: number) => h.core.views.verdict(h.client(encode.put({ expectedVersion, knowsRules })));
-  t.match(update(21), { accepted: false, message: /the setting set/ });
-  t.match(update(25), { accepted: true });
-});
-
 t.test('invalid proposals are refused with a reason, and the job stays unchanged', (t) => {
   const { h } = withWorker();
   t.match(h.core.views.verdict(h.client(encode.put({ cron: 'nonsense' }))), {

@@ -20,23 +20,6 @@ t.test('a lease that was on its way to the log is not dispatched', (t) => {
   t.end();
 });
 
-t.test('a worker that announces no starts confirms a pause with its next claim', (t) => {
-  const shard = new Harness();
-  shard.acquire();
-  const sessionId = shard.worker();
-  for (let i = 0; i < 2; i++) shard.client(encode.submit({}));
-  const [running, prefetched] = shard.take('dispatch');
-  shard.client(encode.pauseApp({ processor: 'p' }));
-  t.match(shard.take('recall'), [{ sessionId }]);
-  shard.core.detach(sessionId, true);
-  t.same(shard.core.views.unconfirmed({ appId }).mayStart, ['w']);
-  shard.worker('w', {}, [running!.token]);
-  t.same(shard.core.views.unconfirmed({ appId }).mayStart, []);
-  t.same([shard.state(running!.run), shard.state(prefetched!.run)], [RunState.RUNNING, RunState.READY]);
-  t.same(shard.take('dispatch'), []);
-  t.end();
-});
-
 t.test('an older copy does not replace a newer one, and older rules know no pause', (t) => {
   const shard = new Harness();
   shard.acquire('me', replayRulesSteps);
@@ -114,10 +97,6 @@ t.test('a pause waits until the worker has held the steps of its attempts', (t) 
   const running = [shard.dispatch().token];
   shard.client(encode.pauseApp({}));
   const session = shard.worker('w', info, running);
-  t.same(shard.core.views.unconfirmed({ appId }).mayStep, [], 'an older worker never confirms that');
-  const claim = { incarnation: 1, running, unreported: [], acknowledgedOffset: undefined };
-  shard.core.claim(session, claim, shard.nowMs);
-  shard.pass(1_000, [session]);
   t.same(shard.core.views.unconfirmed({ appId }), { mayStart: [], mayStep: ['w'] });
   shard.core.held(session);
   t.same(shard.core.views.unconfirmed({ appId }).mayStep, []);

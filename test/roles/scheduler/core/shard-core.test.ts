@@ -295,11 +295,11 @@ t.test('a returned lease uses no attempt, and only the current session can retur
 });
 
 t.test(
-  'after its timeout, an attempt is stopped and counts as failed; if it does not stop, its session is fenced',
+  'after its timeout, an attempt is stopped and counts as failed; if it neither stops nor was announced, its session is fenced',
   (t) => {
     const h = new Harness();
     h.acquire();
-    const session = h.worker();
+    const session = h.worker('w', { startsByHand: true });
     const run = h.client(encode.submit({ timeoutMs: 1_000, retry: { attemptsMax: 2, delaysMs: [10] } }));
     const { token } = h.dispatch();
     h.pass(16_000, [session]);

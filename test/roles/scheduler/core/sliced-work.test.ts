@@ -14,10 +14,8 @@ import t from '../../../support/tap.js';
 import { appId, encode, Harness, stored } from './harness.js';
 
 const removal = { type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId, erase: true }).finish() };
-/** Those of release 0.3.0, which reads only one part of each of these. */
-const earlierRules = 21;
 
-function withRuns(count: number, rules: number): Harness {
+function withRuns(count: number, rules?: number): Harness {
   const h = new Harness();
   h.acquire('me', rules);
   h.append(Array(count).fill(encode.submit({ arguments: Uint8Array.of(1) })), BatchClass.CLIENT);
@@ -40,31 +38,26 @@ function reloaded(core: ShardCore): ShardCore {
   return loaded;
 }
 
-for (const [rules, parts] of [
-  [replayRulesTogether, 2],
-  [earlierRules, 1],
-] as const) {
-  t.test(`under rules ${rules}, the number of parts of a long queue is ${parts}, and its order stays`, async (t) => {
-    const { core, log } = withRuns(9_000, rules);
+  t.test('a long queue is saved in parts, and its order stays', async (t) => {
+    const { core, log } = withRuns(9_000);
     const dueIn = (each: ShardCore) => partsOf(each).flatMap(({ order }) => (order ? [unpackNumbers(order.due!)] : []));
-    t.equal(dueIn(core).length, parts);
+    t.equal(dueIn(core).length, 2);
     const submitted = log.at(-1)!.records.map(({ offset }) => offset);
     t.ok(dueIn(reloaded(core)).join() === submitted.join());
   });
 
-  t.test(`under rules ${rules}, the number of parts of a large erasure is ${parts}, and it stays one`, async (t) => {
-    const h = withRuns(3, rules);
+  t.test('a large erasure is saved in parts, and stays one', async (t) => {
+    const h = withRuns(3);
     h.client(removal);
     const { records } = h.core.erasures.unrelayed[0]!;
     for (let i = 0; i < 40_000; i++) records.push(i);
     h.client(removal);
     const saved = partsOf(h.core).flatMap(({ erasures }) => erasures!.filter(({ unrelayed }) => unrelayed));
-    t.equal(saved.length, parts + 1);
+    t.equal(saved.length, 3);
     const entriesOf = ({ erasures }: ShardCore) =>
       erasures.unrelayed.map((each) => ({ ...each, records: each.records.slice(0, each.records.length).join() }));
     t.same(entriesOf(reloaded(h.core)), entriesOf(h.core));
   });
-}
 
 t.test('a takeover that is given up at any break leaves a follower, which can take over again', async (t) => {
   for (let breaks = 1; ; breaks++) {

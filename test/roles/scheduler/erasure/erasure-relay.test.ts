@@ -8,12 +8,12 @@ import t from '../../../support/tap.js';
 import { firstAppId, Rig } from '../rig.js';
 
 t.test(
-  'the next owner relays an erasure that an older broker would have skipped, with the artifacts of its run',
+  'the next owner relays an erasure that the history has not got, with the artifacts of its run',
   async (t) => {
     const rig = new Rig();
     const { history } = rig.logs;
-    let isUpdated = false;
-    Object.assign(rig.logs, { historyObeysErasures: async () => isUpdated });
+    const { append } = history;
+    history.append = () => Promise.reject(new Error('the history is unavailable'));
     await rig.startScheduler('node-1');
     const client = rig.client();
     const digest = digestOf(Buffer.from('a file'));
@@ -26,7 +26,7 @@ t.test(
     );
     await poll(() => rig.warnings.some(({ message }) => /erasure could not be passed/.test(message)));
     await rig.stopScheduler();
-    isUpdated = true;
+    history.append = append;
     await rig.startScheduler('node-2');
 
     const erasures: taskd.Erasure[] = [];

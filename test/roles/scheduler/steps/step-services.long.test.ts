@@ -190,12 +190,6 @@ t.test('bad signals and unknown steps are refused with a remedy', async (t) => {
   await t.rejects(client.dead.replay(id, { fromStep: 'ship' }), { message: /no step "ship": give one of "reserve"/ });
 });
 
-t.test('steps and signals are refused while a scheduler of an older release runs', async (t) => {
-  const { client, worker, id, lease } = await start(t, replayRulesFullDisk);
-  t.match(await worker.store(lease, 1, [result('a', 1)]), { indexes: [], message: /finish the upgrade/ });
-  await t.rejects(client.runs.signal(id, 'a'), { code: ErrorCode.NOT_READY, message: /older release/ });
-});
-
 t.test('a dead letter is replayed from a named step, and its id then means the replay', async (t) => {
   const { client, worker, id, lease } = await start(t);
   await worker.store(lease, 1, [result('reserve', 1), result('charge', 2), result('ship', 3)]);

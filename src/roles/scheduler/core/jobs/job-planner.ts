@@ -5,7 +5,7 @@ import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
 import { isSet, settingBeyond } from '../../../../model/needed-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
-import { replayRulesFloor } from '../../../../model/replay-rules.js';
+import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -353,7 +353,7 @@ function putProblem(put: taskd.JobPut): string {
 /** An update reads the job and puts it again, so a client would drop the settings that it doesn't know. */
 function droppedSetting(job: Job, put: taskd.JobPut): string {
   if (!put.expectedVersion) return '';
-  const name = settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesFloor))?.name;
+  const name = settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesErasure))?.name;
   if (name === undefined || isSet(Reflect.get(put.policy ?? {}, name))) return '';
   return `the job has the setting ${name}, which this client doesn't know and would remove: use a newer client`;
 }

@@ -1,6 +1,7 @@
 import { ErrorCode, TaskdError } from '../../../../../src/base/errors.js';
 import { replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
+import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
 import { canonical } from '../canonical.js';
 import { encode, Harness, Outcome, RunState } from '../harness.js';
@@ -130,7 +131,9 @@ t.test('the first replay rules apply until an Acquire names newer ones', (t) => 
   const { h, session } = withWorker(1);
   h.client(encode.put({ cron: 'every 1000', retry }));
   h.client(encode.pause());
-  h.client(encode.put({ cron: 'every 1000', retry }));
+  const version = h.append([encode.put({ cron: 'every 1000', retry })], BatchClass.CLIENT);
+  const planned = { epoch: h.core.epoch, appId: 7, name: 'j', version, nextFireMs: h.nowMs + 1_000 };
+  h.append([{ type: taskd.RecordType.JOB_PLANNED, value: taskd.JobPlanned.encode(planned).finish() }], BatchClass.OWNER);
   t.match(h.core.views.job(7, 'j'), { paused: false }, 'a put ends any pause');
   h.pass(1_000, [session]);
   const first = h.dispatch();
@@ -200,14 +203,6 @@ t.test('an old expression that is invalid today can be put again unchanged', (t)
   t.end();
 });
 
-t.test('while a scheduler of an older release runs, all schedulers use the first dialect', (t) => {
-  const { h } = withWorker(1);
-  t.match(h.core.views.verdict(h.client(encode.put({ cron: 'every 500', dialect: 2 }))), { message: /older/ });
-  t.match(h.core.views.verdict(h.client(encode.put({ cron: 'each 500', dialect: 1 }))), { accepted: true });
-  t.match(h.core.views.job(7, 'j'), { dialect: 0 });
-  t.end();
-});
-
 t.test('a change that keeps the schedule keeps a fire that is already due', (t) => {
   const cron = 'every 3600000';
   const changes = [
@@ -232,12 +227,13 @@ t.test('a change that keeps the schedule keeps a fire that is already due', (t) 
 });
 
 t.test('a job says if it is stuck behind a run of its former processor', (t) => {
-  const { h } = withWorker();
+  const h = new Harness();
+  h.acquire();
   h.client(encode.put({ processor: 'typo' }));
   const run = h.client(encode.run());
   t.equal(h.core.views.job(7, 'j')!.problemReason, undefined);
   h.client(encode.put({}));
-  t.match(h.core.views.job(7, 'j')!.problemReason, { code: 'formerSettingsKept', wait: { processor: 'typo' } });
+  t.match(h.core.views.job(7, 'j')!.problemReason, { code: 'formerSettings', wait: { processor: 'typo' } });
   h.client(encode.cancel(run));
   t.equal(h.core.views.job(7, 'j')!.problemReason, undefined);
   t.end();

@@ -1,12 +1,8 @@
-/** What clients and workers that don't know working days or the dialect `spring` can do to them. */
+/** Old records of calendars, whose writers did not know working days. */
 import { replayRulesCentre, replayRulesTasks } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Harness } from '../harness.js';
-
-const spring = { dialect: taskd.CronDialect.CRON_DIALECT_SPRING };
-const working = { jobPolicy: { onlyWorkdays: true } };
-const cron = { cron: 'every 1000', dialect: taskd.CronDialect.CRON_DIALECT_CRON };
 
 function withRules(rules: number): Harness {
   const h = new Harness();
@@ -27,25 +23,7 @@ t.test("an older client's put keeps a calendar's working days, unless it makes t
   t.same(putCalendar(h, { days: [103] }, true), { days: [103], workdays: [] });
 });
 
-t.test("an older client's update can't drop them from a job", async (t) => {
-  for (const settings of [spring, working]) {
-    const h = withRules(replayRulesCentre);
-    h.client(encode.put({ ...cron, ...settings }));
-    const { version } = h.core.views.job(appId, 'j')!;
-    h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesTasks }));
-    t.match(h.core.views.job(appId, 'j'), { version, refusal: /which this client doesn't know/ });
-  }
+t.test('older rules ignore working days', async (t) => {
+  const h = withRules(replayRulesCentre - 1);
+  t.same(putCalendar(h, { days: [101], workdays: [102] }, true), { days: [101], workdays: [] });
 });
-
-t.test(
-  'under older rules, working days are ignored as an older scheduler would, and such jobs are refused',
-  async (t) => {
-    const h = withRules(replayRulesCentre - 1);
-    t.same(putCalendar(h, { days: [101], workdays: [102] }, true), { days: [101], workdays: [] });
-    h.client(encode.put(cron));
-    for (const settings of [spring, working]) {
-      h.client(encode.put({ ...cron, ...settings }));
-      t.match(h.core.views.job(appId, 'j'), { ...cron, jobPolicy: null, refusal: /need newer schedulers/ });
-    }
-  },
-);

@@ -34,19 +34,6 @@ t.test('an update between the decision to lease and its record is dispatched, wi
   t.equal(canonical(h.replica()), canonical(h.core));
 });
 
-t.test('if that update is an artifact, a worker that reads none does not get the run', async (t) => {
-  const h = owned();
-  h.worker('old');
-  const run = h.client(update());
-  const lease = decidedLease(h);
-  h.append([update({ arguments: null, argumentsArtifact: `sha256:${'0'.repeat(64)}` })], BatchClass.CLIENT);
-  h.append(lease, BatchClass.OWNER);
-  h.pass(200);
-  t.same(h.take('dispatch'), []);
-  const sessionId = h.worker('new');
-  t.match(h.dispatch(), { run, sessionId });
-});
-
 t.test('an update is not applied before it is on disk', async (t) => {
   const h = owned();
   h.client(update());

@@ -1,3 +1,6 @@
+import { ErrorCode } from '../../../../../src/base/errors.js';
+import { taskd } from '../../../../../src/net/wire/generated/messages.js';
+import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import { replayRulesDecisions } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
@@ -102,10 +105,13 @@ t.test('under older rules, records keep their meaning', async (t) => {
   shard.end(Outcome.OUTCOME_SUCCEEDED);
   t.equal(shard.core.facts.fateOf(replay), 'dead');
 
-  shard.pass(5_000, [shard.session]);
   const gone = shard.worker('gone', { processors: ['q'] });
   const broadcast = shard.client(encode.submit({ processor: 'q', policy: { broadcast: true } }));
   shard.core.detach(gone, true);
-  shard.pass(60_000, [shard.session]);
+  shard.pass(15_000, [shard.session]);
+  const [part] = shard.core.views.group(broadcast)!.parts;
+  const refusal = { epoch: shard.core.epoch, run: part!.run, code: ErrorCode.NOT_FOUND, message: 'the worker is gone' };
+  const value = taskd.RunRefused.encode(refusal).finish();
+  shard.append([{ type: taskd.RecordType.RUN_REFUSED, value }], BatchClass.OWNER);
   t.equal(shard.core.views.group(broadcast)!.parts[0]!.state, RunState.REFUSED);
 });

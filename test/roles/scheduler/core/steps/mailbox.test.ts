@@ -292,9 +292,4 @@ t.test('bad input is refused, and names its remedy', async (t) => {
   const lease = h.begin();
   const status = result('status', { isStatus: true, value: new Uint8Array(statusBytesMax + 1) });
   t.match(h.store(lease, [status]), { code: ErrorCode.TOO_LARGE, message: /status can have at most 65536 bytes/ });
-
-  const older = Mailbox.open(replayRulesTasks);
-  t.match(older.store(older.begin(), [waitFor('1', { signalNames: ['a', 'b'] })]), {
-    code: ErrorCode.UNSUPPORTED_VERSION,
-  });
 });

@@ -98,13 +98,12 @@ t.test('wakes without progress come to an end', async (t) => {
   t.equal(executions, stopsMax + 1);
 });
 
-t.test('older rules ignore wakes and is_ready, and those without steps say so in the dispatch', async (t) => {
+t.test('older rules ignore wakes and is_ready', async (t) => {
   const h = new TwinShard({}, replayRulesResumptions - 1);
   const lease = waiting(h);
   h.end(lease, OUTCOME_SUSPENDED, { knownEntries: 1, isReady: true });
-  t.notOk(wake(h, lease, 1));
+  wake(h, lease, 1);
   t.equal(h.state(lease.run), RunState.SCHEDULED);
-  t.same(new TwinShard({}, replayRulesSteps - 1).start().journal, { originMs: 0 });
 });
 
 t.test('an attempt keeps its times across suspensions, and the next one has its own', async (t) => {

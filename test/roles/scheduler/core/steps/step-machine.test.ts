@@ -68,9 +68,9 @@ t.test('a bad step is refused with its cause, and the steps before it are stored
   t.match(shard.store(lease, results), { length: stepsMax, code: ErrorCode.QUOTA, message: /25000 steps/ });
 });
 
-t.test('under the old rules, steps are refused and a suspension is a failure', async (t) => {
+t.test('under the old rules, a step is void and a suspension is a failure', async (t) => {
   const { shard, run, lease } = leasedRun({}, StepShard.owned(replayRulesFullDisk));
-  t.match(shard.store(lease, [result('a')]), { length: 0, message: /finish the upgrade/ });
+  t.match(shard.store(lease, [result('a')]), { length: 0 });
   shard.finish(lease, Outcome.OUTCOME_SUSPENDED);
   t.equal(shard.state(run), RunState.RETRY_WAIT);
 });
@@ -149,7 +149,7 @@ t.test('a lease that has stored steps is not dispatched again with its token', a
   t.not(shard.dispatch().token, lease.token);
 });
 
-t.test('a worker of an older release gets no run with entries', async (t) => {
+t.test('a worker without steps gets no run with entries', async (t) => {
   const { shard, session, run, lease } = leasedRun({ retry: { attemptsMax: 2, delaysMs: [1] } });
   shard.store(lease, [result('a')]);
   shard.core.draining(session);

@@ -180,14 +180,13 @@ t.test('removing an app drops its tasks, except those of connected workers', (t)
   t.end();
 });
 
-t.test('older rules store nothing, and an upgrade stores it', (t) => {
-  const shard = new Deploys();
+t.test('older rules ignore a declaration', (t) => {
+  const shard = new Harness();
   shard.acquire('me', replayRulesUndo);
-  shard.start(1);
-  t.same([shard.records, shard.take('claimed').length], [0, 1]);
-  shard.acquire();
-  shard.start(1);
-  t.equal(shard.release, 1);
+  const declared = { epoch: shard.core.epoch, appId, name: 'p', declaration: { name: 'p' }, hash: 'h' };
+  const record = { type: taskd.RecordType.TASK_DECLARED, value: taskd.TaskDeclared.encode(declared).finish() };
+  shard.append([record], BatchClass.OWNER);
+  t.equal(shard.core.tasks.find(appId, 'p'), undefined);
   t.end();
 });
 

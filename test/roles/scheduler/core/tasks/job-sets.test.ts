@@ -244,11 +244,10 @@ t.test('a deleted app gets its jobs back only from a worker that starts', (t) =>
   t.end();
 });
 
-t.test('older rules know no sets and no proposals', (t) => {
+t.test('older rules ignore a proposal for a set', (t) => {
   const shard = Sets.owned(replayRulesUndo);
-  shard.start({ j: slow });
   shard.client(proposal({ k: slow }));
-  t.same([shard.names('j', 'k'), shard.take('claimed').length], ['', 1]);
+  t.equal(shard.names('k'), '');
   t.end();
 });
 
