@@ -1,6 +1,5 @@
 import { inEnglish } from '../../../../src/base/reason-sentences.js';
 import { type AlarmRule, AlarmRules } from '../../../../src/model/alarm-rules.js';
-import { replayRulesBudgets } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { AlarmTable } from '../../../../src/roles/scheduler/alarms/alarm-table.js';
 import { AlarmWatch } from '../../../../src/roles/scheduler/alarms/alarm-watch.js';
@@ -397,24 +396,24 @@ t.test('a pause raises no alarm, and the time for the backlog begins with the re
   t.end();
 });
 
-  t.test('refused runs share one alarm, until none was refused for ten minutes', async (t) => {
-    const h = new Watched({ refused: 0 });
-    const refuse = (): number => h.client(encode.submit({ priority: 10 }));
-    const run = refuse();
-    t.strictSame(h.check(), [`+refused/${appId}`]);
-    t.match(h.table.lasting(), [{ kind: 'refused', run, processor: 'p' }]);
-    h.pass(500_000);
-    refuse();
-    h.pass(500_000);
-    t.strictSame(h.check(), []);
-    h.pass(100_000);
-    t.strictSame(h.check(), [`-refused/${appId} no further run was refused`]);
-    t.strictSame(h.check(), []);
-    refuse();
-    h.pass(3_600_000);
-    h.takeOver();
-    t.strictSame(h.check(), [`+refused/${appId}`], 'a later owner reports what the earlier one has not');
-  });
+t.test('refused runs share one alarm, until none was refused for ten minutes', async (t) => {
+  const h = new Watched({ refused: 0 });
+  const refuse = (): number => h.client(encode.submit({ priority: 10 }));
+  const run = refuse();
+  t.strictSame(h.check(), [`+refused/${appId}`]);
+  t.match(h.table.lasting(), [{ kind: 'refused', run, processor: 'p' }]);
+  h.pass(500_000);
+  refuse();
+  h.pass(500_000);
+  t.strictSame(h.check(), []);
+  h.pass(100_000);
+  t.strictSame(h.check(), [`-refused/${appId} no further run was refused`]);
+  t.strictSame(h.check(), []);
+  refuse();
+  h.pass(3_600_000);
+  h.takeOver();
+  t.strictSame(h.check(), [`+refused/${appId}`], 'a later owner reports what the earlier one has not');
+});
 
 /** Submits runs, and ends their first attempts. A failed one is retried after two hours. */
 function attempts(h: Watched, count: number, outcome: taskd.Outcome): number[] {

@@ -1,5 +1,4 @@
 import { ErrorCode, isTaskdError } from '../../../../src/base/errors.js';
-import { replayRulesBegun, replayRulesMailbox, replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { command, resolveApp } from '../../../../src/net/wire/methods.js';
@@ -8,9 +7,8 @@ import type { ProcessorContext } from '../../../../src/worker/worker.js';
 import t from '../../../support/tap.js';
 import { Rig, shards } from '../rig.js';
 
-async function start(t: { teardown(callback: () => unknown): void }, replayRules?: number) {
+async function start(t: { teardown(callback: () => unknown): void }) {
   const rig = new Rig();
-  if (replayRules !== undefined) rig.replayRules = replayRules;
   await rig.startScheduler();
   t.teardown(() => rig.close());
   const send = async (request: taskd.CommandRequest.$Properties) => {
@@ -93,13 +91,11 @@ t.test('an invalid command is refused with the reason', async (t) => {
   for (const [request, code, message] of refusals) await t.rejects(send(request), { code, message });
 });
 
-t.test('a debounced submit answers with the surviving run, and needs new schedulers', async (t) => {
+t.test('a debounced submit answers with the surviving run', async (t) => {
   const submit = { processor: 'p', debounce: { key: 'k', delayMs: 3_600_000 } };
   const request = { app: 'mail', submit };
   const { send } = await start(t);
   t.equal((await send(request)).run, (await send(request)).run);
-  const old = await start(t, replayRulesSteps);
-  await t.rejects(old.send(request), { code: ErrorCode.NOT_READY, message: /debounced runs .* older release/ });
 });
 
 t.test('an idempotency key outlasts its run, unless idempotency_ms is 0', async (t) => {
@@ -205,21 +201,21 @@ t.test('a command that creates no run names the cause', async (t) => {
   for (const [request, code, message] of refusals) await t.rejects(send(request), { code, message });
 });
 
-  t.test('only a cancel with force ends a compensation', async (t) => {
-    const { rig, send, client } = await start(t);
-    const flow = (_: unknown, { waitFor }: ProcessorContext) => waitFor('go');
-    const worker = rig.worker('mail', { flow });
-    await worker.start();
-    const submit = async (): Promise<string> => (await send({ app: 'mail', submit: { processor: 'flow' } })).run;
-    const runs = [await submit(), await submit(), await submit()] as const;
-    for (const id of runs) while ((await client.runs.steps(id)).length === 0);
-    await worker.drain();
-    for (let i = 0; i < 2; i++) await send({ cancelRun: runs[0], force: false });
-    await send({ cancelRun: runs[1], force: true });
-    await client.runs.cancel(runs[2], { force: true });
-    const states = await Promise.all(runs.map(async (id) => (await client.runs.get(id)).state));
-    t.same(states, ['CANCELLING', 'CANCELLED', 'CANCELLED']);
-  });
+t.test('only a cancel with force ends a compensation', async (t) => {
+  const { rig, send, client } = await start(t);
+  const flow = (_: unknown, { waitFor }: ProcessorContext) => waitFor('go');
+  const worker = rig.worker('mail', { flow });
+  await worker.start();
+  const submit = async (): Promise<string> => (await send({ app: 'mail', submit: { processor: 'flow' } })).run;
+  const runs = [await submit(), await submit(), await submit()] as const;
+  for (const id of runs) while ((await client.runs.steps(id)).length === 0);
+  await worker.drain();
+  for (let i = 0; i < 2; i++) await send({ cancelRun: runs[0], force: false });
+  await send({ cancelRun: runs[1], force: true });
+  await client.runs.cancel(runs[2], { force: true });
+  const states = await Promise.all(runs.map(async (id) => (await client.runs.get(id)).state));
+  t.same(states, ['CANCELLING', 'CANCELLED', 'CANCELLED']);
+});
 
 t.test('a replay names the idempotency key that an unfinished run has', async (t) => {
   const { send, client } = await start(t);

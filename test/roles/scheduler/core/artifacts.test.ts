@@ -1,5 +1,5 @@
 import t from '../../../support/tap.js';
-import { encode, Harness, RunState } from './harness.js';
+import { encode, Harness } from './harness.js';
 
 const argumentsArtifact = `sha256:${'ab'.repeat(32)}`;
 

@@ -2,7 +2,7 @@ import { replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
-import { appId, encode, Harness, RunState } from './harness.js';
+import { appId, encode, Harness } from './harness.js';
 
 t.test('a lease that was on its way to the log is not dispatched', (t) => {
   const shard = new Harness();

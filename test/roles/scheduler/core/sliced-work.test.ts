@@ -1,7 +1,7 @@
 import { ByteQueue } from '../../../../src/base/byte-queue.js';
 import { NumberList } from '../../../../src/base/number-list.js';
 import { atOnce, type Sliced } from '../../../../src/base/sliced.js';
-import { replayRulesNewest, replayRulesTogether } from '../../../../src/model/replay-rules.js';
+import { replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { copyRoomOf } from '../../../../src/roles/scheduler/core/checkpoints/freeze.js';
 import { unpackNumbers } from '../../../../src/roles/scheduler/core/checkpoints/packed-numbers.js';
@@ -38,26 +38,26 @@ function reloaded(core: ShardCore): ShardCore {
   return loaded;
 }
 
-  t.test('a long queue is saved in parts, and its order stays', async (t) => {
-    const { core, log } = withRuns(9_000);
-    const dueIn = (each: ShardCore) => partsOf(each).flatMap(({ order }) => (order ? [unpackNumbers(order.due!)] : []));
-    t.equal(dueIn(core).length, 2);
-    const submitted = log.at(-1)!.records.map(({ offset }) => offset);
-    t.ok(dueIn(reloaded(core)).join() === submitted.join());
-  });
+t.test('a long queue is saved in parts, and its order stays', async (t) => {
+  const { core, log } = withRuns(9_000);
+  const dueIn = (each: ShardCore) => partsOf(each).flatMap(({ order }) => (order ? [unpackNumbers(order.due!)] : []));
+  t.equal(dueIn(core).length, 2);
+  const submitted = log.at(-1)!.records.map(({ offset }) => offset);
+  t.ok(dueIn(reloaded(core)).join() === submitted.join());
+});
 
-  t.test('a large erasure is saved in parts, and stays one', async (t) => {
-    const h = withRuns(3);
-    h.client(removal);
-    const { records } = h.core.erasures.unrelayed[0]!;
-    for (let i = 0; i < 40_000; i++) records.push(i);
-    h.client(removal);
-    const saved = partsOf(h.core).flatMap(({ erasures }) => erasures!.filter(({ unrelayed }) => unrelayed));
-    t.equal(saved.length, 3);
-    const entriesOf = ({ erasures }: ShardCore) =>
-      erasures.unrelayed.map((each) => ({ ...each, records: each.records.slice(0, each.records.length).join() }));
-    t.same(entriesOf(reloaded(h.core)), entriesOf(h.core));
-  });
+t.test('a large erasure is saved in parts, and stays one', async (t) => {
+  const h = withRuns(3);
+  h.client(removal);
+  const { records } = h.core.erasures.unrelayed[0]!;
+  for (let i = 0; i < 40_000; i++) records.push(i);
+  h.client(removal);
+  const saved = partsOf(h.core).flatMap(({ erasures }) => erasures!.filter(({ unrelayed }) => unrelayed));
+  t.equal(saved.length, 3);
+  const entriesOf = ({ erasures }: ShardCore) =>
+    erasures.unrelayed.map((each) => ({ ...each, records: each.records.slice(0, each.records.length).join() }));
+  t.same(entriesOf(reloaded(h.core)), entriesOf(h.core));
+});
 
 t.test('a takeover that is given up at any break leaves a follower, which can take over again', async (t) => {
   for (let breaks = 1; ; breaks++) {

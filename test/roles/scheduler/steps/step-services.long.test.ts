@@ -1,5 +1,4 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
-import { replayRulesFullDisk } from '../../../../src/model/replay-rules.js';
 import { dial } from '../../../../src/net/rpc/connection.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import * as methods from '../../../../src/net/wire/methods.js';
@@ -59,9 +58,8 @@ async function session(rig: Rig, app: string, running: number[] = []) {
   };
 }
 
-async function start(t: { teardown(callback: () => unknown): void }, replayRules?: number) {
+async function start(t: { teardown(callback: () => unknown): void }) {
   const rig = new Rig();
-  if (replayRules !== undefined) rig.replayRules = replayRules;
   await rig.startScheduler();
   t.teardown(() => rig.close());
   const client = rig.client();

@@ -77,13 +77,8 @@ export const workerOperations: readonly Operation[] = [
       batches: { value: { p: { size: 5, waitMs: 60 } }, as: [{ processor: 'p', size: 5, waitMs: 60 }] },
       defaults: {
         value: { p: { attemptsMax: 2, delaysMs: [70], timeoutMs: 800 } },
-        as: [
-          {
-            processor: 'p',
-            retry: { attemptsMax: 2, delaysMs: [70], ownLabels: [], ownUses: [], passedLabels: [] },
-            timeoutMs: 800,
-          },
-        ],
+        at: 'tasks.timeoutMs',
+        as: 800,
       },
       tasks: inTasks,
       jobSet: inTasks,

@@ -109,7 +109,8 @@ function unservedReason({ router, sessions, monoMs }: Owner, queue: ReadyQueue):
 function requirementReason(sessions: Owner['sessions'], queue: ReadyQueue): OwnReason | undefined {
   const { steps, libraryRules = 0 } = queue.route ?? {};
   const needs = needsOf(queue);
-  const hasLibrary = ({ info }: Session): boolean => meets(info, { libraryRules }) && offers(info, queue);
+  const hasLibrary = ({ info, isCurrent, isDraining }: Session): boolean =>
+    isCurrent && !isDraining && meets(info, { libraryRules }) && offers(info, queue);
   // A worker with the library may still lack steps or marks.
   if (libraryRules > replayRulesFloor && (steps === undefined || ![...sessions.attached()].some(hasLibrary)))
     return { code: 'noLibraryWorker', needs, release: releaseFor(libraryRules).name };

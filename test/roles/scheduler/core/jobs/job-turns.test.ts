@@ -133,7 +133,10 @@ t.test('the first replay rules apply until an Acquire names newer ones', (t) => 
   h.client(encode.pause());
   const version = h.append([encode.put({ cron: 'every 1000', retry })], BatchClass.CLIENT);
   const planned = { epoch: h.core.epoch, appId: 7, name: 'j', version, nextFireMs: h.nowMs + 1_000 };
-  h.append([{ type: taskd.RecordType.JOB_PLANNED, value: taskd.JobPlanned.encode(planned).finish() }], BatchClass.OWNER);
+  h.append(
+    [{ type: taskd.RecordType.JOB_PLANNED, value: taskd.JobPlanned.encode(planned).finish() }],
+    BatchClass.OWNER,
+  );
   t.match(h.core.views.job(7, 'j'), { paused: false }, 'a put ends any pause');
   h.pass(1_000, [session]);
   const first = h.dispatch();

@@ -1,8 +1,8 @@
 /** Old records of calendars, whose writers did not know working days. */
-import { replayRulesCentre, replayRulesTasks } from '../../../../../src/model/replay-rules.js';
+import { replayRulesCentre } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import t from '../../../../support/tap.js';
-import { appId, encode, Harness } from '../harness.js';
+import { appId, Harness } from '../harness.js';
 
 function withRules(rules: number): Harness {
   const h = new Harness();

@@ -1,6 +1,4 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
-import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import { replayRulesDecisions } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
@@ -105,6 +103,7 @@ t.test('under older rules, records keep their meaning', async (t) => {
   shard.end(Outcome.OUTCOME_SUCCEEDED);
   t.equal(shard.core.facts.fateOf(replay), 'dead');
 
+  shard.pass(5_000, [shard.session]);
   const gone = shard.worker('gone', { processors: ['q'] });
   const broadcast = shard.client(encode.submit({ processor: 'q', policy: { broadcast: true } }));
   shard.core.detach(gone, true);

@@ -1,8 +1,4 @@
-import {
-  replayRulesDeclarations,
-  replayRulesResumptions,
-  replayRulesSteps,
-} from '../../../../../src/model/replay-rules.js';
+import { replayRulesDeclarations, replayRulesResumptions } from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { killGraceMs } from '../../../../../src/roles/scheduler/core/dispatch/lease-times.js';
