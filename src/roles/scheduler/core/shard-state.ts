@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../base/bounded-map.js';
 import { ByteInterner } from '../../../base/byte-interner.js';
 import { ErrorCode } from '../../../base/errors.js';
 import type { ReasonCode } from '../../../base/reason-sentences.js';
@@ -107,7 +108,7 @@ const erasedRefusal = 'the call was refused, and an erasure or expiry has remove
  * made them can look up the outcome. Keyed by the offset of the change's record.
  */
 class Verdicts {
-  readonly #verdicts: Map<number, Verdict> = new Map<number, Verdict>();
+  readonly #verdicts = new BoundedMap<number, Verdict>(verdictsMax, 'drop oldest');
   readonly #watchers = new Map<number, () => void>();
 
   get(offset: number): Verdict | undefined {
@@ -121,7 +122,6 @@ class Verdicts {
 
   set(offset: number, verdict: Verdict): void {
     this.#verdicts.set(offset, verdict);
-    if (this.#verdicts.size > verdictsMax) this.#verdicts.delete(this.#verdicts.keys().next().value!);
     this.#watchers.get(offset)?.();
     this.#watchers.delete(offset);
   }

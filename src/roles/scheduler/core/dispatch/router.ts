@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../base/bounded-map.js';
 import { settingName } from '../../../../base/setting-names.js';
 import { describeThrown } from '../../../../base/thrown.js';
 import type { Picker } from '../../../../discovery/picker.js';
@@ -57,7 +58,7 @@ export class Router {
   readonly #sessions: SessionTable;
   readonly #pickers: PickerSource;
   /** By app, processor and route. Routes that differ only in `Route.bucket` share one. */
-  readonly #memories = new Map<string, Memory>();
+  readonly #memories = new BoundedMap<string, Memory>(memoriesMax, 'clear');
   readonly #memoryByQueue = new WeakMap<ReadyQueue, Memory>();
   /** By the kind of lease, and then by tier. A summary or a resumed flow must not use up the turns of the starts. */
   readonly #jobRotations = new WeakMap<Job, Record<string, Rotation[]>>();
@@ -287,7 +288,6 @@ export class Router {
     const key = JSON.stringify([queue.app.id, queue.processor, { ...queue.route, bucket: 0 }]);
     memory = this.#memories.get(key);
     if (memory === undefined) {
-      if (this.#memories.size >= memoriesMax) this.#memories.clear();
       this.#memories.set(key, (memory = { picker: undefined, rotations: [] }));
     }
     this.#memoryByQueue.set(queue, memory);

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../base/bounded-map.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js';
 import { dialectNames, mergedMax } from '../../../../model/job.js';
@@ -62,7 +63,7 @@ type State = Tables<'queues' | 'logClock' | 'budgets'>;
  */
 export class JobPlanner {
   readonly #planner: Planner;
-  readonly #plans: Map<string, ReturnType<Planner>> = new Map<string, ReturnType<Planner>>();
+  readonly #plans = new BoundedMap<string, ReturnType<Planner>>(plansMax, 'drop oldest');
   /** The last result of `#plan`. Cached because jobs that fire together often share the same `put` object. */
   #last: { readonly put: taskd.JobPut; readonly dialect: taskd.CronDialect; readonly plan: Schedule } | undefined;
   readonly #periodsMs = new WeakMap<taskd.JobPut, number | undefined>();
@@ -314,7 +315,6 @@ export class JobPlanner {
     let plan = this.#plans.get(key);
     if (plan === undefined) {
       plan = remembering(this.#planner(cron, zone === '' ? 'UTC' : zone, dialect));
-      if (this.#plans.size >= plansMax) this.#plans.delete(this.#plans.keys().next().value!);
       this.#plans.set(key, plan);
     }
     this.#last = { put, dialect, plan };
