@@ -206,7 +206,7 @@ export const schedulerCoreMutants: MutantList = {
     {
       name: 'only a worker that has left has announced all its starts',
       seeds: 1_000,
-      edits: [[starts, 'session.isClosedByWorker && ', '']],
+      edits: [[starts, 'session?.isClosedByWorker === true', 'session !== undefined']],
     },
     {
       name: 'claimed leases have started',

@@ -17,10 +17,6 @@ export const splitMutants: MutantList = {
       edits: [['roles/scheduler/apps/split-table.js', '...(before?.used ?? []), ', '']],
     },
     {
-      name: 'the runs of a worker that serves only the home shard stay there',
-      edits: [[splits, 'session.extraShards === undefined ? homeOnly : served', 'served']],
-    },
-    {
       name: 'runs with a key stay in the home shard',
       edits: [['client/jobs/spreader.js', '!hasOnlyLabels(record.policy) || ', '']],
     },

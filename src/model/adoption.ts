@@ -1,7 +1,5 @@
 /** What schedulers and workers agree on about leases that outlive their session. */
 
-export const adoptionRulesMissing =
-  "a worker outside taskd can't attach while a scheduler of an older release is still running: update it first";
 export const noteBytesMax = 32;
 /** The scheduler leaves an adopted attempt this long before it enforces the attempt's timeout. */
 export const adoptedGraceMs = 60_000;

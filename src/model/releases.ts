@@ -88,6 +88,3 @@ function needs(what: string, { name, rules }: Release): string {
   const release = name === '' ? `a newer release than ${ownRelease.name}` : `taskd ${name} or later`;
   return `${what} needs ${release} (replay rules ${rules})`;
 }
-
-/** The end of each refusal of a feature that needs newer rules than its shard has. */
-export const completeUpgrade: string = `update it first, and remove ${settingName('--compatible-with')} from all servers that have it`;

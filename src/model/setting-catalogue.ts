@@ -96,8 +96,6 @@ export type Setting = Values & {
   readonly default?: number | string;
   /** The replay rules that added the setting, if they are newer than `replayRulesPolicies`. */
   readonly rules?: number;
-  /** What clients and schedulers call the setting when a shard lacks these rules. By default they use its name. */
-  readonly refusedAs?: { readonly client?: string; readonly scheduler: string };
   /** In lower case, without a full stop. A doc comment on the entry replaces it in the library's types. */
   readonly help: string;
   /** Replaces `help` in the OpenAPI description. */
@@ -118,16 +116,13 @@ export const strategies = ['least-dispatched', 'round-robin', 'random', 'consist
 /** The strategies of jobs. Replay checks the strategy of a single run, so that list can't grow without new rules. */
 export const jobStrategies: readonly string[] = [...strategies, 'failover-last'];
 
-const teamRefusal = { client: 'a description or an owner', scheduler: 'descriptions and owners of jobs' };
-
 // biome-ignore format: the facts of a setting stand in one row, and its texts below
 export const catalogue: Readonly<Record<SettingName, Setting>> = {
-  description: { of: 'JobAbout', group: 'about', kind: 'about', max: 1_024, rules: replayRulesTeam, refusedAs: teamRefusal,
+  description: { of: 'JobAbout', group: 'about', kind: 'about', max: 1_024, rules: replayRulesTeam,
     help: 'what the job does, for people' },
-  owner: { of: 'JobAbout', group: 'about', kind: 'about', max: 256, rules: replayRulesTeam, refusedAs: teamRefusal,
+  owner: { of: 'JobAbout', group: 'about', kind: 'about', max: 256, rules: replayRulesTeam,
     help: 'the person or team to ask about the job' },
   externalId: { of: 'JobAbout', group: 'about', kind: 'about', max: 64, rules: replayRulesGateway,
-    refusedAs: { client: 'an externalId', scheduler: 'external ids of jobs' },
     help: 'its id in the system from which it was imported' },
   cron: { of: 'JobDefinition', group: 'schedule', kind: 'cron', help: 'when to run, in 5 or 6 fields' },
   dialect: { of: 'JobDefinition', group: 'schedule', kind: 'choice', choices: ['cron', 'quartz', 'spring'],
@@ -231,7 +226,6 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     httpHelp: 'Other apps whose jobs may run after this job and read its results' },
   /** The option `set` of the `jobs.sync` that has stored the job. A sync of that set with `prune` may remove the job. */
   set: { of: 'JobPolicy', group: 'about', kind: 'name', rules: replayRulesTasks, placeholder: '<name>',
-    refusedAs: { client: 'a set of jobs', scheduler: 'sets of jobs' },
     help: 'the set of declared jobs that it belongs to' },
 
   /**
@@ -244,7 +238,6 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * the runs created after it.
    */
   labels: { of: 'RunPolicy', group: 'labels', kind: 'labels', max: 8, rules: replayRulesErasure,
-    refusedAs: { scheduler: 'labels' },
     help: 'a label to find runs by, such as tenant=acme; may be repeated',
     httpHelp: 'Up to 8 names with values, to find runs by. Children, parts and replays inherit them' },
   /**
@@ -265,7 +258,6 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * `concurrency` above 1, `debounce`, `parts`, `broadcast` or a map.
    */
   ordered: { of: 'RunPolicy', group: 'limits', kind: 'flag', rules: replayRulesBudgets,
-    refusedAs: { scheduler: 'ordered runs' },
     help: 'execute the runs with this key one at a time, in the order of submission',
     httpHelp: 'True: the runs with this key execute one at a time, in the order of submission, also across retries' },
   /**
@@ -296,7 +288,6 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * doesn't. A child doesn't inherit this setting. A change of a job applies to the next attempts of its runs.
    */
   uses: { of: 'RunPolicy', group: 'limits', kind: 'costs', max: 8, rules: replayRulesBudgets,
-    refusedAs: { scheduler: 'budgets' },
     help: 'a budget that each attempt needs, with its cost, such as tokens=500; may be repeated',
     httpHelp: 'Up to 8 budgets of the app, with what each attempt costs in them' },
   /** How the run's worker is chosen. Default 'least-dispatched'. */
@@ -342,7 +333,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * the deadlines of its runs as they are. Each start costs one more write to disk. Default: no limit.
    */
   startWithinMs: { of: 'RunPolicy', group: 'attempts', kind: 'duration', min: 1, max: periodMsMax,
-    rules: replayRulesTiming, refusedAs: { scheduler: 'deadlines to start' },
+    rules: replayRulesTiming,
     help: 'start no attempt later than this after the run was first due',
     httpHelp: 'No attempt starts later than this after the run was first due; it ends as TIMED_OUT' },
   /**
@@ -354,7 +345,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * are. Default: no limit.
    */
   finishWithinMs: { of: 'RunPolicy', group: 'attempts', kind: 'duration', min: 1, max: periodMsMax,
-    rules: replayRulesUndo, refusedAs: { scheduler: 'deadlines to finish' },
+    rules: replayRulesUndo,
     help: 'stop the run this long after it was first due',
     httpHelp: 'The run is stopped this long after it was first due; it undoes its steps, and ends as TIMED_OUT' },
   priority: { of: 'Work', group: 'attempts', kind: 'count', min: 0, max: 9,
@@ -380,7 +371,6 @@ export const submissionOverlap: NamedSetting & { readonly choices: readonly ['ca
   kind: 'choice',
   choices: ['cancel-previous', 'skip'],
   rules: replayRulesBudgets,
-  refusedAs: { scheduler: 'submissions with overlap' },
   help: 'what to do if a run with the same processor and key is unfinished',
   httpHelp: 'What happens if a run with the same processor and key is unfinished. Default: both run',
 };

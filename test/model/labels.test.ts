@@ -1,8 +1,6 @@
 import { jobPut, runSubmit } from '../../src/model/job-definition.js';
 import { checkedLabels, labelsIn } from '../../src/model/labels.js';
-import { rulesFor } from '../../src/model/needed-rules.js';
 import { checkedPolicy } from '../../src/model/policy-rules.js';
-import { replayRulesErasure } from '../../src/model/replay-rules.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import t from '../support/tap.js';
 
@@ -13,7 +11,6 @@ const numbered = (count: number): Record<string, string> =>
 t.test('equal labels have one encoding, and no labels need no policy', async (t) => {
   const { policy } = runSubmit(0, { processor: 'p', labels: { b: '2', a: '1' } });
   t.same(bytesOf(policy!), bytesOf(jobPut(0, 'j', { processor: 'p', labels: { a: '1', b: '2' } }).policy!));
-  t.equal(rulesFor(policy), replayRulesErasure);
   t.equal(runSubmit(0, { processor: 'p', labels: {} }).policy, null);
 });
 

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../../scripts/support/programs.js';
 import { jobPut } from '../../src/model/job-definition.js';
-import { needsOf, rulesFor, settingBeyond } from '../../src/model/needed-rules.js';
-import { replayRulesNewest, replayRulesPolicies, replayRulesTiming } from '../../src/model/replay-rules.js';
+import { settingBeyond } from '../../src/model/needed-rules.js';
+import { replayRulesNewest, replayRulesTiming } from '../../src/model/replay-rules.js';
 import { allSettings, type NamedSetting, settingsOf } from '../../src/model/setting-catalogue.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import t from '../support/tap.js';
@@ -34,26 +34,8 @@ t.test('names and defaults fit the kinds', async (t) => {
   }
 });
 
-t.test('a record needs the rules of the settings that it has', async (t) => {
-  const plain = jobPut(0, 'j', { processor: 'p', key: 'k', after: ['a'], afterAny: false, owner: '' });
-  t.same([needsOf(plain), rulesFor(plain.policy), rulesFor(null)], [[], replayRulesPolicies, replayRulesPolicies]);
-  const put = jobPut(0, 'j', {
-    processor: 'p',
-    startWithinMs: 1,
-    after: ['a'],
-    afterAny: true,
-    strategy: 'failover-last',
-    owner: 'Ada',
-    externalId: '7',
-  });
-  t.same(needsOf(put).map(Object.values), [
-    [16, 'startWithinMs', 'deadlines to start'],
-    [18, 'afterAny', 'jobs with afterAny'],
-    [18, "the strategy 'failover-last'", "jobs with the strategy 'failover-last'"],
-    [17, 'a description or an owner', 'descriptions and owners of jobs'],
-    [18, 'an externalId', 'external ids of jobs'],
-  ]);
-  t.equal(rulesFor(put.policy), replayRulesTiming);
+t.test('a policy needs the rules of the settings that it has', async (t) => {
+  const put = jobPut(0, 'j', { processor: 'p', key: 'k', startWithinMs: 1 });
   t.equal(settingBeyond(put.policy, replayRulesTiming - 1)?.name, 'startWithinMs');
   t.equal(settingBeyond(put.policy, replayRulesTiming), undefined);
 });

@@ -25,8 +25,6 @@ export function textIn(message: Uint8Array, { start, end }: Range): string {
 
 /** The read position after an error. It is beyond the end of every message. */
 const malformed = 0x2000_0000;
-/** The size of the largest message that `FieldReader` can read. */
-export const readBytesMax: number = malformed - 1;
 
 /**
  * Reads the fields of a message. Never throws: to detect a malformed message, check `isWhole` after the last field. A

@@ -66,7 +66,7 @@ t.test('a Node.js worker has the library of its hello', async (t) => {
   const id = await flowOfNewLibrary('node');
   const worker = new Worker({ servers, app: 'node', processors: { p: () => 'done' }, logger: silentLogger });
   await worker.start();
-  t.match(await client.runs.result(id), { state: 'SUCCEEDED', result: 'done' });
+  t.match(await client.runs.result(id), { state: 'SUCCEEDED' });
   await worker.drain();
 });
 

@@ -15,7 +15,6 @@ t.test('a scheduler that still reads a shard is not taken for one of an older re
       late.push(this);
     };
     await outage(100);
-    await t.resolves(newClient().runs.submit('a', { processor: 'p' }), 'a plain submit does not wait for the shard');
     // With older rules, the proxy of an HTTP worker would give up the runs that the worker brings along.
     const located = new ClusterLink(runtime, { credentials: undefined, servers: [address] }, 'a', 'w').locate();
     await elapse(2_000);

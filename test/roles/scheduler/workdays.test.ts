@@ -1,6 +1,5 @@
 /** The working days of calendars, jobs with `onlyWorkdays`, and the dialect `spring`, on a simulated server. */
-import { ErrorCode, type TaskdClient } from '../../../src/client/client.js';
-import { parseRelease, type Release } from '../../../src/model/releases.js';
+import type { TaskdClient } from '../../../src/client/client.js';
 import { task } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage } from './policy-world.js';
@@ -93,20 +92,4 @@ t.test('a job keeps the dialect spring and onlyWorkdays through changes, syncs a
     await jobs.sync('a', tasks);
     t.match(await jobs.sync('a', tasks), { unchanged: ['monthly'] });
   }),
-);
-
-t.test('all of it is refused until the upgrade is complete', (t) =>
-  onStage(
-    async ({ client: { calendars, jobs } }) => {
-      const refusal = { code: ErrorCode.NOT_READY, message: /needs newer schedulers/ };
-      await t.rejects(calendars.put('a', 'cn', china), refusal);
-      await calendars.put('a', 'cn', { days: china.days, workdays: [] });
-      for (const settings of [{ onlyWorkdays: true }, { dialect: 'spring' }] as const) {
-        await t.rejects(jobs.put('a', 'j', { processor: 'p', cron: '@daily', ...settings }), refusal);
-        await t.rejects(jobs.sync('a', [task({ app: 'a', name: 'j', cron: '@daily', ...settings })]), refusal);
-      }
-      t.same(await jobs.list('a'), []);
-    },
-    { release: parseRelease('0.4.0') as Release },
-  ),
 );

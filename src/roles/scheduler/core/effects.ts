@@ -177,17 +177,7 @@ export class EffectQueue {
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(
   state: Tables<
-    | 'runs'
-    | 'queues'
-    | 'jobs'
-    | 'specs'
-    | 'journals'
-    | 'traces'
-    | 'budgets'
-    | 'relations'
-    | 'ownership'
-    | 'argumentsOf'
-    | 'hasSteps'
+    'runs' | 'queues' | 'jobs' | 'specs' | 'journals' | 'traces' | 'budgets' | 'relations' | 'ownership' | 'argumentsOf'
   >,
   row: number,
   session: Session,

@@ -403,7 +403,7 @@ export class ShardCore {
   attach(session: SessionInfo): boolean {
     if (!this.#owner.isActive && this.#nonce === undefined) return false;
     if (session.jobSet?.isStarting) {
-      // The check needs the shard's rules, which the Acquire may raise.
+      // The check reads the state, which is current only when the Acquire has been read back.
       if (!this.#owner.isActive) return false;
       this.#owner.declarations.sets.check(session.appId, session.jobSet);
     }
