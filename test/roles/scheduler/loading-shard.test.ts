@@ -1,11 +1,10 @@
-import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { parseRunId } from '../../../src/model/run-id.js';
 import { ShardDriver } from '../../../src/roles/scheduler/shard/shard-driver.js';
 import { ClusterLink } from '../../../src/worker/cluster-link.js';
 import t from '../../support/tap.js';
 import { address, onStage } from './policy-world.js';
 
-t.test('a scheduler that still reads a shard is not taken for one of an older release', (t) =>
+t.test('a lookup waits for a shard that is still being read, and says so at its deadline', (t) =>
   onStage(async ({ client, newClient, runtime, outage, elapse }) => {
     await client.runs.submit('a', { processor: 'p', idempotencyKey: 'first' });
     const { start } = ShardDriver.prototype;
@@ -15,11 +14,10 @@ t.test('a scheduler that still reads a shard is not taken for one of an older re
       late.push(this);
     };
     await outage(100);
-    // With older rules, the proxy of an HTTP worker would give up the runs that the worker brings along.
     const located = new ClusterLink(runtime, { credentials: undefined, servers: [address] }, 'a', 'w').locate();
     await elapse(2_000);
     for (const driver of late) start.call(driver);
-    t.equal((await located).rules, replayRulesNewest);
+    t.match(await located, { owner: address });
 
     await outage(100);
     const keyed = newClient({ deliveryTimeoutMs: 20_000 }).runs.submit('a', { processor: 'p', key: 'k' });
