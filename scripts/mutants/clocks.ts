@@ -18,7 +18,7 @@ export const clockMutants: MutantList = {
     },
     {
       name: "clients use the broker's clock",
-      edits: [['link/broker-clock.js', 'if (!timeMs)', 'if (true)']],
+      edits: [['link/broker-clock.js', 'heard(timeMs, askedMs) {', 'heard(timeMs, askedMs) { return;']],
     },
     {
       name: "a delay ignores a broker's clock that is far ahead",

@@ -55,10 +55,7 @@ const takenRun = namedObject('TakenRun', {
   arguments: z.unknown().describe('A JSON value. Non-JSON text is sent as a string, binary data as { "base64": … }'),
   job: z.string().nullable(),
   attempt: z.int().min(1),
-  attemptsMax: z
-    .int()
-    .optional()
-    .describe('How many attempts the run may use. Absent if the scheduler is 0.3.0 or older'),
+  attemptsMax: z.int().describe('How many attempts the run may use'),
   created: instant.describe('When the run was created. Unlike "due", it is the same in each attempt'),
   due: instant,
   deadline: instant.describe('When the attempt times out; null if it has no time limit'),
@@ -171,7 +168,7 @@ function takenJson({
     ...{ stableId: stableId(flow.start), app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
-    ...(attemptsMax > 0 && { attemptsMax }),
+    attemptsMax,
     ...(Object.keys(labels).length > 0 && { labels }),
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, after: afterJson(context) }),
