@@ -14,6 +14,7 @@ import pytest
 
 import taskd
 from taskd._http import Http, Request, Server
+from taskd._upgrade import UpgradeCheck, check_of
 
 ROOT = Path(__file__).parents[3]
 
@@ -31,12 +32,12 @@ def until(condition: Callable[[], object]) -> None:
 
 
 class Taskd:
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, *flags: str) -> None:
         self._command = ["node", str(ROOT / "bin" / "taskd.cjs"), "standalone"]
         port = free_port()
         self._command += ["--data", str(folder), "--port", str(free_port()), "--admin-port", str(port)]
         self._command += ["--security", "on"]
-        self.start()
+        self.start(*flags)
         admin = (folder / "security" / "admin").read_text()
         self.connection = admin.strip()
         """The connection string for the Node.js client."""
@@ -46,8 +47,9 @@ class Taskd:
         self.url = f"http://{token[1]}@127.0.0.1:{port}"
         self.authority = "".join(authority[1].split())
 
-    def start(self) -> None:
-        self._process = subprocess.Popen(self._command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    def start(self, *flags: str) -> None:
+        command = [*self._command, *flags]
+        self._process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         output = self._process.stdout
         assert output
         lines = []
@@ -82,6 +84,21 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Taskd]:
     started = Taskd(tmp_path_factory.mktemp("taskd") / "data")
     yield started
     started.stop(9)
+
+
+@pytest.fixture
+def upgrading(tmp_path: Path) -> Iterator[Taskd]:
+    """A server in the middle of an upgrade. A new `start` completes it."""
+    check_of.cache_clear()  # An earlier server may have had the same port.
+    started = Taskd(tmp_path / "data", "--compatible-with", "0.5.0")
+    yield started
+    started.stop(9)
+
+
+@pytest.fixture
+def unchecked(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Skips the check of the upgrade, for a mock that expects only the test's own requests."""
+    monkeypatch.setattr(UpgradeCheck, "has_passed", True)
 
 
 @pytest.fixture

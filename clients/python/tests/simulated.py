@@ -46,7 +46,7 @@ def now() -> float:
 def run(token: int = 1, **fields: Any) -> Json:
     """Returns a run of the processor `work`, as the server hands it out."""
     ids = {"id": f"0:{token}", "leaseToken": token, "idempotencyBase": str(UUID(int=token))}
-    ids |= {"stableId": str(UUID(int=token + 1_000)), "app": "shop", "processor": "work"}
+    ids |= {"stableId": str(UUID(int=token + 1_000)), "app": "shop", "processor": "work", "entries": 0}
     return {**ids, "attempt": 1, "attemptsMax": 14, **dict.fromkeys(("job", "deadline", "arguments")), **fields}
 
 

@@ -19,7 +19,7 @@ Ask = Callable[..., Any]
 
 
 @pytest.fixture(params=[taskd.Client, taskd.AsyncClient])
-def ask(request: pytest.FixtureRequest) -> Iterator[Ask]:
+def ask(request: pytest.FixtureRequest, unchecked: None) -> Iterator[Ask]:
     """`ask(call, *bodies)` passes a client to `call`, and answers its requests with the bodies, or (status, body)."""
     answers: list[tuple[int, Any]] = []
 

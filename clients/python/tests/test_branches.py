@@ -16,7 +16,6 @@ from simulated import FakeServer, execute, now, raising, run
 import taskd
 from taskd.testing import Signal, run_processor
 
-NEW = {"entries": 0}
 OPEN = {"state": "waiting", "index": 0, "place": 0}
 
 
@@ -63,7 +62,7 @@ JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limite
 
 @JOINS
 def test_a_run_that_only_waits_leaves_at_once(join: Any) -> None:
-    server = execute(lambda ctx: join(ctx.wait_for("a"), ctx.sleep("b", 99)), NEW, waits=[OPEN], sleeps=[OPEN])
+    server = execute(lambda ctx: join(ctx.wait_for("a"), ctx.sleep("b", 99)), waits=[OPEN], sleeps=[OPEN])
     assert server.times("suspensions") == [0]
     assert server.bodies("wakes") == server.bodies("changes") == server.bodies("logs") == []
 
@@ -79,7 +78,7 @@ def test_eager_tasks_are_branches_too(join: Any) -> None:
             assert factory.__code__ is vars(asyncio)["eager_task_factory"].__code__, "anyio must recognize it"
             await gather(join(ctx.wait_for("a"), ctx.sleep("b", 99)))
 
-    runs = [{"runs": [run(1, **NEW), run(2, **NEW)]}]
+    runs = [{"runs": [run(1), run(2)]}]
     assert FakeServer(exchange=runs, waits=[OPEN], sleeps=[OPEN]).serve(work).times("suspensions") == [0]
 
 
@@ -111,7 +110,7 @@ def test_a_branch_behind_a_waiting_one_waits_too(queued: Any) -> None:
         finally:
             ends.append(now())
 
-    server = execute(work, NEW, calls=[OPEN])
+    server = execute(work, calls=[OPEN])
     assert (server.times("suspensions"), ends, server.bodies("wakes"), server.bodies("logs")) == ([0], [0], [], [])
 
 
@@ -126,7 +125,7 @@ def test_a_branch_behind_a_lock_that_other_code_holds_gets_to_its_step() -> None
         await lock.acquire()
         await gather(ctx.wait_for("a"), ask())
 
-    assert execute(work, NEW, waits=[OPEN]).times("steps") == [0.5]
+    assert execute(work, waits=[OPEN]).times("steps") == [0.5]
 
 
 @JOINS
@@ -139,7 +138,7 @@ def test_a_branch_at_work_gets_to_its_step(join: Any, seconds: float, fields: An
         await asyncio.sleep(seconds)
         await ctx.step("ask", str)
 
-    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), {**NEW, **fields}, waits=[OPEN])
+    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), fields, waits=[OPEN])
     wakes = [] if gets_there else [8] if join is background else [0]
     assert [round(each["busyMs"] / 1_000) for each in server.bodies("wakes")] == wakes
     assert len(server.bodies("steps")) == gets_there
@@ -151,12 +150,12 @@ def test_the_stay_grows_with_each_late_failure(join: Any, failures: int, leaves_
     def work(ctx: taskd.AsyncContext) -> Any:
         return join(ctx.wait_for("a"), asyncio.Event().wait())
 
-    server = execute(work, {**NEW, "lateFailures": failures}, waits=[OPEN])
+    server = execute(work, {"lateFailures": failures}, waits=[OPEN])
     assert server.times("suspensions") == [1 if join is background else leaves_at]
 
 
 def test_a_drain_ends_a_longer_stay() -> None:
-    server = FakeServer(exchange=[{"runs": [run(**NEW, lateFailures=4)]}], waits=[OPEN])
+    server = FakeServer(exchange=[{"runs": [run(lateFailures=4)]}], waits=[OPEN])
     server.serve(lambda ctx: gather(ctx.wait_for("a"), asyncio.Event().wait()), drain_at=3)
     assert (list(map(round, server.times("suspensions"))), len(server.bodies("wakes"))) == ([5], 1)
 
@@ -166,14 +165,14 @@ def test_a_failure_during_a_longer_stay_is_a_late_one(join: Any) -> None:
     def work(ctx: taskd.AsyncContext) -> Any:
         return join(ctx.sleep("a", 99), raising(TimeoutError(), 0.5)())
 
-    server = execute(work, {**NEW, "lateFailures": 1}, sleeps=[OPEN])
+    server = execute(work, {"lateFailures": 1}, sleeps=[OPEN])
     assert (server.times("suspensions"), server.exchanged("reports")) == ([0.1 if join is background else 0.5], [])
     [wake] = server.bodies("wakes")
     assert wake["busyMs"] == 0 and "TimeoutError" in wake["warning"]
 
 
 def test_a_failure_that_nothing_awaits_yet_wakes_the_run() -> None:
-    server = execute(lambda ctx: background(ctx.wait_for("a"), raising(OSError(), 0.5)()), NEW, waits=[OPEN])
+    server = execute(lambda ctx: background(ctx.wait_for("a"), raising(OSError(), 0.5)()), waits=[OPEN])
     assert (server.times("suspensions"), [each["busyMs"] for each in server.bodies("wakes")]) == ([0.5], [0])
 
 
@@ -184,7 +183,7 @@ def test_a_stopping_worker_wakes_a_run_whose_branch_is_still_at_work(is_at_work:
         await asyncio.sleep(8 * is_at_work)
         await ctx.step("ask", str)
 
-    server = FakeServer(exchange=[{"runs": [run(**NEW)]}], waits=[OPEN])
+    server = FakeServer(exchange=[{"runs": [run()]}], waits=[OPEN])
     server.serve(lambda ctx: background(ctx.wait_for("a"), ask(ctx)), drain_at=3, drain_timeout=drain_timeout)
     assert list(map(round, server.times("wakes"))) == [3] * is_at_work
 
@@ -227,7 +226,7 @@ def test_a_step_that_is_not_awaited_begins_before_the_run_ends(fails: bool, turn
         await asyncio.sleep(0) if turns else None
         assert not fails
 
-    server = execute(work, NEW)
+    server = execute(work)
     assert [each["name"] for each in server.bodies("steps") + server.bodies("calls")] == ["charge", "receipt", "label"]
     assert ("error" in server.report) == fails and (fails or got == ["sent"])
 
@@ -241,7 +240,7 @@ def test_a_step_that_its_run_leaves_behind_is_named(caplog: pytest.LogCaptureFix
         tasks.extend(map(asyncio.create_task, (slow(), ctx.step("held", str))))
 
     tasks: list[Any] = []
-    server = execute(work, NEW, starts=[{"mayBegin": False}])
+    server = execute(work, starts=[{"mayBegin": False}])
     assert "'held' has not succeeded" in server.bodies("logs")[0]["text"] and "'late' has not begun" in caplog.text
 
 
@@ -323,7 +322,7 @@ def test_stays_do_not_use_up_the_time_of_an_attempt() -> None:
         await gather(ctx.wait_for("a"), poll())
 
     deadline = datetime.now(timezone.utc) + timedelta(seconds=40)
-    [left_at] = execute(work, {**NEW, "deadline": deadline.isoformat()}, waits=[OPEN]).times("suspensions")
+    [left_at] = execute(work, {"deadline": deadline.isoformat()}, waits=[OPEN]).times("suspensions")
     assert left_at < 6
 
 
@@ -345,7 +344,7 @@ def test_an_endless_task_keeps_no_slot_and_no_lock(is_awaited: bool) -> None:
             ends.append(now())
             await ctx.step("not while unwinding", str)
 
-    server = execute(work, NEW, sleeps=[OPEN])
+    server = execute(work, sleeps=[OPEN])
     assert (server.times("suspensions"), ends) == ([0.1], [0.1])
     wakes = [(each["busyMs"], "beat was cancelled" in each["warning"]) for each in server.bodies("wakes")]
     assert wakes == [(0, True)] * is_awaited
@@ -395,7 +394,7 @@ def test_the_next_wait_takes_over_a_cancelled_loser() -> None:
 def test_a_wait_that_ended_before_a_step_wins_although_its_news_come_later() -> None:
     slept = {"name": "a", "kind": "sleep", "state": "succeeded", "value": None, "index": 1, "place": 1}
     answers: Any = {"steps": [{"index": 2, "place": 2}], "changes": [{"steps": [slept], "entries": 3}]}
-    server = execute(lambda ctx: first(ctx.sleep("a", 1), ctx.step("b", str)), NEW, sleeps=[OPEN], **answers)
+    server = execute(lambda ctx: first(ctx.sleep("a", 1), ctx.step("b", str)), sleeps=[OPEN], **answers)
     assert server.report == {"result": None}
 
 

@@ -147,6 +147,7 @@ def flaky() -> Iterator[tuple[taskd.Client, list[int]]]:
         mock.shutdown()
 
 
+@pytest.mark.usefixtures("unchecked")
 def test_an_unknown_outcome_stays_unknown_if_the_next_server_is_away(flaky: tuple[taskd.Client, list[int]]) -> None:
     client, statuses = flaky
     statuses.append(504)
@@ -155,6 +156,7 @@ def test_an_unknown_outcome_stays_unknown_if_the_next_server_is_away(flaky: tupl
         both.submit("a", "p", idempotency_key="k")
 
 
+@pytest.mark.usefixtures("unchecked")
 def test_only_harmless_calls_are_repeated(flaky: tuple[taskd.Client, list[int]]) -> None:
     client, statuses = flaky
     statuses += [503, 201, 0, 504, 201]

@@ -99,7 +99,7 @@ Connect = Callable[[Any], Callable[[Request], Any]]
 
 
 @pytest.fixture(params=["plain", "async"])
-def connect(request: pytest.FixtureRequest) -> Connect:
+def connect(request: pytest.FixtureRequest, unchecked: None) -> Connect:
     def sender(url: Any) -> Callable[[Request], Any]:
         plain, twin = Http(Server(url)), AsyncHttp(Server(url))
         return lambda each: plain.send(each, 0) if request.param == "plain" else asyncio.run(twin.send(each, 0))
@@ -140,6 +140,7 @@ def test_a_silent_server(connect: Connect) -> None:
         connect(url)(Request("GET", "/", timeout=0.2))
 
 
+@pytest.mark.usefixtures("unchecked")
 def test_a_cancelled_request_closes_its_connection() -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()

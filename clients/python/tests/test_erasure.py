@@ -107,6 +107,7 @@ def test_erasure(server: Taskd, client: taskd.Client, app: str) -> None:
     assert client.get(last).is_erased
 
 
+@pytest.mark.usefixtures("unchecked")
 def test_a_wipe_outlasts_its_requests() -> None:
     going_on = answering(OK + b'\r\n{"left":null,"next":{"id":"x"}}')
     with mock(going_on, answering(b""), answering(OK + b'\r\n{"left":["Kafka"],"next":null}')) as url:

@@ -114,7 +114,7 @@ def test_the_waits_of_a_refused_group_are_sent_alone() -> None:
         "wait-groups": [taskd.InvalidRequest("too large")],
         "waits": [{"state": "waiting", "index": 0}, {"value": 2, "index": 1}],
     }
-    server = execute(flow, {"entries": 0}, **answers)
+    server = execute(flow, **answers)
     assert server.report == {"result": 2, "unreadWaits": ["a"]}
 
 

@@ -27,6 +27,7 @@ def test_bad_runs_do_not_stop_the_others(server: Taskd, client: taskd.Client, ap
     assert all(isinstance(each, taskd.InvalidRequest) for each in errors)
 
 
+@pytest.mark.usefixtures("unchecked")
 def test_a_lost_answer_is_repeated_only_with_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("taskd._submissions._RUNS_MAX", 1)
     lost, stored = answering(b""), answering(OK + b'\r\n{"outcomes":[{"id":"1:1"}]}')

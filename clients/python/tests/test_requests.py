@@ -3,7 +3,7 @@
 import asyncio
 import json
 import pickle
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
 from operator import attrgetter
 from types import MappingProxyType, SimpleNamespace
@@ -12,6 +12,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from opentelemetry import trace
+from simulated import URL
 from table_calls import completed
 from test_answers import BUDGET, JOB, RUN_JSON, TASK_JSON
 from test_time_limits import Clock
@@ -19,6 +20,8 @@ from test_time_limits import Clock
 import taskd
 from taskd._endpoint import Endpoint, endpoints_of
 from taskd._transport import AsyncTransport, Transport
+from taskd._upgrade import UpgradeCheck, check_of
+from taskd._version import __version__
 from taskd.testing import run_processor
 
 DONE = {**RUN_JSON, "id": "1:2", "state": "SUCCEEDED"}
@@ -28,12 +31,13 @@ ANYTHING = {**BUDGET, **TASK_JSON, **JOB, **DONE, **EMPTY, "next": None, "nextFi
 ANYTHING |= {"inUse": 0, "isComplete": True}
 """Fits as the answer to each call."""
 SILENCE = object()
+CHECK = "GET /cluster/release"
 KEY = taskd.RunKey("a", "k")
 Call = Callable[[Any], Any]
 
 
-def refusal(status: int, retry_after: bytes = b"") -> SimpleNamespace:
-    body = json.dumps({"error": {"code": "CODE", "message": "why"}})
+def refusal(status: int, retry_after: bytes = b"", code: str = "CODE") -> SimpleNamespace:
+    body = json.dumps({"error": {"code": code, "message": "why"}})
     return SimpleNamespace(status=status, body=body, headers={b"retry-after": retry_after})
 
 
@@ -41,7 +45,7 @@ class Network(Clock):
     def __init__(self, kind: Any) -> None:
         self._kind = kind
 
-    def ask(self, call: Call, *answers: Any, url: str = "http://127.0.0.1:1", **options: Any) -> Any:
+    def ask(self, call: Call, *answers: Any, url: str = URL, **options: Any) -> Any:
         """Passes a client to `call`. The last answer repeats."""
         self.now, self._answers, self._requests = 0, answers or [ANYTHING], list[dict[str, Any]]()
         return asyncio.run(completed(call(self._kind(url, **options))))
@@ -61,17 +65,19 @@ class Network(Clock):
             raise taskd.OutcomeUnknown("timed out")
         if answer is READY:
             self.sleep(int(line.partition("waitMs=")[2]) / 1000)
-        return answer if isinstance(answer, SimpleNamespace) else SimpleNamespace(status=200, body=json.dumps(answer))
+        if isinstance(answer, SimpleNamespace):
+            return answer
+        return SimpleNamespace(status=200, body=json.dumps(answer), headers={})
 
 
 @pytest.fixture(params=[taskd.Client, taskd.AsyncClient])
-def net(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Network:
+def net(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, unchecked: None) -> Network:
     net = Network(request.param)
     monkeypatch.setattr(Transport, "request", net.request)
     monkeypatch.setattr(AsyncTransport, "request", lambda _, *args: completed(net.request(*args)))
     monkeypatch.setattr("taskd._http.asyncio", SimpleNamespace(sleep=AsyncMock(side_effect=net.sleep)))
     monkeypatch.setattr("taskd._http.random", SimpleNamespace(uniform=max))
-    for module in ("_client", "_http", "_watch"):
+    for module in ("_client", "_http", "_upgrade", "_watch"):
         monkeypatch.setattr(f"taskd.{module}.time", net)
     return net
 
@@ -247,6 +253,50 @@ def test_each_step_of_a_bulk_action_is_repeated(net: Network) -> None:
     assert net.ask(calling("bulk_runs", "a", "replay"), *answers) == 2
 
 
+@pytest.fixture
+def first(net: Network, monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
+    """Like `net`, in a process that has not yet checked the upgrade."""
+    monkeypatch.setattr(UpgradeCheck, "has_passed", False)
+    check_of.cache_clear()
+    yield net
+    check_of.cache_clear()
+
+
+@pytest.mark.parametrize("release", [__version__, "0.100.0", "100.0.0"])
+def test_only_the_first_call_of_a_process_checks_the_upgrade(first: Network, release: str) -> None:
+    first.ask(calling("submit", "a", "p"), {"release": release}, DONE)
+    assert first.sent("line") == [CHECK, "POST /apps/a/runs"]
+    first.ask(calling("submit", "a", "p"))
+    assert first.sent("line") == ["POST /apps/a/runs"]
+
+
+@pytest.mark.parametrize("answer", [{"release": "0.5.0"}, refusal(404, code="NOT_FOUND")], ids=["flag", "server"])
+def test_a_call_waits_for_the_upgrade(first: Network, answer: Any, caplog: pytest.LogCaptureFixture) -> None:
+    with pytest.raises(taskd.Unavailable, match=r"upgrade to .* is not complete.*remove --compatible-with") as raised:
+        first.ask(calling("submit", "a", "p"), answer, retry_for=7)
+    assert (set(first.sent("line")), first.now, raised.value.code) == ({CHECK}, 7, "NOT_READY")
+    assert first.sent("time")[:2] == [0, 0.6], "the try after 0.2 s takes the first answer"
+    assert first.ask(calling("submit", "a", "p"), answer, {"release": __version__}, DONE) == "1:2"
+    assert caplog.messages == [f"{raised.value}; waiting"]
+
+
+def test_a_lost_check_leaves_no_outcome_unknown(first: Network) -> None:
+    with pytest.raises(taskd.Unavailable, match="timed out"):
+        first.ask(calling("submit", "a", "p"), SILENCE, retry_for=7)
+    assert (first.sent("line"), first.now) == ([CHECK], 7)
+    first.ask(calling("submit", "a", "p"), SILENCE, {"release": __version__}, DONE, url=f"{URL},127.0.0.1:2")
+    assert (first.sent("port"), first.sent("time")) == ([1, 2, 2], [0, 15, 15])
+
+
+@pytest.mark.parametrize(
+    ("answer", "kind"), [(refusal(401), taskd.NotAllowed), (SimpleNamespace(status=404, body="<p>"), taskd.NotFound)]
+)
+def test_a_wrong_setting_is_not_taken_for_an_upgrade(first: Network, answer: Any, kind: type[Exception]) -> None:
+    with pytest.raises(kind):
+        first.ask(calling("submit", "a", "p"), answer)
+    assert first.sent("line") == [CHECK]
+
+
 def test_the_headers(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TASKD_TOKEN", " other\n")
     monkeypatch.setenv("TASKD_HTTP", "not used")
@@ -256,6 +306,7 @@ def test_the_headers(net: Network, monkeypatch: pytest.MonkeyPatch) -> None:
         assert net.sent("head")[0].split("\r\n") == [
             "POST /behind/proxy/api/v1/runs/r/cancel HTTP/1.1",
             "Host: [::1]:1",
+            f"User-Agent: taskd-python/{__version__}",
             "Content-Type: application/json",
             "Prefer: return=representation",
             f"Authorization: Bearer {token}",

@@ -27,6 +27,7 @@ class Clock:
         self.now += seconds
 
 
+@pytest.mark.usefixtures("unchecked")
 @pytest.mark.parametrize("call", CALLS)
 @pytest.mark.parametrize("limit", [1, 7, 30])
 @pytest.mark.parametrize(

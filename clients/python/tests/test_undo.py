@@ -15,7 +15,6 @@ from simulated import FakeServer, execute, raising, run
 import taskd
 from taskd.testing import UndoIncomplete, run_processor
 
-NEW = {"entries": 0}
 MARKED = {"index": 0, "idempotencyKey": "marked"}
 NO = taskd.NonRetryable("no")
 
@@ -222,7 +221,7 @@ def test_a_thread_that_hangs_does_not_block_the_undos(server: Taskd, client: tas
     [(raising(OSError()), False), (raising(taskd.Throttled(5)), False), (raising(OSError(), 9), True)],
 )
 def test_a_try_without_a_stored_outcome_is_ended(function: Any, is_unknown: bool) -> None:
-    server = execute(lambda ctx: ctx.step("a", function, undo=str, timeout=3), NEW, starts=[MARKED])
+    server = execute(lambda ctx: ctx.step("a", function, undo=str, timeout=3), starts=[MARKED])
     assert server.bodies("try-ends") == [{"leaseToken": 1, "name": "a", "isUnknown": is_unknown}]
 
 
@@ -233,7 +232,7 @@ def test_a_step_that_is_cancelled_while_it_is_marked_has_had_no_effect(uses: Any
             await asyncio.sleep(2 * (operation == "starts"))
             return await super()._answer(operation, body)
 
-    server = Slow(exchange=[{"runs": [run(**NEW)]}], starts=[MARKED])
+    server = Slow(exchange=[{"runs": [run()]}], starts=[MARKED])
     server.serve(lambda ctx: asyncio.wait_for(ctx.step("a", fail, undo=str, uses=uses), 1))
     assert (server.bodies("try-ends"), server.bodies("steps")) == (
         [{"leaseToken": 1, "name": "a", "isUnknown": False}],

@@ -8,6 +8,7 @@ import { type App, anyShard, appFields, type Schedulers } from '../../link/sched
 import { retentionMsMax, retentionMsMin } from '../../model/erasure.js';
 import type { Retention } from '../../model/generated/answers/outcomes.js';
 import { type AppLimits, limitFields, limitsIn } from '../../model/policy.js';
+import { floorRelease, ownRelease, type Release } from '../../model/releases.js';
 import type { AnyTasks, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, appStats, listApps, splitApp, wipeBrokers, wipeShard } from '../../net/wire/methods.js';
@@ -188,6 +189,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   readonly #pauses: AppPauses;
   readonly #workerPauses: WorkerPauses;
   readonly #runs: Pick<Runs, 'erasing'>;
+  #isUpgraded = false;
 
   /** @internal */
   constructor(
@@ -204,6 +206,15 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     this.#workerPauses = new WorkerPauses(controls, schedulers, log);
     this.#log = log;
     this.#schedulers = schedulers;
+  }
+
+  /** The release whose replay rules all shards have. Once that is this one, no scheduler is asked again. @internal */
+  async clusterRelease(): Promise<Release> {
+    if (!this.#isUpgraded) {
+      const { rules } = await this.#schedulers.ask(anyShard, listApps, { mayBeStale: true, needsRules: true });
+      this.#isUpgraded ||= rules >= ownRelease.rules;
+    }
+    return this.#isUpgraded ? ownRelease : floorRelease;
   }
 
   /** Returns the apps, each with its shards and with what is paused in it. */

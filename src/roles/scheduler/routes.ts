@@ -9,6 +9,7 @@ import * as methods from '../../net/wire/methods.js';
 import type { Address } from '../../runtime/net.js';
 import type { ListedAlarm } from './alarms/direct-alarm.js';
 import { findingRuns } from './commands/found-runs.js';
+import { commonRules } from './queries/common-rules.js';
 import { type CallRegistry, type ReadSource, withFreshReads } from './queries/fresh-reads.js';
 import { answerNamedArtifacts } from './queries/named-artifacts.js';
 import { withNamedPauses } from './queries/paused-calls.js';
@@ -118,7 +119,7 @@ function addClusterRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler
       }),
     );
   }
-  onCurrent(methods.listApps, ({ apps, splits, drivers }, { mayBeStale }, call) => {
+  onCurrent(methods.listApps, ({ apps, splits, drivers }, { mayBeStale, needsRules }, call) => {
     const all = apps.list();
     const visible = all.filter(({ name }) => mayViewApp(name, call.peer));
     // Only its shards know whether an app is paused or deleted.
@@ -126,7 +127,8 @@ function addClusterRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler
     const unread = shards.find((shard) => drivers[shard]?.isLoading);
     if (unread !== undefined) throw notReady(`the scheduler is still reading shard ${unread}: try again`, 100);
     const usedShards = [...new Set(all.flatMap(({ shard, appId }) => [shard, ...apps.extraShards(appId)]))];
-    call.reply({ apps: visible.flatMap((app) => splits.listed(app) ?? []), usedShards });
+    const rules = needsRules ? commonRules(drivers) : 0;
+    call.reply({ apps: visible.flatMap((app) => splits.listed(app) ?? []), usedShards, rules });
   });
   services.onCall(methods.command, (request, call) => {
     opened(scheduler).commands.command(request, call, (shard) => driverFor(current(scheduler), { shard }));

@@ -177,6 +177,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('listApps')).body, { apps: [{ name: 'shop' }] });
   t.match((await call('getApp', { app })).body, { workers: [{ processors: ['add', 'fail', 'mail'] }] });
   t.match((await call('getClusterHealth')).body, { healthy: true, kind: 'single', problems: { length: 0 } });
+  await call('getClusterRelease');
   t.ok((await call('listServers')).body.servers.length >= 3);
 });
 

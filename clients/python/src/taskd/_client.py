@@ -71,6 +71,7 @@ class Client:
     `url` is an HTTP string; the default is the variable TASKD_HTTP, or else the local server. While the server is away,
     a call is repeated for `retry_for`, unless that could make its change twice. That time counts from the start of the
     call, and also limits the wait for a silent server. With 0, a call isn't repeated, and waits 40 s for its answer.
+    In the same way, it waits until the cluster's upgrade to this package's release is complete.
 
     For several servers, pass a list, or separate the strings or their hosts by commas. The client uses one server until
     it fails. A call that can be repeated tries each server at least once.

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from urllib.parse import SplitResult, quote, unquote, urlsplit
 
 from ._errors import InvalidRequest
+from ._version import __version__
 
 
 class Endpoint:
@@ -29,7 +30,8 @@ class Endpoint:
             self.tls.load_verify_locations(cadata=authority)
         self._prefix = quote(parts.path.rstrip("/"), safe="/%:@!$&'()*+,;=") + "/api/v1"
         host = (f"[{self.host}]" if ":" in self.host else self.host) + (f":{parts.port}" if parts.port else "")
-        self._headers = f"Host: {host}\r\nContent-Type: application/json\r\nPrefer: return=representation\r\n"
+        self._headers = f"Host: {host}\r\nUser-Agent: taskd-python/{__version__}\r\n"
+        self._headers += "Content-Type: application/json\r\nPrefer: return=representation\r\n"
         if token := unquote(parts.username or "") or os.environ.get("TASKD_TOKEN", "").strip():
             if not self.tls and not _is_loopback(self.host):
                 raise InvalidRequest(f"the token would travel to {self.address} in the clear: use https://")

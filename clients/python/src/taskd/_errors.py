@@ -39,7 +39,7 @@ class Conflict(TaskdError):
 
 
 class Unavailable(TaskdError):
-    """The server can't be reached, isn't ready, or is at a limit. Nothing was changed."""
+    """The server can't be reached, isn't ready or upgraded, or is at a limit. Nothing was changed."""
 
 
 class OutcomeUnknown(TaskdError):

@@ -8,7 +8,7 @@ import math
 import random
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, ClassVar
 from urllib.parse import quote
@@ -28,6 +28,7 @@ from ._errors import (
 from ._model import Json, encode
 from ._tracing import active_traceparent
 from ._transport import AsyncTransport, Transport
+from ._upgrade import RELEASE_PATH, UpgradeIncomplete, check_of
 
 _ERRORS: dict[int, type[TaskdError]] = {
     400: InvalidRequest,
@@ -41,6 +42,8 @@ _ERRORS: dict[int, type[TaskdError]] = {
     503: Unavailable,
     504: OutcomeUnknown,
 }
+_CHECK_POLL_SECONDS = 0.005
+"""How often a call looks whether another call's check of the upgrade has ended."""
 
 
 @dataclass(frozen=True)
@@ -78,6 +81,7 @@ class Server:
         self.endpoints = endpoints_of(url)
         self.current = self.endpoints[0]
         self.is_replaceable = is_replaceable
+        self.upgrade = check_of(*(each.address for each in self.endpoints))
 
     def leave(self, failed: Endpoint) -> None:
         # Requests that fail together move on only once.
@@ -90,6 +94,7 @@ class _Tries:
 
     def __init__(self, server: Server, request: Request, retry_for: float) -> None:
         self._server = Server.of_test if Server.of_test and server.is_replaceable else server
+        self.upgrade = self._server.upgrade
         self._request = request
         body = b"" if request.body is None else request.body
         self._body = body if isinstance(body, bytes) else encode(body)
@@ -102,7 +107,13 @@ class _Tries:
 
     def next(self) -> tuple[Endpoint, bytes, float]:
         """Returns the server, the message and the timeout of the next try."""
-        request = self._request
+        return self._try(self._request, self._body)
+
+    def next_check(self) -> tuple[Endpoint, bytes, float]:
+        """Like `next`, for the check of the upgrade. It has the time limits of the request."""
+        return self._try(replace(self._request, method="GET", path=RELEASE_PATH, repeatable=True, held=0), b"")
+
+    def _try(self, request: Request, body: bytes) -> tuple[Endpoint, bytes, float]:
         self._endpoint = self._server.current
         self._response: Response | None = None
         now = time.monotonic()
@@ -112,7 +123,7 @@ class _Tries:
             least = self._retry_for / 10 if self._endpoint in self._failed else 1
             untried = max(1, len(self._server.endpoints) - len(self._failed)) if request.repeatable else 1
             timeout = min(timeout, request.held + max((self._end - now - request.held) / untried, least))
-        message = self._endpoint.message(request.method, request.path, self._body, active_traceparent())
+        message = self._endpoint.message(request.method, request.path, body, active_traceparent())
         return self._endpoint, message, timeout
 
     def value_of(self, response: Response) -> Any:
@@ -155,6 +166,8 @@ class _Tries:
             if self._unknown and self._unknown is not error:
                 raise self._unknown from error
             raise error
+        if isinstance(error, UpgradeIncomplete):
+            self.upgrade.warn_once()
         asked = b"" if response is None else response.headers.get(b"retry-after", b"")
         self._pause = min(2 * self._pause, 2)
         return min(max(self._pause * random.uniform(0.5, 1), int(asked) if asked.isdigit() else 0), self._end - now)
@@ -169,10 +182,21 @@ class Http:
         tries = _Tries(self.server, request, retry_for)
         while True:
             try:
+                if not tries.upgrade.has_passed:
+                    self._check(tries)
                 return tries.value_of(self.transport.request(*tries.next()))
             except TaskdError as error:
                 pause = tries.pause_after(error)
             time.sleep(pause)
+
+    def _check(self, tries: _Tries) -> None:
+        upgrade, since = tries.upgrade, time.monotonic()
+        while upgrade.is_being_asked(since):
+            time.sleep(_CHECK_POLL_SECONDS)
+        if not upgrade.has_passed:
+            check = tries.next_check()
+            with upgrade.asking():
+                upgrade.answered(tries.value_of(self.transport.request(*check))["release"])
 
 
 class AsyncHttp:
@@ -184,7 +208,18 @@ class AsyncHttp:
         tries = _Tries(self.server, request, retry_for)
         while True:
             try:
+                if not tries.upgrade.has_passed:
+                    await self._check(tries)
                 return tries.value_of(await self.transport.request(*tries.next()))
             except TaskdError as error:
                 pause = tries.pause_after(error)
             await asyncio.sleep(pause)
+
+    async def _check(self, tries: _Tries) -> None:
+        upgrade, since = tries.upgrade, time.monotonic()
+        while upgrade.is_being_asked(since):
+            await asyncio.sleep(_CHECK_POLL_SECONDS)
+        if not upgrade.has_passed:
+            check = tries.next_check()
+            with upgrade.asking():
+                upgrade.answered(tries.value_of(await self.transport.request(*check))["release"])

@@ -392,7 +392,8 @@ class Worker:
     async def serve(self) -> None:
         """Works on the current event loop until `drain` has finished. Cancel it to hand the runs back at once.
 
-        Outlasts outages of the server, but raises if the server refuses the login, for example with `NotAllowed`.
+        Outlasts outages of the server, and waits until the cluster's upgrade is complete. Raises if the server refuses
+        the login, for example with `NotAllowed`.
         """
         self._refuse_second_start()
         refuse_start_on_import()

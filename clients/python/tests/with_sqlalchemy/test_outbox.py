@@ -85,6 +85,18 @@ def intercept(monkeypatch: pytest.MonkeyPatch, owner: type, name: str, first: Ca
     monkeypatch.setattr(owner, name, lambda self, *given: (first(*given), method(self, *given))[1])
 
 
+@only_sqlite
+def test_a_relay_claims_nothing_before_the_upgrade(outbox: Outbox, upgrading: Taskd, app: str, caplog: Any) -> None:
+    add(outbox, app, 1)
+    with taskd.Client(upgrading.url) as client, outbox.relay(client) as relay:
+        until(lambda: "remove --compatible-with" in caplog.text)
+        assert [(row.claimed_ms, row.error) for row in rows(outbox)] == [(None, None)]
+        upgrading.stop(15)
+        upgrading.start()
+        relay.flush(60)
+        assert submitted(client, app) == [1]
+
+
 def test_only_committed_rows_are_submitted_and_in_order(outbox: Outbox, client: taskd.Client, app: str) -> None:
     awkward = ["\0", "\ud800", ":name %s %(name)s ? '", "€😀"]
     with Session(outbox._engine) as session:

@@ -124,4 +124,15 @@ export const clusterRoutes: readonly Route[] = [
     answer: health,
     handle: async ({ names }) => healthJson(await names.brokers.health()),
   }),
+  route({
+    method: 'GET',
+    path: '/cluster/release',
+    id: 'getClusterRelease',
+    summary: 'Show the release to which the upgrade of the cluster is complete. Any valid token may ask.',
+    status: 200,
+    answer: namedObject('ClusterRelease', {
+      release: z.string().describe('Such as 0.6.0. During an upgrade, and with --compatible-with, the earlier release'),
+    }),
+    handle: async ({ client }) => ({ release: (await client.apps.clusterRelease()).name }),
+  }),
 ];

@@ -27,6 +27,7 @@ from .._http import Http, Request, Server, path_of
 from .._lease import logger
 from .._model import Duration, Json, seconds
 from .._submissions import warn_of_other
+from .._upgrade import RELEASE_PATH
 from .database import Database, Source
 from .table import Row
 
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 
 _POLL_SECONDS = 0.1
 _FAILED_POLL_SECONDS = 1
-"""The pause after the database has failed. After other errors, the relay waits until its claim has expired."""
+"""The pause after the database or the check of the upgrade has failed. After other errors, the claim must expire."""
 _FLUSH_POLL_SECONDS = 0.05
 _WARNING_PAUSE_SECONDS = 30
 _CLOSE_SECONDS = 2
@@ -124,11 +125,16 @@ class Relay:
         return _POLL_SECONDS
 
     def _drain(self, app: str) -> None:
+        upgrade = self._http.server.upgrade
         try:
+            if not upgrade.has_passed:  # Until then, a claim would only hold up the relays of the earlier release.
+                self._http.send(Request("GET", RELEASE_PATH, repeatable=True), 0)
             while self._table.claim(self._execute, app):
                 self._relay_batch(app)
         except Exception as error:
             self._failed(f"can't submit the rows of the app {app!r}", error)
+            if not upgrade.has_passed:
+                self._closing.wait(_FAILED_POLL_SECONDS)
 
     def _relay_batch(self, app: str) -> None:
         try:
