@@ -62,7 +62,7 @@ interface AppLookup {
   /** Creates a missing app, instead of rejecting with NOT_FOUND. */
   readonly create?: boolean;
   /** Waits while the shard is being loaded. Otherwise `Location.owner` may be a former owner then. */
-  readonly needsRules?: boolean;
+  readonly needsLoad?: boolean;
   readonly deadline?: Deadline | undefined;
 }
 
@@ -247,12 +247,9 @@ export class Schedulers implements Paging {
   }
 
   /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
-  async locate(
-    name: string,
-    { create = false, needsRules = false, verb, deadline }: AppLookup = {},
-  ): Promise<Location> {
+  async locate(name: string, { create = false, needsLoad = false, verb, deadline }: AppLookup = {}): Promise<Location> {
     checkName(name, 'the app');
-    const location = await this.#resolve({ app: name, create, needsRules, verb: verb ?? '' }, deadline);
+    const location = await this.#resolve({ app: name, create, needsRules: needsLoad, verb: verb ?? '' }, deadline);
     this.#apps.set(name, location.app);
     return location;
   }
@@ -301,8 +298,8 @@ export class Schedulers implements Paging {
   }
 
   /** Like `locate`, but for an extra shard of a split app. Doesn't update the cache of apps. */
-  locateIn(name: string, shard: number, { verb, deadline, needsRules = false }: AppLookup): Promise<Location> {
-    return this.#resolve({ app: name, verb: verb ?? '', shard, needsRules }, deadline);
+  locateIn(name: string, shard: number, { verb, deadline, needsLoad = false }: AppLookup): Promise<Location> {
+    return this.#resolve({ app: name, verb: verb ?? '', shard, needsRules: needsLoad }, deadline);
   }
 
   /** Marks a scheduler as unresponsive. Until it answers again, all other schedulers are tried first. */

@@ -3,11 +3,11 @@ import { reasonIn } from '../net/wire/reason-codec.js';
 import { type SkipReason, skipReasons } from './answers/skip-reason.js';
 import type { Job, RecentRun } from './generated/answers/jobs.js';
 import { aboutOf } from './job-about.js';
-import { isSet } from './needed-rules.js';
 import { policyIn } from './policy.js';
 import { attemptsDefault } from './retry-defaults.js';
 import type { RunState } from './run.js';
 import { formatRunId } from './run-id.js';
+import { isSet } from './setting-catalogue.js';
 import { Bit, inheritable, isOwn, type Origins } from './setting-origins.js';
 
 export type { Job, RecentRun, Skip } from './generated/answers/jobs.js';

@@ -5,9 +5,9 @@ import { hasFields } from '../base/objects.js';
 import { shown } from '../base/options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { isMark } from './lack-marks.js';
-import { isSet } from './needed-rules.js';
 import { labelsMax, labelsProblem } from './policy-rules.js';
 import type { Labels } from './setting-catalogue.js';
+import { isSet } from './setting-catalogue.js';
 
 export type { Labels };
 

@@ -10,8 +10,7 @@ import { dayMs } from '../base/typed-numbers.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { costMax, usesProblem } from './budget-rules.js';
 import type { SettingName } from './generated/settings.js';
-import { isSet } from './needed-rules.js';
-import { catalogue, jobStrategies, type NamedSetting, settingsOf, strategies } from './setting-catalogue.js';
+import { catalogue, isSet, jobStrategies, type NamedSetting, settingsOf, strategies } from './setting-catalogue.js';
 
 export const rateCountMax = 1_000_000;
 export const ratePerMsMax: number = 31 * dayMs;
@@ -65,7 +64,14 @@ function laterProblem(message: object, settings: readonly NamedSetting[]): strin
   return problem;
 }
 
-const isLater = ({ rules }: NamedSetting): boolean => rules !== undefined;
+/** The settings that came with `replayRulesPolicies`. Their checks are written by hand below. This list never changes. */
+// biome-ignore format: a list of words
+const firstSettings: readonly string[] = [
+  'after', 'afterEndMs', 'afterWithinMs', 'broadcast', 'calendars', 'concurrency', 'endMs', 'everyMs', 'jitterMs', 'key',
+  'missed', 'missedWithinMs', 'overlap', 'parts', 'queueMax', 'rate', 'share', 'sharedWith', 'startMs', 'strategy',
+  'summary', 'tags', 'worker', 'workerZone',
+];
+const isLater = ({ name }: NamedSetting): boolean => !firstSettings.includes(name);
 const runSettings = settingsOf('RunPolicy').filter(isLater);
 const jobSettings = settingsOf('JobPolicy').filter(isLater);
 

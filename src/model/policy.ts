@@ -7,9 +7,9 @@ import { taskd } from '../net/wire/generated/messages.js';
 import { checkedUses, usesIn } from './budgets.js';
 import type { JobPolicy, RunPolicy } from './generated/settings.js';
 import { checkedLabels, hasOnlyLabels, labelsIn } from './labels.js';
-import { isSet } from './needed-rules.js';
 import { jobPolicyProblem, rateCountMax, ratePerMsMax, runPolicyProblem } from './policy-rules.js';
 import {
+  isSet,
   type JobReference,
   type Rate,
   type Setting,

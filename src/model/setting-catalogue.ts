@@ -8,16 +8,6 @@
 
 import { dayMs } from '../base/typed-numbers.js';
 import type { SettingName } from './generated/settings.js';
-import {
-  replayRulesBudgets,
-  replayRulesCentre,
-  replayRulesErasure,
-  replayRulesGateway,
-  replayRulesTasks,
-  replayRulesTeam,
-  replayRulesTiming,
-  replayRulesUndo,
-} from './replay-rules.js';
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
@@ -94,8 +84,6 @@ export type Setting = Values & {
   readonly choices?: readonly string[];
   /** Help texts and forms show it. The code that acts on the setting applies it. */
   readonly default?: number | string;
-  /** The replay rules that added the setting, if they are newer than `replayRulesPolicies`. */
-  readonly rules?: number;
   /** In lower case, without a full stop. A doc comment on the entry replaces it in the library's types. */
   readonly help: string;
   /** Replaces `help` in the OpenAPI description. */
@@ -118,11 +106,11 @@ export const jobStrategies: readonly string[] = [...strategies, 'failover-last']
 
 // biome-ignore format: the facts of a setting stand in one row, and its texts below
 export const catalogue: Readonly<Record<SettingName, Setting>> = {
-  description: { of: 'JobAbout', group: 'about', kind: 'about', max: 1_024, rules: replayRulesTeam,
+  description: { of: 'JobAbout', group: 'about', kind: 'about', max: 1_024,
     help: 'what the job does, for people' },
-  owner: { of: 'JobAbout', group: 'about', kind: 'about', max: 256, rules: replayRulesTeam,
+  owner: { of: 'JobAbout', group: 'about', kind: 'about', max: 256,
     help: 'the person or team to ask about the job' },
-  externalId: { of: 'JobAbout', group: 'about', kind: 'about', max: 64, rules: replayRulesGateway,
+  externalId: { of: 'JobAbout', group: 'about', kind: 'about', max: 64,
     help: 'its id in the system from which it was imported' },
   cron: { of: 'JobDefinition', group: 'schedule', kind: 'cron', help: 'when to run, in 5 or 6 fields' },
   dialect: { of: 'JobDefinition', group: 'schedule', kind: 'choice', choices: ['cron', 'quartz', 'spring'],
@@ -190,7 +178,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * The job fires only on working days: the `workdays` of its calendars, and the other days from Monday to Friday. It
    * never fires on a day that one of its calendars has off. Its schedule must include the weekend, as '0 9 * * *' does.
    */
-  onlyWorkdays: { of: 'JobPolicy', group: 'period', kind: 'flag', rules: replayRulesCentre,
+  onlyWorkdays: { of: 'JobPolicy', group: 'period', kind: 'flag',
     help: 'fire only from Monday to Friday, and on the working days of its calendars',
     httpHelp: 'True: fire only from Monday to Friday, and on the "workdays" of its calendars' },
   // The results of all these jobs must fit into one dispatch, the message that sends a run to a worker.
@@ -213,7 +201,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * it were the only one, and `context.after` has only the job that caused the fire. If several have a success
    * waiting, they take turns.
    */
-  afterAny: { of: 'JobPolicy', group: 'after', kind: 'flag', rules: replayRulesGateway,
+  afterAny: { of: 'JobPolicy', group: 'after', kind: 'flag',
     help: 'with --after: fire when any of these jobs has succeeded',
     httpHelp: 'Fire when any job in "after" has succeeded, without waiting for the others' },
   /** A successful run of a job listed in `after` is ignored once it is older than this. */
@@ -225,7 +213,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     help: 'other apps whose jobs may run after this job',
     httpHelp: 'Other apps whose jobs may run after this job and read its results' },
   /** The option `set` of the `jobs.sync` that has stored the job. A sync of that set with `prune` may remove the job. */
-  set: { of: 'JobPolicy', group: 'about', kind: 'name', rules: replayRulesTasks, placeholder: '<name>',
+  set: { of: 'JobPolicy', group: 'about', kind: 'name', placeholder: '<name>',
     help: 'the set of declared jobs that it belongs to' },
 
   /**
@@ -237,7 +225,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * its own, which win; a call is refused if these are more than 8 together. A change of a job's labels applies only to
    * the runs created after it.
    */
-  labels: { of: 'RunPolicy', group: 'labels', kind: 'labels', max: 8, rules: replayRulesErasure,
+  labels: { of: 'RunPolicy', group: 'labels', kind: 'labels', max: 8,
     help: 'a label to find runs by, such as tenant=acme; may be repeated',
     httpHelp: 'Up to 8 names with values, to find runs by. Children, parts and replays inherit them' },
   /**
@@ -257,7 +245,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * job's `ordered` applies only to the runs created after it, and an ordered run keeps its key. Can't be combined with
    * `concurrency` above 1, `debounce`, `parts`, `broadcast` or a map.
    */
-  ordered: { of: 'RunPolicy', group: 'limits', kind: 'flag', rules: replayRulesBudgets,
+  ordered: { of: 'RunPolicy', group: 'limits', kind: 'flag',
     help: 'execute the runs with this key one at a time, in the order of submission',
     httpHelp: 'True: the runs with this key execute one at a time, in the order of submission, also across retries' },
   /**
@@ -287,7 +275,7 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * between its steps holds nothing, and needs only the `concurrency` to go on. Each part of a run pays, and a summary
    * doesn't. A child doesn't inherit this setting. A change of a job applies to the next attempts of its runs.
    */
-  uses: { of: 'RunPolicy', group: 'limits', kind: 'costs', max: 8, rules: replayRulesBudgets,
+  uses: { of: 'RunPolicy', group: 'limits', kind: 'costs', max: 8,
     help: 'a budget that each attempt needs, with its cost, such as tokens=500; may be repeated',
     httpHelp: 'Up to 8 budgets of the app, with what each attempt costs in them' },
   /** How the run's worker is chosen. Default 'least-dispatched'. */
@@ -333,7 +321,6 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * the deadlines of its runs as they are. Each start costs one more write to disk. Default: no limit.
    */
   startWithinMs: { of: 'RunPolicy', group: 'attempts', kind: 'duration', min: 1, max: periodMsMax,
-    rules: replayRulesTiming,
     help: 'start no attempt later than this after the run was first due',
     httpHelp: 'No attempt starts later than this after the run was first due; it ends as TIMED_OUT' },
   /**
@@ -345,7 +332,6 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
    * are. Default: no limit.
    */
   finishWithinMs: { of: 'RunPolicy', group: 'attempts', kind: 'duration', min: 1, max: periodMsMax,
-    rules: replayRulesUndo,
     help: 'stop the run this long after it was first due',
     httpHelp: 'The run is stopped this long after it was first due; it undoes its steps, and ends as TIMED_OUT' },
   priority: { of: 'Work', group: 'attempts', kind: 'count', min: 0, max: 9,
@@ -370,7 +356,6 @@ export const submissionOverlap: NamedSetting & { readonly choices: readonly ['ca
   group: 'overlap',
   kind: 'choice',
   choices: ['cancel-previous', 'skip'],
-  rules: replayRulesBudgets,
   help: 'what to do if a run with the same processor and key is unfinished',
   httpHelp: 'What happens if a run with the same processor and key is unfinished. Default: both run',
 };
@@ -389,3 +374,6 @@ export function inGroupOrder(settings: readonly NamedSetting[]): NamedSetting[] 
 
 /** The setting's name in JSON, where times are ISO strings instead of milliseconds. */
 export const jsonName = ({ name, kind }: NamedSetting): string => (kind === 'start' || kind === 'end' ? kind : name);
+
+/** False for a field that stands for the default. */
+export const isSet = (field: unknown): boolean => (Array.isArray(field) ? field.length > 0 : Boolean(field));

@@ -6,7 +6,7 @@
  * that don't know them, so those runs keep each value that they carry.
  */
 import type { taskd } from '../net/wire/generated/messages.js';
-import { isSet } from './needed-rules.js';
+import { isSet } from './setting-catalogue.js';
 
 /** The settings that a task can give to a run. A setting's bit is its position here, so new ones go to the end. */
 // biome-ignore format: an order reads best in a row

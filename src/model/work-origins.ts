@@ -1,6 +1,7 @@
 /** Finds the `Origins` of a submission or a job definition, which its record carries in `RetryPolicy`. */
-import { isSet } from './needed-rules.js';
+
 import { attemptsDefault } from './retry-defaults.js';
+import { isSet } from './setting-catalogue.js';
 import { Bit, type Inheritable, isOwn, type Origins } from './setting-origins.js';
 
 /** The settings whose default a record can't tell from an absent value. */

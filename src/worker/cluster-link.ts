@@ -78,8 +78,8 @@ export class ClusterLink implements OwnerLink {
     if (silent !== undefined) this.#schedulers.avoid(silent);
     const deadline = (this.#lookup = this.#schedulers.queryDeadline());
     const { app, owner } = await (extraShard === undefined
-      ? this.#schedulers.locate(this.#app, { verb: 'work', needsRules: true, create: true, deadline })
-      : this.#schedulers.locateIn(this.#app, extraShard, { verb: 'work', needsRules: true, deadline }));
+      ? this.#schedulers.locate(this.#app, { verb: 'work', needsLoad: true, create: true, deadline })
+      : this.#schedulers.locateIn(this.#app, extraShard, { verb: 'work', needsLoad: true, deadline }));
     this.#lookup = undefined;
     this.#network.schedulers().then(
       (known) => {

@@ -1,9 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../../scripts/support/programs.js';
-import { jobPut } from '../../src/model/job-definition.js';
-import { settingBeyond } from '../../src/model/needed-rules.js';
-import { replayRulesNewest, replayRulesTiming } from '../../src/model/replay-rules.js';
 import { allSettings, type NamedSetting, settingsOf } from '../../src/model/setting-catalogue.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import t from '../support/tap.js';
@@ -19,25 +16,12 @@ t.test('the policies have the same fields in the catalogue and in the schema', a
   t.same(namesOf(settingsOf('JobPolicy')), fieldsOf(taskd.JobPolicy).sort());
 });
 
-t.test('each setting that came after the first policies names its replay rules', async (t) => {
-  const first = `after afterEndMs afterWithinMs broadcast calendars concurrency endMs everyMs jitterMs key missed
-    missedWithinMs overlap parts queueMax rate share sharedWith startMs strategy summary tags worker workerZone`;
-  t.same(namesOf(policies.filter(({ rules }) => rules === undefined)), first.split(/\s+/));
-  t.same(namesOf(allSettings.filter(({ rules = 0 }) => rules > replayRulesNewest)), []);
-});
-
 t.test('names and defaults fit the kinds', async (t) => {
   for (const { name, kind, min, choices, default: usual } of policies) {
     t.equal(name.endsWith('Ms'), ['duration', 'start', 'end'].includes(kind), `${name}: only times end in Ms`);
     if (choices !== undefined) t.equal(usual ?? choices[0], choices[0], `${name}: the first choice is the default`);
     if (min === 0) t.notOk(usual, `${name}: 0 is stored as the default`);
   }
-});
-
-t.test('a policy needs the rules of the settings that it has', async (t) => {
-  const put = jobPut(0, 'j', { processor: 'p', key: 'k', startWithinMs: 1 });
-  t.equal(settingBeyond(put.policy, replayRulesTiming - 1)?.name, 'startWithinMs');
-  t.equal(settingBeyond(put.policy, replayRulesTiming), undefined);
 });
 
 t.test("Python's options are those of the catalogue", async (t) => {

@@ -74,7 +74,7 @@ export function pausedIn({ paused }: { readonly paused?: taskd.Paused.$Propertie
 function holdWarning(answers: readonly taskd.CheckPauseResponse[]): string {
   const workers = [...new Set(answers.flatMap(({ unheld }) => unheld))].join(', ');
   if (workers === '') return '';
-  const cause = 'these workers are blocked, cut off or of an older release, so their running attempts may begin a step';
+  const cause = 'these workers are blocked or cut off, so their running attempts may begin a step';
   return `${cause}: ${workers}; repeat the call to wait longer`;
 }
 

@@ -9,7 +9,7 @@ export const taskWorker: Answer = {
   fields: {
     workerId: { kind: 'text', help: "The worker's id" },
     hash: { kind: 'text', unset: 'absent',
-      help: "The hash of the worker's own declaration. Not set if it has an ordinary processor, or is of an older release" },
+      help: "The hash of the worker's own declaration. Not set if it has an ordinary processor" },
     isOutdated: { kind: 'boolean', help: 'True unless the worker has the current declaration. It still gets runs' },
   },
 };

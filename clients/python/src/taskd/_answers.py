@@ -587,7 +587,7 @@ class TaskWorker:
     is_outdated: bool
     """True unless the worker has the current declaration. It still gets runs."""
     hash: str | None = None
-    """The hash of the worker's own declaration. Not set if it has an ordinary processor, or is of an older release."""
+    """The hash of the worker's own declaration. Not set if it has an ordinary processor."""
 
 
 def task_worker_of(raw: dict[str, Any]) -> TaskWorker:

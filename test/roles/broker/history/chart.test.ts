@@ -133,9 +133,9 @@ t.test('the backlog counts the runs that were due and had no worker', async (t) 
   );
   t.match(points[9], { succeeded: 2, waitMaxMs: 7.5 * minuteMs, durationMeanMs: 6 * minuteMs });
 
-  const old = { ask: () => Promise.reject(new TaskdError(ErrorCode.UNKNOWN_METHOD, '')) } as unknown as Schedulers;
-  const without = await rig.chart({}, undefined, old);
-  t.match(without.backlogProblem, /older release/);
+  const away = { ask: () => Promise.reject(new TaskdError(ErrorCode.NOT_SENT, 'down')) } as unknown as Schedulers;
+  const without = await rig.chart({}, undefined, away);
+  t.equal(without.backlogProblem, 'down');
   t.match(without.points[9], { succeeded: 2, backlog: null }, 'an unknown backlog is not 0');
 });
 

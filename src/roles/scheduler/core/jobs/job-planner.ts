@@ -4,9 +4,7 @@ import { nameLengthMax, runArgumentsBytesMax } from '../../../../base/limits.js'
 import { dialectNames, mergedMax } from '../../../../model/job.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
-import { isSet, settingBeyond } from '../../../../model/needed-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
-import { replayRulesErasure } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -224,12 +222,7 @@ export class JobPlanner {
     }
     if (put.isPausedCopied && put.paused !== job.paused)
       return refuse(ErrorCode.CONFLICT, 'the job was paused or resumed in the meantime: read it again');
-    const problem =
-      putProblem(put) ||
-      aboutProblem(put) ||
-      droppedSetting(job, put) ||
-      newNames(job, put) ||
-      this.#policyProblem(job, put);
+    const problem = putProblem(put) || aboutProblem(put) || newNames(job, put) || this.#policyProblem(job, put);
     if (problem !== '') return refuse(ErrorCode.INVALID, problem);
     const plan = hasDialects ? this.#firstOf(job, put, wallMs) : this.#firstByOldRules(job, put, wallMs);
     return plan.accepted && (put.paused || (hasDialects && job.isHeld)) ? { ...plan, nextFireMs: undefined } : plan;
@@ -348,12 +341,4 @@ function putProblem(put: taskd.JobPut): string {
   if (put.priority > priorityMax) return `priority ${put.priority} is outside the range 0 to ${priorityMax}`;
   const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();
   return runSpec(retry, put.timeoutMs).problem;
-}
-
-/** An update reads the job and puts it again, so a client would drop the settings that it doesn't know. */
-function droppedSetting(job: Job, put: taskd.JobPut): string {
-  if (!put.expectedVersion) return '';
-  const name = settingBeyond(job.put?.policy, Math.max(put.knowsRules, replayRulesErasure))?.name;
-  if (name === undefined || isSet(Reflect.get(put.policy ?? {}, name))) return '';
-  return `the job has the setting ${name}, which this client doesn't know and would remove: use a newer client`;
 }

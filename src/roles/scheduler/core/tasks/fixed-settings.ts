@@ -5,9 +5,8 @@
 
 import { byName, type LabelList, mergedLabels } from '../../../../model/labels.js';
 import { isMark } from '../../../../model/lack-marks.js';
-import { isSet } from '../../../../model/needed-rules.js';
 import { hasParts } from '../../../../model/policy-rules.js';
-import { catalogue } from '../../../../model/setting-catalogue.js';
+import { catalogue, isSet } from '../../../../model/setting-catalogue.js';
 import { Bit, isOwn } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { RunSpec } from '../runs/retry-policy.js';

@@ -1,8 +1,7 @@
 /** How the settings of a job combine with those of its task. */
 
-import { isSet } from '../../../../model/needed-rules.js';
 import { ladderDefaultMs } from '../../../../model/retry-defaults.js';
-import { catalogue } from '../../../../model/setting-catalogue.js';
+import { catalogue, isSet } from '../../../../model/setting-catalogue.js';
 import { Bit, isOwn } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Job } from '../jobs/job-table.js';

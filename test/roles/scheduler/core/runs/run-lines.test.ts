@@ -1,4 +1,4 @@
-import { replayRulesErasure, replayRulesNewest } from '../../../../../src/model/replay-rules.js';
+import { replayRulesErasure } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
@@ -170,15 +170,6 @@ t.test("a job's runs keep their key and their order when the job changes", async
   leaseOf(h, second);
   const replay = h.client(encode.replay(first));
   t.match(leaseOf(h, replay).links, { key: 'new', ordered: null });
-});
-
-t.test("an older client's update of a job is refused if it would drop the setting", async (t) => {
-  const h = new TwinShard();
-  const expectedVersion = h.client(encode.put({ policy: ordered }));
-  const update = (fields: taskd.IJobPut) =>
-    h.core.views.verdict(h.client(encode.put({ policy: keyed, expectedVersion, ...fields })));
-  t.match(update({}), { accepted: false, message: /setting ordered.*newer client/ });
-  t.match(update({ knowsRules: replayRulesNewest }), { accepted: true });
 });
 
 t.test("'cancel-previous' cancels the runs of its processor and key, and starts when they have ended", async (t) => {
