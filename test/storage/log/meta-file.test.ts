@@ -1,4 +1,4 @@
-import { crc32Hex } from '../../../src/base/crc32.js';
+import { readFileSync } from 'node:fs';
 import { unmarkedRelease } from '../../../src/model/releases.js';
 import { decodeMeta, encodeMeta } from '../../../src/storage/log/meta-file.js';
 import fc from '../../support/seeded-check.js';
@@ -16,8 +16,8 @@ t.test('meta: encoded values are decoded unchanged, and the file is readable tex
 });
 
 t.test('meta: format 1 has no mark', (t) => {
-  const text = `taskd data folder\nformat 1\ncluster ${meta.clusterId}\ndisk ${meta.diskId}\n`;
-  t.same(decodeMeta(Buffer.from(`${text}check ${crc32Hex(text)}\n`)), { ...meta, needs: unmarkedRelease });
+  const bytes = Buffer.from(readFileSync('test/golden/meta.hex', 'utf8').replaceAll('\n', ''), 'hex');
+  t.match(decodeMeta(bytes), { clusterId: 'golden', needs: unmarkedRelease });
   t.end();
 });
 

@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
+import { releaseFor } from '../../../src/model/releases.js';
 import { FileError, type FileHandle } from '../../../src/runtime/files.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { matchesLocalCheck, readBatch } from '../../../src/storage/batch/header.js';
@@ -391,7 +392,7 @@ t.test('appends are refused while too many bytes wait for the disk', async (t) =
 t.test('the formats of segments and the state journal are fixed', async (t) => {
   const golden = new FixedRuntime();
   const folder = newFolder();
-  const store = await LogStore.open(golden, folder, { clusterId: 'golden' });
+  const store = await LogStore.open(golden, folder, { clusterId: 'golden', newNeeds: releaseFor(30) });
   const log = await store.create(258, 3);
   await log.raiseTerm();
   log.append(batchOf('one', 'two'));
@@ -401,7 +402,7 @@ t.test('the formats of segments and the state journal are fixed', async (t) => {
   log.append(batchOf('four'));
   await store.close();
   const files: Record<string, string> = {
-    meta: 'meta',
+    meta: 'meta-2',
     'state.0': 'journal',
     'data/258/3-1/00000000000000000000.log': 'segment',
   };

@@ -1,3 +1,4 @@
+import { ownRelease } from '../../../../src/model/releases.js';
 import type { ServiceRegistry } from '../../../../src/net/rpc/service.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { Stamps } from '../../../../src/roles/broker/replicas/brokers-file.js';
@@ -10,7 +11,13 @@ import { ClusterRig } from './cluster-rig.js';
 
 const cluster = { count: 3, clusterId: 'c', founding: 1, stamp: 1 };
 const identityOf = (process: number): taskd.BrokerIdentity =>
-  new taskd.BrokerIdentity({ ...cluster, id: 2, process, folder: taskd.BrokerFolder.FOLDER_MEMBER });
+  new taskd.BrokerIdentity({
+    ...cluster,
+    id: 2,
+    process,
+    replayRules: ownRelease.rules,
+    folder: taskd.BrokerFolder.FOLDER_MEMBER,
+  });
 
 /** The peers of broker 1. `meet` introduces a process of broker 2 on the connection `peerId`. */
 function newPeers(): { peers: Peers; meet(process: number, peerId: number): Promise<unknown> } {
