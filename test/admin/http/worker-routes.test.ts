@@ -17,6 +17,7 @@ const profile = {
   undoesSteps: false,
   prefetch: 0,
   resumable: false,
+  declarations: [],
 };
 const processors = ['p'];
 testRows(
