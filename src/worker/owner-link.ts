@@ -30,8 +30,6 @@ export interface AppLocation {
   /** Identifies the record that created the app, so that a restore from backup can be detected. See `App.mark`. */
   readonly mark?: LogMark | undefined;
   readonly owner: Address;
-  /** The version of the shard's replay rules. */
-  readonly rules?: number;
 }
 
 /** A worker's access to its app's shard. It reaches both the scheduler that owns the shard and the shard's log. */

@@ -553,14 +553,6 @@ export class OwnerSession {
     this.#connectLater(error);
   }
 
-  /** Updates `location.rules`. The session may have been located by a scheduler that had not yet read of an upgrade. */
-  async renewRules(): Promise<void> {
-    const session = this.#session;
-    if (session === undefined) return;
-    const { rules = 0 } = await this.#link.locate().catch(() => session.location);
-    if (this.#session === session) this.#location = { ...session.location, rules };
-  }
-
   #ping(session: OpenSession, now: number): void {
     session.pingDueMs = now + pingMs;
     session.ownerCheckDueMs ??= now + answerLateMs;
