@@ -63,7 +63,8 @@ const layers = {
   'roles/broker': { layers: [...shared, ...storage] },
   'roles/scheduler': { layers: [...shared, 'storage/state-machine'] },
 
-  worker: { layers: ['client', 'embedded', ...shared, 'follow', 'runtime/node'] },
+  'worker/testing': { layers: ['roles/scheduler', ...library] },
+  worker: { layers: ['worker/testing', 'client', 'embedded', ...shared, 'follow', 'runtime/node'] },
   embedded: { layers: ['model', 'runtime/node', 'base'], packages: [node] },
   client: { layers: [...shared, 'runtime/node'], packages: ['node:stream'] },
   link: { layers: [...shared, 'runtime/node'] },
@@ -118,6 +119,12 @@ module.exports = {
         ],
       },
     })),
+    {
+      name: 'only-taskd/testing-loads-the-scheduler',
+      severity: 'error',
+      from: { pathNot: '^src/worker/testing[./]' },
+      to: { path: '^src/worker/testing[./]' },
+    },
     { name: 'folder-is-in-no-layer', severity: 'error', from: { pathNot: names.map(layerPath) }, to: {} },
     { name: 'import-cycle', severity: 'error', from: {}, to: { circular: true } },
     { name: 'import-not-found', severity: 'error', from: {}, to: { couldNotResolve: true } },

@@ -1,6 +1,6 @@
 /**
- * The one order of a run's events: a signal has its place by its arrival, and a timer by its due time. The scheduler and
- * the test kit close waits in this order, and executions hand out the outcomes in the order of the closings.
+ * The one order of a run's events: a signal has its place by its arrival, and a timer by its due time. The scheduler
+ * closes waits in this order, and executions hand out the outcomes in the order of the closings.
  */
 import { taskd } from '../net/wire/generated/messages.js';
 

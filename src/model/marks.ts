@@ -1,6 +1,6 @@
 /**
  * A step or a call that declares an undo has a *mark* in its run's journal. The marks say which work is still to be undone,
- * and which work may exist although no result tells of it. The scheduler and the test kit keep them with this class.
+ * and which work may exist although no result tells of it. The scheduler and the workers keep them with this class.
  *
  * ```
  * IDLE ─MARK─▶ TRYING ─RESULT─▶ DONE ─its undo succeeds─▶ UNDONE

@@ -1,5 +1,5 @@
 /**
- * The rules of one run's output, for the scheduler and for unit tests. It counts values, and holds none.
+ * The rules of one run's output. It counts values, and holds none.
  *
  * - A lease numbers its values, and each number is taken once.
  * - Each value belongs to a *passage*, which is open until it is kept or discarded. A discard takes an index, like a value.

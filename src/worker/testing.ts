@@ -30,9 +30,11 @@ export type {
   TaskContext,
 } from './processors/processor.js';
 export { StepFailed } from './steps/step-errors.js';
+export type { AttemptOptions, TestSignal } from './testing/attempt-options.js';
+export type { AttemptOutcome, MailboxOutcome } from './testing/attempt-outcome.js';
 export { type CodecCases, checkCodec } from './testing/check-codec.js';
 export { checkProcessorType, type ProcessorTypeCases } from './testing/check-processor-type.js';
 export { checkRetryRule, type RetryRuleCases } from './testing/check-retry-rule.js';
-export type { TestPayment } from './testing/memory-payments.js';
-export { type AttemptOutcome, type MailboxOutcome, runProcessor } from './testing/run-processor.js';
-export type { AttemptOptions, TestSignal } from './testing/test-run.js';
+export { runProcessor } from './testing/run-processor.js';
+export type { TestPayment } from './testing/test-payments.js';
+export type { TestRun } from './testing/test-run.js';

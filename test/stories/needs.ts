@@ -15,15 +15,13 @@ interface Need {
   isIn(story: Story): boolean;
 }
 
-const kits = ['Node.js kit', 'Python kit'] as const;
-
 export const needs: Readonly<Record<string, Need>> = {
   'parallel branches and races': {
     lackedBy: ['Python sync'],
     isIn: (story) => uses(story, 'all', 'race', 'keep', 'timeLimit', 'isAwaited'),
   },
   'slow work outside steps, beside a wait': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'work'),
   },
   'a step inside a step': {
@@ -32,31 +30,31 @@ export const needs: Readonly<Record<string, Need>> = {
       fieldsIn(fieldsIn(code, 'does'), 'step').some((name) => expect.did?.includes(name as string)),
   },
   'another attempt, or a throttle': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'attempts') || fieldsIn(story, 'error').includes('Throttled'),
   },
   'a replay': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: ({ events }) => uses(events, 'replay'),
   },
   'a second cancel, or one with force': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: ({ events }) => fieldsIn(events, 'cancel').length > 1 || uses(events, 'force'),
   },
   'code that no longer reaches an undo': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: ({ events, expect }) => uses(events, 'deploy') && uses(expect, 'left'),
   },
   'a signal that is repeated or refused': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'idempotencyKey', 'refused'),
   },
   'a signal that starts the next run': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: ({ events }) => uses(events, 'starts'),
   },
   'a child that is stopped while it waits': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: ({ code, events = [], expect }) =>
       uses(expect, 'children') ||
       (uses(fieldsIn(code, 'child'), 'undo') && events.some((event) => 'cancel' in event && 'waitingAt' in event)),
@@ -80,12 +78,16 @@ export const needs: Readonly<Record<string, Need>> = {
     isIn: ({ expect }) => uses(expect, 'log'),
   },
   'a budget that is used up or missing': {
-    lackedBy: kits,
+    lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'budgets'),
   },
-  'a lost worker or connection': {
-    lackedBy: kits,
-    isIn: ({ events }) => uses(events, 'killWorker', 'loseAnswer'),
+  'a lost worker': {
+    lackedBy: ['Python kit'],
+    isIn: ({ events }) => uses(events, 'killWorker'),
+  },
+  'a lost connection': {
+    lackedBy: ['Node.js kit', 'Python kit'],
+    isIn: ({ events }) => uses(events, 'loseAnswer'),
   },
 };
 

@@ -1,6 +1,8 @@
 /** The language of flow stories. A story is plain data, so that each language can read it as JSON. */
 
 export const hourMs = 3_600_000;
+/** Each story ends within this time. */
+export const hoursMax = 10;
 
 /** Operations that are awaited one after the other. Its value is that of the last one. */
 export type Code = readonly Operation[];

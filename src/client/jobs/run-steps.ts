@@ -68,13 +68,7 @@ export class RunSteps {
   /** Returns the `StepEntry.id` of the first entry of a step. */
   async idOf(id: string, name: string, deadline?: Deadline): Promise<number> {
     if (typeof name !== 'string' || name === '') throw invalid(`fromStep is ${shown(name)}: give the name of a step`);
-    const own = (await this.#journal(id, deadline)).entries.filter(({ step }) => step!.closes == null);
-    const entry = own.find(({ step }) => step!.name === name);
-    if (entry !== undefined) return entry.id;
-    const names = [...new Set(own.map(({ step }) => shown(step!.name)))];
-    const list = names.slice(0, namesShownMax).join(', ') + (names.length > namesShownMax ? ', …' : '');
-    const remedy = names.length === 0 ? 'it has stored no steps, so replay it from its start' : `give one of ${list}`;
-    throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} has no step ${shown(name)}: ${remedy}`);
+    return firstEntryId(id, (await this.#journal(id, deadline)).entries, name);
   }
 
   /** Reads a run's journal from its shard. If the shard has forgotten the run or the journal, reads the history. */
@@ -153,4 +147,15 @@ function pastAttemptOf(past: taskd.PastAttempt): PastAttempt {
   const { attempt, startedMs, endedMs, retryMs, isLost, error, errorClass } = past;
   const extras = { ...(retryMs != null && { retryMs }), ...(errorClass && { errorClass }) };
   return { attempt, startedMs, endedMs, isLost, error, ...extras };
+}
+
+/** Returns the id of the first entry of a step of the run `id`. Throws NOT_FOUND. @internal */
+export function firstEntryId(id: string, entries: readonly taskd.StepEntry[], name: string): number {
+  const own = entries.filter(({ step }) => step!.closes == null);
+  const entry = own.find(({ step }) => step!.name === name);
+  if (entry !== undefined) return entry.id;
+  const names = [...new Set(own.map(({ step }) => shown(step!.name)))];
+  const list = names.slice(0, namesShownMax).join(', ') + (names.length > namesShownMax ? ', …' : '');
+  const remedy = names.length === 0 ? 'it has stored no steps, so replay it from its start' : `give one of ${list}`;
+  throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} has no step ${shown(name)}: ${remedy}`);
 }

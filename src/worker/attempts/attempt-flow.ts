@@ -211,7 +211,7 @@ export class AttemptFlow {
     const report = failureReport(thrown);
     if (report.throttle == null) return undefined;
     const begun = this.link.throttle?.(report.throttle, report.retryAfterMs!);
-    // Without a scheduler, as in `runProcessor`, the throttle doesn't begin, so none of its time passes.
+    // In `runProcessor`, the throttle begins only with the report, so none of its time passes.
     return new EarlyThrottle(report, thrown, begun ? this.#attempt.stepHost!.clock : { monotonicMs: () => 0 });
   }
 

@@ -30,6 +30,7 @@ import {
   type Report,
   ReportedFailure,
   stoppedOutcome,
+  suspensionReport,
   throttleOf,
 } from './report.js';
 import { Restart } from './restart.js';
@@ -155,11 +156,7 @@ export class AttemptRunner {
     attempt.suspended();
     if (attempt.flow.throttle !== undefined) this.#failed(attempt, new ReportedFailure(attempt.flow.throttle));
     else if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
-    else {
-      const report: Report = { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) };
-      if (awaited !== undefined && !isReady) report.awaitedStep = { name: awaited.name, uses: [...awaited.uses] };
-      if (this.finish(attempt, report)) this.#events.suspended(attempt);
-    }
+    else if (this.finish(attempt, suspensionReport(knownEntries, isReady, awaited))) this.#events.suspended(attempt);
   }
 
   /** Reports an attempt whose signal was aborted, without waiting for its processor. */

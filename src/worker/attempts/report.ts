@@ -7,6 +7,7 @@ import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec, resultsName } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
+import type { PayingStep } from '../steps/journal-link.js';
 import { type ErrorCopy, errorFromCopy, errorOf, namedCopy } from './error-copy.js';
 import { errorTextMax, NonRetryable, type StopCause, type Throttle, type Throttled } from './run-error.js';
 
@@ -28,6 +29,13 @@ export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
 /** Returns the report of an attempt that ends because its worker stops in order. */
 export function handBackReport(error: string): Report {
   return { outcome: taskd.Outcome.OUTCOME_ABANDONED, error, workerStops: true };
+}
+
+/** Returns the report of an attempt whose processor only waits. See `JournalLink.suspend`. */
+export function suspensionReport(knownEntries: number, isReady = false, awaited?: PayingStep): Report {
+  const report: Report = { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) };
+  if (awaited !== undefined && !isReady) report.awaitedStep = { name: awaited.name, uses: [...awaited.uses] };
+  return report;
 }
 
 /** How long a throttle lasts if the service has named no time in the future. */

@@ -9,7 +9,6 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { payments } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { DispatchedLease } from '../attempts/dispatched-lease.js';
-import type { OwnerSession } from '../owner-session.js';
 import type { PayAnswer, Refusal, Uses } from '../steps/journal-link.js';
 
 const { PaymentAction } = taskd;
@@ -22,7 +21,14 @@ export const leaseEnded: Refusal = { code: ErrorCode.CONFLICT, message: 'the lea
 
 export type Payer = Pick<DispatchedLease, 'shard' | 'run' | 'token' | 'folder'>;
 type Fields = Pick<taskd.PaymentRequest.$Properties, 'name' | 'uses' | 'isBatch' | 'enclosing'>;
-type HomeSession = Pick<OwnerSession, 'connection' | 'location' | 'logTarget'>;
+
+/** What the channel uses of an `OwnerSession`. */
+interface HomeSession {
+  readonly connection: { send(method: typeof payments, requests: taskd.PaymentRequests.$Properties): void } | undefined;
+  readonly location: { readonly shard: number } | undefined;
+  /** Undefined until the session's claim is answered. */
+  readonly logTarget: unknown;
+}
 
 interface Request {
   readonly number: number;

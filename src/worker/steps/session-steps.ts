@@ -545,7 +545,7 @@ function bytesOf({ name, value, error, errorCopy, child, traceparent }: Step): n
 }
 
 /** Copies the value, which points into a reused receive buffer. */
-function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalEntry {
+export function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalEntry {
   const { kind, value } = step!;
   const plain = { ...step, child: null, value: value?.length ? Buffer.from(value) : null };
   // An entry has its own `sentMs` only if the signal was stored under rules that order signals.

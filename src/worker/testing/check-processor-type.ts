@@ -7,7 +7,8 @@ import type { PayloadCodec } from '../../model/payload.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { timeLimit } from '../processors/managed-processors.js';
 import { checkManaged, isManaged, type ManagedProcessor, type ProcessorType } from '../processors/processor.js';
-import { type AttemptOutcome, runProcessor } from './run-processor.js';
+import type { AttemptOutcome } from './attempt-outcome.js';
+import { runProcessor } from './run-processor.js';
 
 /** The settings and the example runs with which `checkProcessorType` tests a processor type. */
 export interface ProcessorTypeCases<S> {

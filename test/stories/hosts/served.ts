@@ -9,12 +9,10 @@ import { TaskdClient } from '../../../src/client/client.js';
 import { startTestServer, type TestServer } from '../../../src/worker/testing.js';
 import { poll } from '../../support/poll.js';
 import type { Host } from '../check.js';
-import { fieldsIn, hourMs, uses } from '../story.js';
+import { fieldsIn, hourMs, hoursMax, uses } from '../story.js';
 import { lossyProxy } from './lossy-proxy.js';
 import { ServedRun } from './served-run.js';
 
-/** Each story ends within this time. */
-const hoursMax = 10;
 /** After this time, a run with `work` counts as stuck. Its story fails, and the others go on. */
 const stuckMs = 30_000;
 

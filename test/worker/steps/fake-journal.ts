@@ -11,7 +11,6 @@ import type {
   Refusal,
   Step,
 } from '../../../src/worker/steps/journal-link.js';
-import { MemoryPayments } from '../../../src/worker/testing/memory-payments.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const { StepKind } = taskd;
@@ -43,7 +42,8 @@ export class FakeJournal {
   readonly lines: string[] = [];
   /** The calls that steps await, and what declares that a deadlock. */
   inSteps: { readonly ids: readonly number[]; readonly deadlock: () => void } | undefined;
-  payments: PaymentLink = new MemoryPayments();
+  /** Set this for a flow that pays. */
+  payments: PaymentLink | undefined;
   seenEntries = 0;
   busyMs = 0;
   isCancelled = false;
@@ -150,7 +150,7 @@ export class FakeJournal {
       },
       linger: (limitMs) => new Promise((end) => (this.lingers && limitMs > 0 ? this.clock.timer(limitMs, end) : end())),
       awaitsInStep: (ids) => new Promise((deadlock) => (this.inSteps = { ids, deadlock })),
-      payments: () => this.payments,
+      payments: () => this.payments!,
       suspend: (known, isReady, awaited) => {
         executed.awaited = awaited;
         executed.known = this.seenEntries = known;

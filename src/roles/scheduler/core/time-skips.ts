@@ -18,7 +18,7 @@ export interface NamedRun {
 }
 
 /**
- * Lets a test server move the time of a shard: see server/time-skipper.ts. No other server uses this. The core adds
+ * Lets a test move the time of a shard: see server/time-skipper.ts and worker/testing/memory-shard.ts. The core adds
  * `ShardState.skippedMs` to each monotonic time that it gets, so a skip shortens all of its waits alike.
  */
 export class TimeSkips {
@@ -44,6 +44,11 @@ export class TimeSkips {
    */
   enable(): void {
     this.#state.skipsTime = true;
+  }
+
+  /** For `runProcessor`, whose worker is never silent: no lease of this owner expires, so time can be skipped during one. */
+  keepLeases(): void {
+    this.#owner.leaseEnds.stopExpiring();
   }
 
   /** True if a run has a lease and doesn't only wait to pay, or may get one as soon as a connected worker has answered. */
@@ -75,7 +80,7 @@ export class TimeSkips {
     return count;
   }
 
-  /** Call this only while `isAtWork` is false, and move the wall clock by the same amount. */
+  /** Call this only while `isAtWork` is false or after `keepLeases`, and move the wall clock by the same amount. */
   skip(ms: number): void {
     this.#state.skippedMs += ms;
     this.#owner.skipped(ms);

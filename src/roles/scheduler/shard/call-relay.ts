@@ -23,6 +23,7 @@ import { runSlices } from '../../../runtime/slices.js';
 import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
+import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { childIn } from '../core/runs/arguments-cache.js';
 import {
@@ -36,6 +37,7 @@ import {
 } from '../core/steps/calls.js';
 import type { WindDown } from '../core/steps/wind-downs.js';
 import { childOutcome, erasedChild } from '../queries/run-view.js';
+import type { RecordReader } from './record-reader.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const { RecordType } = taskd;
@@ -47,6 +49,20 @@ const roundBytesMax = 2 * 1024 * 1024;
 const laneLinksMax = 65_536;
 const retryMs = 1_000;
 
+/** What the relay uses of a shard's driver. */
+export interface RelayedShard extends Pick<ShardDriver, 'shard' | 'core' | 'checkedMs' | 'checkLog'> {
+  readonly log: RelayedLog;
+  readonly records: Pick<RecordReader, 'undamagedAt'>;
+}
+
+interface RelayedLog extends Pick<TaskLog, 'pressure'> {
+  append(
+    records: readonly NewRecord[],
+    batchClass: BatchClass,
+    sources?: readonly RelayedLog[],
+  ): Promise<readonly number[]>;
+}
+
 /** A remote call, and the shard of its child. */
 interface Link {
   readonly call: CallId;
@@ -55,7 +71,7 @@ interface Link {
 
 /** The work of one epoch in which this process owns a shard. */
 interface Term {
-  readonly own: ShardDriver;
+  readonly own: RelayedShard;
   readonly epoch: number;
   /** By the monotonic clock. */
   readonly sinceMs: number;
@@ -65,7 +81,7 @@ interface Term {
 
 interface Lane {
   readonly term: Term;
-  readonly other: ShardDriver;
+  readonly other: RelayedShard;
   /**
    * The links of the next round, by `callKey`. Those of sweeps follow, and then `links`. This order matters, because
    * ordered children must be created in the order of their calls.
@@ -85,15 +101,19 @@ interface Lane {
 }
 
 export class CallRelay {
-  readonly #runtime: Runtime;
+  readonly #runtime: Pick<Runtime, 'clock' | 'logger'>;
   readonly #apps: Pick<AppDirectory, 'nameOf'>;
-  readonly #drivers: () => readonly ShardDriver[];
+  readonly #drivers: () => readonly RelayedShard[];
   /** By the shard. */
   readonly #terms = new Map<number, Term>();
   /** The lanes that have links. */
   readonly #waiting = new Set<Lane>();
 
-  constructor(runtime: Runtime, apps: Pick<AppDirectory, 'nameOf'>, drivers: () => readonly ShardDriver[]) {
+  constructor(
+    runtime: Pick<Runtime, 'clock' | 'logger'>,
+    apps: Pick<AppDirectory, 'nameOf'>,
+    drivers: () => readonly RelayedShard[],
+  ) {
     this.#runtime = runtime;
     this.#apps = apps;
     this.#drivers = drivers;
@@ -108,7 +128,7 @@ export class CallRelay {
   }
 
   /** Call this in each turn of each shard. */
-  turn(driver: ShardDriver): void {
+  turn(driver: RelayedShard): void {
     const { shard, core } = driver;
     const term = this.#terms.get(shard);
     if (term === undefined || !isCurrent(term)) this.#renew(driver);
@@ -117,7 +137,7 @@ export class CallRelay {
   }
 
   /** Begins a term if this process owns the shard, and compares everything. */
-  #renew(own: ShardDriver): void {
+  #renew(own: RelayedShard): void {
     const { shard, core } = own;
     this.#terms.delete(shard);
     if (!core.isActive) return;
@@ -312,12 +332,12 @@ function linkOf(shard: number, end: RemoteCall | Guest): Link {
   return { call: { shard, id: end.id, appendMs: end.appendMs }, childShard: end.shard };
 }
 
-function* linksBetween(own: ShardDriver, other: ShardDriver): Generator<Link | undefined, undefined> {
+function* linksBetween(own: RelayedShard, other: RelayedShard): Generator<Link | undefined, undefined> {
   yield* linksTo(own, other.shard);
   if (other !== own) yield* linksTo(other, own.shard);
 }
 
-function* linksTo({ shard, core: { calls, windDowns } }: ShardDriver, peer: number): Generator<Link | undefined> {
+function* linksTo({ shard, core: { calls, windDowns } }: RelayedShard, peer: number): Generator<Link | undefined> {
   for (const ends of calls.peers.has(peer) ? [calls.open, windDowns.byId, calls.guests] : [windDowns.byId]) {
     // What is added meanwhile is a change, and must not keep the sweep from ending.
     const { size } = ends;
@@ -344,8 +364,8 @@ function* takeSwept({ next, sweeps }: Lane): Sliced {
 function windDownChange(
   epoch: number,
   windDown: WindDown,
-  from: ShardDriver,
-  to: ShardDriver,
+  from: RelayedShard,
+  to: RelayedShard,
   guest: Guest,
 ): NewRecord | undefined {
   const { id, remote } = windDown;
@@ -358,7 +378,7 @@ function windDownChange(
   return { type: RecordType.WIND_DOWN_CHANGED, value: taskd.WindDownChanged.encode(change).finish() };
 }
 
-const openCall = ({ core }: ShardDriver, link: Link): Call | undefined => linked(core.calls.open, link);
+const openCall = ({ core }: RelayedShard, link: Link): Call | undefined => linked(core.calls.open, link);
 
 function linked<T extends RemoteCall>(
   calls: { get(id: number): T | undefined },

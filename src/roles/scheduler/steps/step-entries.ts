@@ -59,7 +59,11 @@ export async function readEntries(
 }
 
 /** Like `stepEntryOf`, but an open call also names its child in another shard. */
-export function shownEntry({ shard, core }: ShardDriver, entry: Entry, record: StoredRecord): StepEntry {
+export function shownEntry(
+  { shard, core }: Pick<ShardDriver, 'shard' | 'core'>,
+  entry: Entry,
+  record: StoredRecord,
+): StepEntry {
   const read = stepEntryOf(shard, entry, record);
   const call = read.id ? core.calls.open.get(read.id) : undefined;
   if (call !== undefined && call.shard >= 0 && call.child >= 0) read.childRun = formatRunId(call.shard, call.child);

@@ -74,6 +74,11 @@ export class LeaseEnds {
     this.#returnLeases();
   }
 
+  /** See `TimeSkips.keepLeases`. */
+  stopExpiring(): void {
+    this.#expiries.isPaused = true;
+  }
+
   /** True if the worker didn't stop the attempt in time. If it reconnects, it may not reclaim this lease. */
   isHung(row: number): boolean {
     return this.#hung.has(row);

@@ -1,0 +1,193 @@
+/** Executes one lease of a unit test. It does what `AttemptRunner` and `SessionSteps` do in a worker, but waits less. */
+import { attemptsDefault } from '../../model/retry-defaults.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import type { DispatchEffect } from '../../roles/scheduler/core/effects.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import { Attempt } from '../attempts/attempt.js';
+import { failureReport, ReportedFailure, suspensionReport } from '../attempts/report.js';
+import type { StopCause } from '../attempts/run-error.js';
+import { LeasePhase } from '../lease-core.js';
+import { AttemptPayments } from '../payments/attempt-payments.js';
+import type { PaymentChannel } from '../payments/payment-channel.js';
+import { stepDefaultsOf } from '../processors/step-defaults.js';
+import type { JournalLink, PaymentLink, Step, StoreAnswer } from '../steps/journal-link.js';
+import { TestJournal, type TestParts } from './test-journal.js';
+import type { Ending, TestedRun } from './tested-run.js';
+
+/**
+ * How long a processor may take to stop after its signal was aborted. A worker allows more time, but tests should
+ * finish quickly.
+ */
+const stopGraceMs = 1_000;
+/** After this many suspensions, waits end within the execution. Otherwise a long loop of waits takes quadratic time. */
+const suspensionsMax = 100;
+
+export interface AttemptParts extends TestParts {
+  /** The real clock. */
+  readonly clock: Clock;
+  readonly channel: PaymentChannel;
+  ended(attempt: TestAttempt, ending: Ending): void;
+  /** See `StepHost.wentOn`. */
+  wake(lease: DispatchEffect, busyMs: number, error?: string): void;
+  /** Rejects the test's call. */
+  fail(error: unknown): void;
+}
+
+export class TestAttempt {
+  readonly lease: DispatchEffect;
+  readonly tested: TestedRun;
+  readonly attempt: Attempt;
+  readonly journal: TestJournal;
+  /** True while the execution only waits, and stays for its news. */
+  isLingering = false;
+  readonly #parts: AttemptParts;
+  readonly #timers: Timer[] = [];
+  #payments: AttemptPayments | undefined;
+  #isEnding = false;
+  /** False once the attempt is reported or abandoned. */
+  #isOpen = true;
+
+  constructor(parts: AttemptParts, lease: DispatchEffect) {
+    this.#parts = parts;
+    this.lease = lease;
+    this.tested = parts.runs.of(lease.run);
+    this.journal = new TestJournal(parts, lease);
+    this.attempt = this.#newAttempt();
+  }
+
+  start(): void {
+    const { attempt } = this;
+    const { clock, runs } = this.#parts;
+    if (attempt.timeoutMs > 0) {
+      attempt.deadline = clock.wallMs() + attempt.timeoutMs;
+      this.#timers.push(clock.timer(attempt.timeoutMs, () => this.stop('timed-out')));
+    }
+    attempt
+      .execute()
+      .then((value) => attempt.reportOf(value, runs.codec))
+      .then(
+        (report) => this.#end({ report }),
+        (error: unknown) => this.#failed(error),
+      );
+  }
+
+  stop(cause: StopCause): void {
+    if (this.attempt.stopped !== undefined) return;
+    this.isLingering = false;
+    this.#awaitStop();
+    this.attempt.stop(cause);
+  }
+
+  /** Ends the attempt without a report. */
+  abandon(): void {
+    this.#close();
+    this.attempt.stop('lease-lost');
+    void this.attempt.cleanUp();
+  }
+
+  #awaitStop(): void {
+    const { attempt } = this;
+    const giveUp = (): void => (attempt.flow.delaysUndoing ? this.#awaitStop() : this.#failed(attempt.stopped));
+    this.#timers.push(this.#parts.clock.timer(stopGraceMs, giveUp));
+  }
+
+  #failed(thrown: unknown): void {
+    const report = failureReport(thrown, this.attempt.stopCause);
+    void this.#end({ report, error: thrown instanceof ReportedFailure ? thrown.original : thrown });
+  }
+
+  async #end(ending: Ending): Promise<void> {
+    if (this.#isEnding) return;
+    this.#isEnding = true;
+    this.isLingering = false;
+    this.attempt.batch?.leave(this.attempt);
+    await this.attempt.cleanUp();
+    if (!this.#isOpen) return;
+    this.#payments?.close();
+    this.#parts.channel.flush();
+    this.#close();
+    this.#parts.ended(this, ending);
+  }
+
+  #close(): void {
+    this.#isOpen = false;
+    this.attempt.phase = LeasePhase.FORGOTTEN;
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  #newAttempt(): Attempt {
+    const { lease, tested } = this;
+    const { shard, runs, clock } = this.#parts;
+    const { options } = tested.work;
+    const { timeoutMs = 0, processor = 'runProcessor', onLog, onProgress } = options;
+    const { dueMs = lease.createdMs, createdMs = dueMs, attemptsMax = attemptsDefault } = options;
+    const dispatch = taskd.Dispatch.create({
+      ...{ run: lease.run + runs.shift, token: lease.token, processor, job: options.job ?? '', timeoutMs },
+      ...{ arguments: shard.argumentsOf(lease), journal: lease.journal, dueMs, createdMs, attemptsMax },
+      attempt: lease.attempt + runs.attemptsBefore(lease),
+      ...(tested.isChild && { dueMs: lease.dueMs, attemptsMax: lease.attemptsMax, links: lease.links }),
+    });
+    const attempt = new Attempt(dispatch, runs.shardNumber, tested.processor, {
+      write: (_, { text, progress }) => (progress == null ? onLog?.(text!) : onProgress?.(progress, text!)),
+    });
+    attempt.phase = LeasePhase.RUNNING;
+    attempt.app = options.app ?? 'test';
+    attempt.related = tested.isChild ? { ...attempt.related, caller: runs.idOf(lease.links!.caller!) } : options;
+    attempt.outputHost = { linkOf: () => this.journal.outputLink(() => this.#isOpen) };
+    const wentOn = (_: unknown, busyMs: number, error?: string): void => this.#parts.wake(lease, busyMs, error);
+    attempt.stepHost = { clock, codec: runs.codec, linkOf: () => this.#link(), wentOn };
+    const { flow } = attempt;
+    flow.defaults = stepDefaultsOf(options);
+    // With fixed times, the idempotency keys of steps are the same in each test.
+    const originRun = (lease.journal?.originRun ?? lease.run) + runs.shift;
+    flow.start = { ...flow.start, originRun, originMs: 1, stableMs: 1 };
+    return attempt;
+  }
+
+  #link(): JournalLink {
+    const { attempt } = this;
+    let payments: PaymentLink | undefined;
+    return {
+      store: (steps) => this.#store(steps),
+      read: (from) => this.journal.read(from),
+      linger: () => this.#linger(),
+      payments: () => (payments ??= this.#paymentLink()),
+      suspend: (known, isReady, awaited) => {
+        this.tested.suspensions++;
+        attempt.suspended();
+        if (attempt.stopped !== undefined) this.#failed(attempt.stopped);
+        else if (attempt.flow.throttle !== undefined) this.#failed(new ReportedFailure(attempt.flow.throttle));
+        else void this.#end({ report: suspensionReport(known, isReady, awaited) });
+      },
+    };
+  }
+
+  #store(steps: readonly Step[]): Promise<StoreAnswer> {
+    this.isLingering = false;
+    return new Promise((resolve) => {
+      try {
+        if (this.#isOpen) resolve(this.journal.store(steps));
+      } catch (error) {
+        this.#parts.fail(error);
+      }
+    });
+  }
+
+  #linger(): Promise<void> {
+    // A cancelled run has a time limit while it holds a lease, and a payment can end a linger at any time.
+    const mustSuspend = this.attempt.flow.start.isCancelled || this.#payments?.isWaiting;
+    if (mustSuspend || this.tested.suspensions < suspensionsMax) return Promise.resolve();
+    this.isLingering = true;
+    this.#parts.decide();
+    return new Promise(() => {});
+  }
+
+  #paymentLink(): PaymentLink {
+    const { channel, runs } = this.#parts;
+    const ignore = (): void => {};
+    const begins = (): void => void (this.isLingering = false);
+    const events = { waits: ignore, begins, leaseLost: ignore, stalled: ignore };
+    this.#payments = new AttemptPayments(this.attempt, channel, events);
+    return this.tested.payments.around(this.#payments, runs);
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * The scheduler and the worker of one call of `runProcessor`. It starts an attempt for each of the shard's dispatches,
+ * reports its end, and moves the virtual clock.
+ *
+ * The cluster is *at rest* while no attempt is at work. The clock then jumps to the next timer or signal. Otherwise it
+ * stands still, unless an attempt waits for news or a run has a deadline. Then time passes as usual, so that a sleep can
+ * win a race against a step that hangs.
+ */
+import { invalid } from '../../base/errors.js';
+import { isFinal } from '../../model/run.js';
+import { cancelRecords } from '../../model/run-cancel.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import type { DispatchEffect, Effect } from '../../roles/scheduler/core/effects.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { type Report, throttleOf } from '../attempts/report.js';
+import { LeaseBatch } from '../batch-queue.js';
+import type { HeldLease } from '../lease-core.js';
+import { PaymentChannel } from '../payments/payment-channel.js';
+import type { AttemptOptions } from './attempt-options.js';
+import type { AttemptOutcome } from './attempt-outcome.js';
+import { MemoryRelay } from './memory-relay.js';
+import { MemoryShard, testAppId } from './memory-shard.js';
+import { endlessWaits, outcomeOf } from './run-ends.js';
+import { type AttemptParts, TestAttempt } from './test-attempt.js';
+import { recordedBatchPayment } from './test-payments.js';
+import { TestRuns } from './test-runs.js';
+import { TestSignals } from './test-signals.js';
+import { type Ending, ownProcessor, type TestWork } from './tested-run.js';
+
+const { Outcome } = taskd;
+
+/** While time passes as usual, a wait lasts at least this long. That lets an execution that only waits be suspended first. */
+const realWaitMsMin = 100;
+const lastFailure: Report = { nonRetryable: true, retryAfterMs: null, throttle: null };
+
+export class TestCluster implements AttemptParts {
+  readonly clock: Clock = new NodeClock();
+  readonly shard: MemoryShard;
+  readonly runs: TestRuns;
+  readonly signals: TestSignals;
+  readonly channel: PaymentChannel;
+  readonly #options: AttemptOptions;
+  readonly #relay: MemoryRelay;
+  /** By token. */
+  readonly #attempts = new Map<number, TestAttempt>();
+  #unstarted: TestAttempt[] = [];
+  /** By run: how many of its `outputLeases` were searched for discards. */
+  readonly #searched = new Map<number, number>();
+  #realWait: { readonly untilMs: number; readonly timer: Timer } | undefined;
+  readonly #onRest: (() => void)[] = [];
+  #reject: (error: unknown) => void = () => {};
+  #isClosed = false;
+
+  constructor(options: AttemptOptions) {
+    this.#options = options;
+    const processors = [...new Set([ownProcessor, ...Object.keys(options.children ?? {})])];
+    this.shard = new MemoryShard(this.clock.wallMs(), processors, (effect) => this.#perform(effect));
+    this.#relay = new MemoryRelay(this.clock, this.shard, () => this.decide());
+    this.runs = new TestRuns(this.shard, options);
+    this.signals = new TestSignals(this.shard, this.runs, this.clock, options.signals ?? []);
+    const send = (_: unknown, requests: taskd.PaymentRequests.$Properties): void => this.#pay(requests);
+    const session = { connection: { send }, location: { shard: this.runs.shardNumber }, logTarget: 'memory' };
+    this.channel = new PaymentChannel(this.clock, session, () => true);
+  }
+
+  /** Submits the runs, calls `drive` with the first, and resolves when all have an outcome. Call this once. */
+  async finish(works: readonly TestWork[], drive?: (run: number) => unknown): Promise<AttemptOutcome<unknown>[]> {
+    const { cancel } = this.#options;
+    const { own } = this.runs;
+    const onCancel = (): void => {
+      for (const run of own) this.cancel(this.runs.latest(run), false);
+    };
+    const toEnd = async (): Promise<AttemptOutcome<unknown>[]> => {
+      this.runs.submit(works);
+      this.signals.sendDue();
+      this.decide();
+      if (cancel?.aborted) onCancel();
+      cancel?.addEventListener('abort', onCancel, { once: true });
+      this.#start();
+      await drive?.(own[0]!);
+      await this.#runToEnd();
+      return own.map((run) => outcomeOf(this, this.runs.latest(run)));
+    };
+    try {
+      return await new Promise((resolve, reject) => {
+        this.#reject = reject;
+        toEnd().then(resolve, reject);
+      });
+    } finally {
+      cancel?.removeEventListener('abort', onCancel);
+      this.#isClosed = true;
+      this.#realWait?.timer.cancel();
+      this.#unstarted = [];
+      for (const attempt of this.#attempts.values()) attempt.abandon();
+    }
+  }
+
+  fail(error: unknown): void {
+    this.#reject(error);
+  }
+
+  cancel(run: number, force: boolean | undefined): void {
+    const isCancelling = this.shard.core.views.run(run)!.state === taskd.RunState.CANCELLING;
+    this.shard.command(
+      taskd.RecordType.RUN_CANCEL,
+      cancelRecords(run, { force, isCancelling, rules: this.shard.core.rules })[0]!,
+    );
+    this.decide();
+  }
+
+  killWorker(): void {
+    for (const each of [...this.#attempts.values()]) {
+      if (this.#unstarted.includes(each)) continue;
+      each.abandon();
+      this.ended(each, { report: { outcome: Outcome.OUTCOME_ABANDONED, error: 'its worker was killed' } });
+    }
+  }
+
+  // ---- time
+
+  async advance(ms: number): Promise<void> {
+    const untilMs = this.shard.nowMs + ms;
+    for (await this.#rest(); this.shard.nowMs < untilMs; await this.#rest())
+      this.#skipTo(Math.min(this.#nextMs, untilMs));
+  }
+
+  async #runToEnd(): Promise<void> {
+    const { runs, shard } = this;
+    const isOpen = (run: number): boolean => !runs.of(run).halt && !isFinal(shard.core.views.stateOf(run));
+    for (;;) {
+      await this.#rest();
+      const open = runs.own.map((run) => runs.latest(run)).find(isOpen);
+      if (open === undefined) return;
+      if (this.#nextMs === Number.POSITIVE_INFINITY) {
+        const remedy = 'give the wait a timeoutMs, or pass the signal in the option signals';
+        throw invalid(`the processor would wait forever for ${endlessWaits(shard, open)}: ${remedy}`);
+      }
+      this.#skipTo(this.#nextMs);
+    }
+  }
+
+  get #nextMs(): number {
+    return Math.min(this.shard.nextMs, this.signals.nextMs);
+  }
+
+  get #isAtRest(): boolean {
+    for (const { isLingering } of this.#attempts.values()) if (!isLingering) return false;
+    return !this.#relay.isBusy;
+  }
+
+  /** Never resolves once the test's call has settled. */
+  async #rest(): Promise<void> {
+    while (this.#isClosed || !this.#isAtRest) await new Promise<void>((resolve) => this.#onRest.push(resolve));
+  }
+
+  #skipTo(atMs: number): void {
+    this.shard.skipTo(atMs);
+    this.signals.sendDue();
+    this.decide();
+  }
+
+  #planRealWait(): void {
+    const watched = [...this.#attempts.values()].filter(({ journal }) => journal.isWatched);
+    const { nowMs } = this.shard;
+    const passes = !this.#isAtRest && (watched.length > 0 || this.runs.hasDeadline);
+    const nextMs = watched.some(({ journal }) => journal.hasNews) ? nowMs : this.#nextMs;
+    const untilMs = passes ? nextMs : Number.POSITIVE_INFINITY;
+    if (this.#realWait?.untilMs === untilMs) return;
+    this.#realWait?.timer.cancel();
+    this.#realWait = undefined;
+    if (untilMs === Number.POSITIVE_INFINITY) return;
+    const timer = this.clock.timer(Math.max(realWaitMsMin, untilMs - nowMs), () =>
+      this.#guarded(() => {
+        this.#realWait = undefined;
+        this.#skipTo(untilMs);
+        for (const { journal } of this.#attempts.values()) if (journal.isWatched) journal.tell();
+        this.decide();
+      }),
+    );
+    this.#realWait = { untilMs, timer };
+  }
+
+  // ---- the shard's decisions
+
+  decide(): void {
+    if (this.#isClosed) return;
+    this.#guarded(() => {
+      this.shard.decide();
+      this.#relay.turn();
+      this.#passDiscards();
+    });
+    for (const each of this.#attempts.values()) {
+      if (!each.isLingering || !each.journal.hasNews) continue;
+      each.isLingering = false;
+      each.journal.tell();
+    }
+    this.#planRealWait();
+    if (this.#isAtRest) for (const resolve of this.#onRest.splice(0)) resolve();
+  }
+
+  /** For work that calls the test's listeners, or that may be refused, and has no caller to throw to. */
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  #perform(effect: Effect): void {
+    if (effect.kind === 'dispatch') {
+      const attempt = new TestAttempt(this, effect);
+      this.#attempts.set(effect.token, attempt);
+      // In a turn of its own, so that it doesn't inherit the async context of another run's code.
+      if (this.#unstarted.push(attempt) === 1) this.clock.defer(() => this.#start());
+    } else if (effect.kind === 'cancel') {
+      const stopped = this.#attempts.get(effect.token);
+      stopped?.stop('cancelled');
+      if (effect.isFinal) stopped?.attempt.flow.cancelFinally();
+    } else if (effect.kind === 'hold') void this.#attempts.get(effect.token)?.attempt.flow.hold();
+    else if (effect.kind === 'payment') this.channel.received([new taskd.PaymentAnswer(effect.answer)]);
+    else if (effect.kind === 'warning') this.runs.of(effect.run).work.options.onLog?.(effect.text);
+  }
+
+  #passDiscards(): void {
+    const { onDiscard } = this.#options;
+    if (onDiscard === undefined) return;
+    for (const run of this.runs.own.map((first) => this.runs.latest(first))) {
+      const leases = this.shard.core.views.run(run)!.outputLeases ?? [];
+      const from = this.#searched.get(run) ?? 0;
+      this.#searched.set(run, leases.length);
+      for (const { discards } of leases.slice(from)) if (discards > 0) onDiscard(discards);
+    }
+  }
+
+  // ---- attempts
+
+  #start(): void {
+    const attempts = this.#unstarted.splice(0);
+    const batches = new Map<TestWork['batch'], TestAttempt[]>();
+    for (const each of attempts) {
+      const { batch } = each.tested.work;
+      if (batch === undefined) each.start();
+      else batches.set(batch, [...(batches.get(batch) ?? []), each]);
+    }
+    for (const [settings, members] of batches) {
+      const batch = new LeaseBatch<HeldLease>();
+      const records = members.map(({ tested }) => tested.payments);
+      if (settings!.uses.length > 0) batch.payment = recordedBatchPayment(settings!.uses, records);
+      for (const { attempt } of members) (attempt.batch = batch).leases.add(attempt);
+      for (const member of members) member.start();
+    }
+  }
+
+  ended(ended: TestAttempt, ending: Ending): void {
+    const { lease, tested, attempt } = ended;
+    this.#attempts.delete(lease.token);
+    this.#guarded(() => tested.note(lease.run, ending, attempt));
+    const verdict = verdictOn(ending.report, ended, this.runs.retries);
+    if (verdict === 'halt') tested.halt = ending;
+    else {
+      // No other worker could accept arguments that this one refuses.
+      const facts = { run: lease.run, token: lease.token, accepted: attempt.accepted ?? null, refusesArguments: null };
+      this.shard.report({ ...ending.report, ...facts, ...(verdict === 'final' && lastFailure) });
+    }
+    this.decide();
+  }
+
+  wake({ run, token }: DispatchEffect, busyMs: number, error = ''): void {
+    if (this.#isClosed) return;
+    this.shard.write(
+      this.shard.core.checkSteps(testAppId, new taskd.LeaseSteps({ run, token, busyMs, error })).records,
+    );
+    this.decide();
+  }
+
+  #pay({ requests }: taskd.PaymentRequests.$Properties): void {
+    for (const { leases } of requests!) for (const lease of leases!) lease.run! -= this.runs.shift;
+    this.shard.pay({ shard: this.runs.shardNumber, requests: requests! });
+    this.decide();
+  }
+}
+
+/**
+ * What the test's options make of a report.
+ * - `final`: the run gets no further attempt, whatever the scheduler has counted.
+ * - `halt`: a real run would go on, but the failure is the test's outcome.
+ */
+function verdictOn(report: Report, { tested, attempt }: TestAttempt, retries: boolean): 'final' | 'halt' | undefined {
+  if (report.outcome !== Outcome.OUTCOME_FAILED && report.outcome !== Outcome.OUTCOME_TIMED_OUT) return undefined;
+  const { isUndoing } = attempt.flow.start;
+  const isThrottled = throttleOf(report) !== undefined;
+  if (!isThrottled && !isUndoing && attempt.attempt >= attempt.attemptsMax) return 'final';
+  if (retries) return undefined;
+  return tested.isChild || report.nonRetryable || (isUndoing && !isThrottled) ? 'final' : 'halt';
+}

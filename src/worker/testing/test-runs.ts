@@ -1,0 +1,139 @@
+/** The runs of one unit test, by their offsets in the log. */
+import { budgetsMax, costMax } from '../../model/budget-rules.js';
+import { checkedBudgetPut } from '../../model/budgets.js';
+import { childLabels } from '../../model/labels.js';
+import type { PayloadCodec } from '../../model/payload.js';
+import { formatRunId, parseRunId } from '../../model/run-id.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import type { Step, Uses } from '../steps/journal-link.js';
+import type { AttemptOptions } from './attempt-options.js';
+import { type MemoryShard, testAppId } from './memory-shard.js';
+import type { TestBudgets } from './test-payments.js';
+import { TestedRun, type TestWork, testJson } from './tested-run.js';
+
+const { RecordType } = taskd;
+
+const ample: taskd.BudgetLimits.$Properties = { rate: { count: costMax, perMs: 1 } };
+
+export class TestRuns implements TestBudgets {
+  readonly codec: PayloadCodec;
+  /** False if the first failure ends a run. */
+  readonly retries: boolean;
+  readonly areListed: boolean;
+  /** The test's own runs. */
+  readonly own: number[] = [];
+  /** True once a run has `finishWithinMs`. */
+  hasDeadline = false;
+  readonly #shard: MemoryShard;
+  readonly #firstId: { readonly shard: number; readonly run: number };
+  readonly #byOffset = new Map<number, TestedRun>();
+  readonly #replays = new Map<number, number>();
+  readonly #budgets = new Set<string>();
+
+  constructor(shard: MemoryShard, { codec = testJson, runId = '0:1', retries, drive, budgets }: AttemptOptions) {
+    this.#shard = shard;
+    this.#firstId = parseRunId(runId);
+    this.codec = codec;
+    this.retries = retries ?? drive !== undefined;
+    this.areListed = budgets !== undefined;
+    for (const [name, limits] of Object.entries(budgets ?? {})) this.#putBudget({ name, ...checkedBudgetPut(limits) });
+  }
+
+  // ---- ids
+
+  get shardNumber(): number {
+    return this.#firstId.shard;
+  }
+
+  /** What to add to an offset to get the number in its run's id, so that the first run has the id that the test wants. */
+  get shift(): number {
+    return this.#firstId.run - this.own[0]!;
+  }
+
+  idOf(offset: number): string {
+    return formatRunId(this.shardNumber, offset + this.shift);
+  }
+
+  /** Converts an id from `MemoryShard`. */
+  shownId(id: string): string {
+    return id && this.idOf(parseRunId(id).run);
+  }
+
+  // ---- runs
+
+  /** Throws if a client or the scheduler would refuse one of the runs. */
+  submit(works: readonly TestWork[]): void {
+    const submits = works.map((work, index) => {
+      const run = new TestedRun(work, String(index));
+      return [run, this.prepared(run.submission(work.args))] as const;
+    });
+    for (const [run, submit] of submits) {
+      const offset = this.#shard.command(RecordType.RUN_SUBMIT, taskd.RunSubmit.encode(submit).finish());
+      this.own.push(offset);
+      this.#byOffset.set(offset, run);
+    }
+  }
+
+  /** Creates the budgets of a submission, and moves large arguments to an artifact. */
+  prepared(submit: taskd.RunSubmit.$Properties): taskd.RunSubmit.$Properties {
+    const [bytes, argumentsArtifact] = this.#shard.pack(submit.arguments);
+    this.provide(submit.policy?.uses ?? []);
+    if (submit.policy?.finishWithinMs) this.hasDeadline = true;
+    return { ...submit, arguments: bytes, argumentsArtifact };
+  }
+
+  /** The child of a call, without the settings that need other workers or other runs, and without its timeout. */
+  childSubmit(caller: number, { child }: Step): taskd.RunSubmit.$Properties {
+    const { processor, arguments: bytes, runAtMs, delayMs, traceparent, retry, policy } = new taskd.RunSubmit(child!);
+    const { key, labels, uses, finishWithinMs } = new taskd.RunPolicy(policy ?? {});
+    const { attemptsMax, delaysMs } = new taskd.RetryPolicy(retry ?? {});
+    return this.prepared({
+      ...{ appId: testAppId, processor, arguments: bytes, traceparent, retry: { attemptsMax, delaysMs } },
+      ...{ runAtMs: runAtMs ?? null, delayMs: delayMs ?? null },
+      policy: { key, uses, finishWithinMs, labels: childLabels(this.#shard.core.labelsOf(caller), labels) },
+    });
+  }
+
+  add(offset: number, run: TestedRun): void {
+    this.#byOffset.set(offset, run);
+  }
+
+  of(offset: number): TestedRun {
+    const known = this.#byOffset.get(offset);
+    if (known !== undefined) return known;
+    // The scheduler has created this run: for a call that has come through the relay, or else for an unread signal.
+    const guest = [...this.#shard.core.calls.guests.values()].find(({ child }) => child === offset);
+    const run = this.of(guest?.call.id ?? this.own[0]!);
+    this.add(offset, run);
+    return run;
+  }
+
+  /** The attempts that the option `attempt` adds to the scheduler's count. A restart or a replay counts from 1 again. */
+  attemptsBefore({ run, argumentsAt }: { readonly run: number; readonly argumentsAt: number }): number {
+    return run === argumentsAt && this.own.includes(run) ? (this.of(run).work.options.attempt ?? 1) - 1 : 0;
+  }
+
+  replayed(offset: number, replay: number): void {
+    this.add(replay, this.of(offset));
+    this.#replays.set(offset, replay);
+  }
+
+  /** The run itself, or its latest replay. */
+  latest(offset: number): number {
+    const replay = this.#replays.get(offset);
+    return replay === undefined ? offset : this.latest(replay);
+  }
+
+  // ---- budgets
+
+  provide(uses: Uses): void {
+    if (this.areListed) return;
+    for (const { name } of uses)
+      if (!this.#budgets.has(name!) && this.#budgets.size < budgetsMax) this.#putBudget({ name: name!, limits: ample });
+  }
+
+  #putBudget(put: taskd.BudgetPut.$Properties & { readonly name: string }): void {
+    this.#budgets.add(put.name);
+    this.#shard.command(RecordType.BUDGET_PUT, taskd.BudgetPut.encode({ ...put, appId: testAppId }).finish());
+  }
+}

@@ -1,0 +1,128 @@
+/** What a unit test knows of a run beside the scheduler's state: its code, its options, and what its attempts have thrown. */
+import { invalid } from '../../base/errors.js';
+import { codecOf } from '../../client/logger-option.js';
+import { isTask } from '../../model/declared-task.js';
+import { runSubmit } from '../../model/job-definition.js';
+import { encodePayload, type PayloadCodec } from '../../model/payload.js';
+import { attemptsDefault } from '../../model/retry-defaults.js';
+import { type Costs, catalogue, periodMsMax } from '../../model/setting-catalogue.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import type { Attempt } from '../attempts/attempt.js';
+import { type Report, throttleOf } from '../attempts/report.js';
+import { batchOf } from '../processors/batch-processor.js';
+import { around } from '../processors/middleware.js';
+import { callable, decodingWith, hasJsonRun, isBatch, type Processor } from '../processors/processor.js';
+import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
+import type { Step, Uses } from '../steps/journal-link.js';
+import { inlineFormOf } from '../task.js';
+import type { AttemptOptions } from './attempt-options.js';
+import { testAppId } from './memory-shard.js';
+import { PaymentRecord } from './test-payments.js';
+
+/** Warns on standard error of what JSON loses. */
+export const testJson: PayloadCodec = codecOf({}, new NodeClock());
+
+/** The name under which the scheduler knows the processor of the test's own runs. */
+export const ownProcessor = 'runProcessor';
+
+/** A run that restarts or is throttled for ever must not hang its test. */
+const restartsMax = 10_000;
+const throttlesMax = 1_000;
+
+/** A run that `runProcessor` submits. Only a task has `uses` and `delaysMs`. */
+export interface TestItem {
+  readonly args: unknown;
+  readonly options: AttemptOptions;
+  readonly uses?: Costs | undefined;
+  readonly delaysMs?: readonly number[] | undefined;
+}
+
+export interface TestWork extends TestItem {
+  readonly processor: Processor;
+  /** For a batch processor. Runs with the same object that start together are one batch. */
+  readonly batch?: { readonly uses: Uses } | undefined;
+}
+
+/** How an execution has ended. `error` is what the processor threw. */
+export interface Ending {
+  readonly report: Report;
+  readonly error?: unknown;
+}
+
+/** One object serves a run, its replays, and the runs that its signals start. */
+export class TestedRun {
+  readonly work: TestWork;
+  readonly processor: Processor;
+  /** The idempotency key of one of the test's own runs. Undefined for a child. */
+  readonly key: string | undefined;
+  readonly payments: PaymentRecord = new PaymentRecord();
+  /** `signal` is the offset of the signal's record. */
+  readonly replies: { readonly signal: number; readonly reply: Step }[] = [];
+  /** By run: how its latest attempt has ended. Suspensions and undoings don't count. */
+  readonly endings: Map<number, Ending> = new Map();
+  /** The failure or throttle that is the test's outcome, although the run could go on. */
+  halt: Ending | undefined;
+  suspensions = 0;
+  #throttles = 0;
+  #restarts = 0;
+
+  constructor(work: TestWork, key?: string) {
+    this.work = work;
+    this.processor = decodingWith(work.options.codec, around(work.options.middleware ?? [], work.processor));
+    this.key = key;
+  }
+
+  /** Throws INVALID if `options.children` lacks the call's processor. */
+  static childOf(caller: TestedRun, call: Step): TestedRun {
+    const { children = {}, codec, middleware = [], app = 'test' } = caller.work.options;
+    const { processor: name, timeoutMs } = call.child as taskd.RunSubmit;
+    if (!Object.hasOwn(children, name)) {
+      throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
+    }
+    const given = isTask(children[name]) ? inlineFormOf(children[name]) : children[name];
+    const isBatched = isBatch(given) && 'run' in given;
+    const processor = isBatched
+      ? batchOf(name, given).single
+      : typeof given === 'function' || hasJsonRun(given)
+        ? withStepDefaults(stepDefaultsOf(given), callable(name, given))
+        : () => given;
+    const options = {
+      ...{ processor: name, app: call.app || app, children, middleware, timeoutMs },
+      ...(codec && { codec }),
+      ...stepDefaultsOf(caller.work.options),
+    };
+    return new TestedRun({ processor, args: undefined, options, batch: isBatched ? { uses: [] } : undefined });
+  }
+
+  get isChild(): boolean {
+    return this.key === undefined;
+  }
+
+  /** Call this when an execution has ended. Throws INVALID if the run seems to go on for ever. */
+  note(run: number, ending: Ending, { flow }: Attempt): void {
+    const { outcome } = ending.report;
+    if (outcome !== taskd.Outcome.OUTCOME_SUSPENDED && !flow.start.isUndoing) this.endings.set(run, ending);
+    if (outcome === taskd.Outcome.OUTCOME_RESTARTED && ++this.#restarts > restartsMax)
+      throw invalid(
+        `the processor has restarted ${restartsMax} times: give it arguments or a signal with which it ends`,
+      );
+    if (throttleOf(ending.report) !== undefined && ++this.#throttles > throttlesMax)
+      throw invalid(
+        `the processor was throttled ${throttlesMax} times: let the service that it calls answer in the end`,
+      );
+  }
+
+  /** The timeout is left out: it follows the real clock, so only the worker's side enforces it. */
+  submission(args: unknown): taskd.RunSubmit.$Properties {
+    const { options, uses, delaysMs } = this.work;
+    const { labels = {}, finishWithinMs, attemptsMax = attemptsDefault, codec = testJson } = options;
+    const submit = runSubmit(testAppId, {
+      ...{ processor: ownProcessor, labels, ...(uses && { uses }) },
+      ...(this.key !== undefined && { idempotencyKey: this.key, idempotencyMs: 0 }),
+      retry: { attemptsMax: Math.min(attemptsMax, catalogue.attemptsMax.max!), ...(delaysMs && { delaysMs }) },
+      ...(finishWithinMs && { finishWithinMs: Math.min(finishWithinMs, periodMsMax) }),
+    });
+    return { ...submit, arguments: encodePayload(args, 'the arguments', codec) };
+  }
+}
