@@ -1,8 +1,63 @@
 /**
- * The rules that make each execution of a flow take the same branches: the order of outcomes, whether a run has passed a
- * place in its code, and what a replay redoes. The library applies them to what it observes, and the HTTP API to what its
- * workers say.
+ * The rules that make each execution of a flow take the same branches: which requests are refused, the order of outcomes,
+ * whether a run has passed a place in its code, and what a replay redoes. The library applies them to what it observes, and
+ * the HTTP API to what its workers say.
  */
+import { invalid } from '../base/errors.js';
+import { shown } from '../base/options.js';
+import type { RunStep } from './steps.js';
+
+/** A step, wait or call of a cancelled run that has no outcome. */
+export interface OpenWork {
+  readonly kind: RunStep['kind'];
+  /** For a call that has begun, as its entry says: older code may have stored that, and the scheduler goes by it. */
+  readonly isCancellable: boolean;
+  readonly hasUndo: boolean;
+  /** The id of its first entry. 0 if it has none. */
+  readonly firstId: number;
+}
+
+/** True if the work goes on whatever the cancel refuses, so that the code gets the cancel only after its end. */
+export function isSpared({ kind, isCancellable, hasUndo, firstId }: OpenWork): boolean {
+  if (isCancellable || kind === 'sleep' || kind === 'waitFor') return false;
+  // Nothing may begin that would need an undo, not even a step's next try. A child that exists only goes on.
+  return !hasUndo || (kind === 'call' && firstId > 0);
+}
+
+/**
+ * True if the work gets the cancel instead of beginning or going on. A cancelled run may not wait for a time or a signal,
+ * or go on with a child or the tries of a step from before. `cancelId` is the id of its first entry with the cancel, or
+ * infinite. `isStrict`: the run has `strictCancel` or undoes its steps, so it may not begin cancellable work either.
+ */
+export function cancelRefuses(work: OpenWork, cancelId: number, isStrict: boolean): boolean {
+  if (isSpared(work)) return false;
+  if (work.kind === 'sleep' || work.kind === 'waitFor' || work.hasUndo) return true;
+  return work.firstId === 0 ? isStrict : work.firstId < cancelId;
+}
+
+/** Throws INVALID if the execution has used this name. For a reply, `repliedWait` is the name of its signal's wait. */
+export function checkUnusedName(used: ReadonlySet<string>, name: string, repliedWait?: string): void {
+  if (!used.has(name)) return;
+  if (repliedWait !== undefined)
+    throw invalid(`reply was called twice for the message of ${shown(repliedWait)}: call it once`);
+  throw invalid(`the name ${shown(name)} is used twice in this run: in a loop, add the item's id or index to the name`);
+}
+
+/** The error for a name that an earlier execution has used for another kind of work. */
+export function otherKind(name: string, stored: RunStep['kind'], kind: RunStep['kind']): Error {
+  const problem = `this run has stored ${shown(name)} as a ${stored}, but the code uses the name for a ${kind}`;
+  return invalid(`${problem}: give the ${kind} another name`);
+}
+
+/** Throws INVALID if a new wait for these signals has a rival. `openWaitFor` returns the name of a signal's open wait. */
+export function checkNoRival(signals: readonly string[], openWaitFor: (signal: string) => string | undefined): void {
+  for (const signal of signals) {
+    const rival = openWaitFor(signal);
+    if (rival === undefined) continue;
+    const problem = `the signal ${shown(signal)} is used twice at the same time, because the wait ${shown(rival)} is still open`;
+    throw invalid(`${problem}: await that wait again in each round, and begin the next one after it has ended`);
+  }
+}
 
 /** What an execution knows of one step, wait or call. */
 export interface StepFacts {

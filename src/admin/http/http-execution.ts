@@ -91,7 +91,8 @@ export class HttpExecution {
     const isNested = enclosing !== undefined;
     this.log.release();
     this.steps.asked(name);
-    if (this.steps.isRefused(name, { hasUndo, isSpared: isNested || start.isSpared === true })) return 'cancelled';
+    if (this.steps.isRefused('step', name, { hasUndo, isSpared: isNested || start.isSpared === true }))
+      return 'cancelled';
     const isDenied = this.permits.isHeld || this.permits.hasDenied || this.#attempt.stopCause !== undefined;
     if (cost !== undefined && (isNested || !isDenied)) {
       if (!(await this.payments.pay({ name, uses: cost.uses }, enclosing ?? [], cost.gone))) return 'waiting';
@@ -163,7 +164,7 @@ export class HttpExecution {
       const { name } = request;
       if (this.steps.find(name) !== undefined) return this.steps.tell(name);
       // Otherwise the wait was deferred. The worker suspends the run, as for any open wait, and its next execution asks again.
-      const state = kind === 'call' && this.steps.isRefused(name, request) ? 'cancelled' : 'waiting';
+      const state = kind === 'call' && this.steps.isRefused(kind, name, request) ? 'cancelled' : 'waiting';
       const step = { name, kind, state, startedMs: this.#clock.wallMs() } as const;
       return { step, outcome: undefined, isSeen: false };
     });

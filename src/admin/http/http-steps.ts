@@ -2,7 +2,16 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { Mutex } from '../../base/mutex.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
-import { hasPassed, placeOf, type Redo, toRedo } from '../../model/flow-rules.js';
+import {
+  cancelRefuses,
+  checkNoRival,
+  checkUnusedName,
+  hasPassed,
+  otherKind,
+  placeOf,
+  type Redo,
+  toRedo,
+} from '../../model/flow-rules.js';
 import { beginsWait, isMarkEntry } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type {
@@ -103,6 +112,8 @@ export class HttpSteps {
   readonly #sharedPlaces = new Map<number, number>();
   #watching: Promise<void> | undefined;
   #length = 0;
+  /** The id of the first entry with the cancel. */
+  #cancelId: number = Number.POSITIVE_INFINITY;
   #isInherited = false;
   #isPastJournal = false;
   #lastBegun = '';
@@ -115,29 +126,32 @@ export class HttpSteps {
     this.#start = start;
   }
 
-  /** Reads the journal, and returns its steps. The first execution after a cancel ends the open waits. */
+  /** Reads the journal, and returns its steps. In a cancelled run, it first ends what the cancel refuses. */
   async load(): Promise<ToldStep[]> {
     await this.#readTo(this.#start.length);
     const names = (): string[] => [...this.#byName.keys()];
-    if (this.#start.isCancelled) {
-      const hasCancel = (): boolean => names().some((name) => this.#get(name).step.state === 'cancelled');
-      const isFirst = !hasCancel();
-      for (const name of names()) {
-        const { state, kind } = this.#get(name).step;
-        // An interrupted execution may have left a sleep or a wait for a signal open, and only the cancel can close it.
-        if (state !== 'waiting' || !(isFirst || kind === 'sleep' || kind === 'waitFor')) continue;
-        const { isSpared, undoes } = this.#byName.get(name)![0]!.step!;
-        if (isSpared || undoes != null) continue;
-        // A step whose next try is due has no wait to close.
-        await this.#store({ ...cancelled, name, closes: this.#byName.get(name)!.at(-1)!.id || null });
-      }
-      if (!hasCancel()) await this.#store({ ...cancelled, name: cancelName });
-    }
+    if (this.#start.isCancelled) await this.#applyCancel();
     const told = names().map((name) => this.tell(name));
     this.#inferred = trailOfJournal(this.#journalSteps(), (name) => this.#isSeen(name));
     this.#asked = new Set(names());
     this.#toldUndos = new Set(this.undos.map(({ name }) => name));
     return told;
+  }
+
+  /** An execution that was interrupted here may have left some of this work open. */
+  async #applyCancel(): Promise<void> {
+    for (const name of [...this.#byName.keys()]) await this.#cancelIfRefused(name);
+    if (this.#cancelId === Number.POSITIVE_INFINITY) await this.#store({ ...cancelled, name: cancelName });
+  }
+
+  async #cancelIfRefused(name: string): Promise<void> {
+    const { state, kind, hasUndo = false } = this.#get(name).step;
+    const entries = this.#byName.get(name)!;
+    const { id: firstId, step: first } = entries[0]!;
+    const work = { kind, hasUndo, firstId, isCancellable: !first!.isSpared && first!.undoes == null };
+    if (state !== 'waiting' || !cancelRefuses(work, this.#cancelId, false)) return;
+    // A step whose next try is due has no wait to close.
+    await this.#store({ ...cancelled, name, closes: entries.at(-1)!.id || null });
   }
 
   /** The number of entries that were read, with the marks. */
@@ -155,9 +169,12 @@ export class HttpSteps {
   }
 
   /** True if the run's cancel keeps this step or call from beginning. */
-  isRefused(name: string, { hasUndo, isSpared }: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
-    if (!this.#start.isCancelled || this.#marks.undoneBy(name) !== undefined) return false;
-    return hasUndo === true || (this.#start.isUndoing === true && !isSpared);
+  isRefused(kind: 'step' | 'call', name: string, { hasUndo, isSpared }: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
+    const { isCancelled, isUndoing = false } = this.#start;
+    if (!isCancelled) return false;
+    const isUndo = this.#marks.undoneBy(name) !== undefined;
+    const work = { kind, firstId: 0, hasUndo: hasUndo === true && !isUndo, isCancellable: !isSpared && !isUndo };
+    return cancelRefuses(work, this.#cancelId, isUndoing);
   }
 
   /** True if this execution has marked a try of the step, and has not ended it. */
@@ -168,7 +185,7 @@ export class HttpSteps {
   /** Stores the mark of a try, unless it is under way. */
   mark(name: string): Promise<MarkedTry> {
     return this.#mutex.run(async () => {
-      if (this.#used.has(name)) throw usedTwice({ name });
+      checkUnusedName(this.#used, name);
       const stored = this.find(name)?.step;
       this.#checkKind(name, 'step');
       if (stored !== undefined && stored.state !== 'waiting') {
@@ -217,13 +234,10 @@ export class HttpSteps {
       const fresh: NamedStep[] = [];
       for (const request of requests) fresh.push(...this.#toStore(request, fresh));
       await this.#store(...fresh);
-      for (const { kind, step } of requests) {
+      for (const { step } of requests) {
         const { name } = step;
         if (!this.#byName.has(name)) continue;
-        const isRefused = this.#start.isCancelled && (kind === 'sleep' || kind === 'waitFor') && fresh.includes(step);
-        if (isRefused && this.#get(name).step.state === 'waiting') {
-          await this.#store({ ...cancelled, name, closes: this.#byName.get(name)![0]!.id });
-        }
+        if (this.#start.isCancelled && beginsWait(step) && fresh.includes(step)) await this.#cancelIfRefused(name);
         if (step.kind !== StepKind.STEP_KIND_RETRY) this.#used.add(name);
         this.#reached.add(name);
       }
@@ -233,15 +247,23 @@ export class HttpSteps {
   /** Checks a request, and returns its entry unless that is stored. `fresh` has the entries that are stored with it. */
   #toStore({ kind, step, number }: StepRequest, fresh: readonly NamedStep[]): NamedStep[] {
     const { name } = step;
-    if ((this.#used.has(name) && kind !== 'waitFor') || fresh.some((each) => each.name === name)) throw usedTwice(step);
+    // A worker numbers its waits for signals itself, and may ask for one again.
+    if (kind !== 'waitFor') checkUnusedName(this.#used, name, this.#names.get(step.repliesTo ?? 0));
+    checkUnusedName(new Set(fresh.map((each) => each.name)), name);
     const { step: stored, retry } = this.find(name) ?? {};
     const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
     this.#checkKind(name, kind);
     if (kind === 'waitFor' && !step.signalNames) this.#checkWait(name, step.signalName || name, number);
-    if (kind === 'waitFor' && stored === undefined) checkNoRival(step, [...this.#openWaits.values(), ...fresh]);
+    if (kind === 'waitFor' && stored === undefined) {
+      const open = [...this.#openWaits.values(), ...fresh.filter((each) => each.kind === StepKind.STEP_KIND_WAIT)];
+      checkNoRival(
+        signalsOf(step),
+        (signal) => open.find((each) => signalsOf(each).includes(signal))?.name ?? undefined,
+      );
+    }
     if (stored !== undefined && !(kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue)))
       return [];
-    if (kind === 'call' && this.isRefused(name, step)) return [];
+    if (kind === 'call' && this.isRefused(kind, name, step)) return [];
     if (kind !== 'step') return [step];
     if (!this.#start.isUndoing && this.#marks.undoneBy(name) !== undefined) {
       throw invalid(`${shown(name)} is the name of an undo: store it only for a run with "isUndoing"`);
@@ -252,8 +274,7 @@ export class HttpSteps {
   #checkKind(name: string, kind: StepRequest['kind']): void {
     const isStep = this.#marks.of(name)?.key !== undefined || this.#marks.undoneBy(name) !== undefined;
     const stored = this.find(name)?.step.kind ?? (isStep ? 'step' : kind);
-    if (stored === kind) return;
-    throw invalid(`the name ${shown(name)} is stored as a ${stored}, not as a ${kind}: choose another name`);
+    if (stored !== kind) throw otherKind(name, stored, kind);
   }
 
   /** A step keeps the key of its first try. */
@@ -418,10 +439,10 @@ export class HttpSteps {
       throw invalid(`the name ${shown(name)} is stored as a wait for another signal: rename one of the two signals`);
     }
     if (stored !== undefined || number === 1) return;
-    const before = this.find(waitName(signal, number - 1));
-    const what = `wait ${number - 1} for the signal ${shown(signal)}`;
-    if (before?.wait?.signal !== signal) throw invalid(`${what} has not begun: number the waits of a name from 1`);
-    if (before.step.state === 'waiting') throw invalid(`${what} is still open: begin the next one after it has ended`);
+    if (this.find(waitName(signal, number - 1))?.wait?.signal === signal) return;
+    throw invalid(
+      `wait ${number - 1} for the signal ${shown(signal)} has not begun: number the waits of a name from 1`,
+    );
   }
 
   /** Several steps must all be waits. */
@@ -463,6 +484,7 @@ export class HttpSteps {
     const last = this.#length++;
     this.#marks.note(id, step, last);
     if (isMarkEntry(step)) return;
+    if (step.isCancel) this.#cancelId = Math.min(this.#cancelId, id);
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;
     if (step.closes == null) this.#names.set(id, name);
     if (step.kind === StepKind.STEP_KIND_WAIT) this.#openWaits.set(name, step);
@@ -482,22 +504,8 @@ export class HttpSteps {
   }
 }
 
-function usedTwice({ name, repliesTo }: Step): TaskdError {
-  const remedy = repliesTo == null ? "in a loop, put the item's id into the name" : 'reply to each signal once';
-  return invalid(`the name ${shown(name)} is used twice in this run: ${remedy}`);
-}
-
-/** Throws INVALID if one of the `open` waits would take a signal that `wait` is for. */
-function checkNoRival(wait: Step, open: readonly Step[]): void {
-  const signalsOf = ({ name, signalName, signalNames }: Step): string[] =>
-    signalNames?.length ? signalNames : [signalName || name!];
-  const signals = new Set(signalsOf(wait));
-  for (const other of open) {
-    const shared = other.kind === StepKind.STEP_KIND_WAIT && signalsOf(other).find((name) => signals.has(name));
-    if (!shared) continue;
-    const problem = `the wait ${shown(other.name)} for the signal ${shown(shared)} is still open`;
-    throw invalid(`${problem}: begin the next one after it has ended`);
-  }
+function signalsOf({ name, signalName, signalNames }: Step): string[] {
+  return signalNames?.length ? signalNames : [signalName || name!];
 }
 
 /** For an HTTP worker, a lease that has ended is NOT_FOUND. */

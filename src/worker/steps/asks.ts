@@ -9,6 +9,7 @@ import {
   submissionOf,
   submitNames,
 } from '../../model/declared-task.js';
+import { checkNoRival, checkUnusedName, otherKind } from '../../model/flow-rules.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { signalSchema } from '../../model/task-signals.js';
@@ -80,10 +81,7 @@ export class Asks {
       if (typeof ask.signals !== 'object') checkStepName(name, `the name of a ${kind}`);
       this.#checkAllowed(kind, name);
       this.#prepare(ask, given, options as StepOptions | undefined);
-      if (this.#names.has(ask.name)) {
-        const remedy = "in a loop, add the item's id or index to the name";
-        throw invalid(`the name "${ask.name}" is used twice in this run: ${remedy}`);
-      }
+      checkUnusedName(this.#names, ask.name);
       this.#accept(ask);
     } catch (error) {
       ask.reject(error);
@@ -97,7 +95,7 @@ export class Asks {
     const ask: Ask = new Ask('step', name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
     try {
       this.#checkAllowed(kind, name);
-      if (this.#names.has(name)) throw invalid(`reply was called twice for the message of "${wait}": call it once`);
+      checkUnusedName(this.#names, name, wait);
       const { codec } = this.#shared;
       const step = kind === 'reply' ? replyStep(name, value, waitId, codec) : statusStep(name, value, codec);
       ask.begin = () => step;
@@ -288,12 +286,8 @@ export class Asks {
     const signals = ask.signals as string | string[];
     const names = [signals].flat();
     const waits = (this.#signalWaits ??= new Map());
-    for (const name of names) {
-      if (attempt.task !== undefined) signalSchema(attempt.task, name);
-      if (!unsettled.has(waits.get(name)?.ask)) continue;
-      const problem = `waitFor "${name}" is used twice at the same time, because the earlier wait is still open`;
-      throw invalid(`${problem}: call waitFor once and await its promise in each round, until it has ended`);
-    }
+    if (attempt.task !== undefined) for (const name of names) signalSchema(attempt.task, name);
+    checkNoRival(names, (name) => (unsettled.has(waits.get(name)?.ask) ? waits.get(name)!.ask.name : undefined));
     const isList = typeof signals !== 'string';
     const number = (isList ? this.#listWaits : (waits.get(signals)?.number ?? 0)) + 1;
     const step = waitStep(signals, number, clock, options);
@@ -324,9 +318,8 @@ export class Asks {
     const { kind, name, isCancellable } = ask;
     const slot = core.ask(name, kind, ask);
     if (slot.kind !== kind) {
-      const problem = `this run has stored "${name}" as a ${slot.kind}, but the code uses the name for a ${kind}`;
       unsettled.delete(ask);
-      ask.reject(invalid(`${problem}: give the ${kind} another name`));
+      ask.reject(otherKind(name, slot.kind, kind));
       return;
     }
     ask.slot = slot;

@@ -18,7 +18,18 @@
  * - A step with an undo stores a mark before each try, after it has paid. If the try then may not begin, or has had no
  *   effect, the mark is taken back before the processor gets an outcome. No such step begins in a cancelled run.
  */
-import { advanced, firstLine, hasPassed, placeOf, type Redo, repeats, toRedo } from '../../model/flow-rules.js';
+import {
+  advanced,
+  cancelRefuses,
+  firstLine,
+  hasPassed,
+  isSpared,
+  type OpenWork,
+  placeOf,
+  type Redo,
+  repeats,
+  toRedo,
+} from '../../model/flow-rules.js';
 import { beginsWait } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -137,6 +148,14 @@ const suspendReady = { kind: 'suspend', isReady: true } as const;
 
 function canBegin({ state, payment }: Slot<unknown>): boolean {
   return state === 'new' && (payment === undefined || payment === 'paid');
+}
+
+function isCancellable({ kind, wait, ask }: Slot<Manner>): boolean {
+  return kind === 'call' && wait !== undefined ? !wait.step.isSpared : ask!.isCancellable;
+}
+
+function workOf(slot: Slot<Manner>): OpenWork {
+  return { kind: slot.kind, isCancellable: isCancellable(slot), hasUndo: slot.hasUndo, firstId: slot.firstId };
 }
 
 const cancelFailure = {
@@ -298,9 +317,7 @@ export class ExecutionCore<A extends Manner> {
     slot.askNumber = this.cancelMode === 'closing' ? this.#asks : ++this.#asks;
     if (slot.state === 'done') return slot;
     this.#pending.add(slot);
-    const isSpared = !ask.isCancellable && !(slot.hasUndo && this.#start.isCancelled);
-    // The scheduler goes by the entry of a call, which older code may have stored.
-    if (kind === 'call' && slot.wait ? slot.wait.step.isSpared : isSpared) this.#spared.add(slot);
+    if (this.#start.isCancelled ? isSpared(workOf(slot)) : !isCancellable(slot)) this.#spared.add(slot);
     this.#toBegin.push(slot);
     return slot;
   }
@@ -440,7 +457,7 @@ export class ExecutionCore<A extends Manner> {
     if (this.#start.isCancelled) {
       if (this.cancelMode === 'closing' && this.#refuseCancellable()) return this.next();
       if (this.#cancelId === 0 || this.cancelMode !== 'cancelling') return this.#nextSpared();
-      this.#cancelWaits();
+      this.#cancelRefused();
     }
     this.#toBegin = this.#toBegin.filter(canBegin);
     const isQuiet = this.#isQuiet;
@@ -563,13 +580,10 @@ export class ExecutionCore<A extends Manner> {
     return this.#committing.size > 0;
   }
 
-  /** A run that compensates may not wait for a time or a signal, or go on with a child or the tries of a step from before. */
-  #cancelWaits(): void {
+  #cancelRefused(): void {
     for (const slot of this.#toBegin) {
-      const isWait = slot.kind === 'sleep' || slot.kind === 'waitFor';
-      const isBarred = slot.firstId === 0 ? this.isStrict : slot.firstId < this.#cancelId;
-      const isRefused = !this.#spared.has(slot) && (slot.hasUndo || isBarred);
-      if ((isWait || isRefused) && (slot.state === 'new' || slot.state === 'open')) this.#cancel(slot);
+      const isOpen = slot.state === 'new' || slot.state === 'open';
+      if (isOpen && cancelRefuses(workOf(slot), this.#cancelId, this.isStrict)) this.#cancel(slot);
     }
   }
 
@@ -628,8 +642,8 @@ export class ExecutionCore<A extends Manner> {
       slot.lateFailure = step.errorCopy ? step : undefined;
       slot.state = 'open';
       // Without the child's arguments, which may be large.
-      const { delayMs = null, untilMs = null, isSpared = null } = step;
-      slot.wait = { id, step: { delayMs, untilMs, isSpared } };
+      const { delayMs = null, untilMs = null } = step;
+      slot.wait = { id, step: { delayMs, untilMs, isSpared: step.isSpared ?? null } };
       this.#byWait.set(id, slot);
     } else if (step.kind === StepKind.STEP_KIND_DUE && slot.kind === 'step') {
       // The cancel of this step may be on its way.

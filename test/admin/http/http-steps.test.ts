@@ -139,3 +139,17 @@ t.test('without a trail, a replay redoes all failed children, unless the code ha
   await steps.add('step', result('undo'), 1);
   t.same(steps.toRedo({}).redoSteps, []);
 });
+
+t.test('an execution ends what an interrupted one has left open from before the cancel', async (t) => {
+  const cancel = (name: string, closes: number) => ({ kind: STEP_KIND_FAILURE, isCancel: true, name, closes });
+  const journal: Step[] = [
+    { kind: STEP_KIND_CALL, name: 'first' },
+    { kind: STEP_KIND_CALL, name: 'second' },
+    { kind: STEP_KIND_RETRY, name: 'pay', delayMs: 5 },
+    { kind: STEP_KIND_CALL, name: 'spared', isSpared: true },
+    cancel('first', 1),
+    { kind: STEP_KIND_CALL, name: 'refund' },
+  ];
+  await stepsOf(journal, undefined, true).load();
+  t.match(journal.slice(6), [cancel('second', 2), cancel('pay', 3)]);
+});

@@ -56,7 +56,7 @@ t.test('a reply reaches its sender, and is listed for the next execution', async
   const { post } = await take();
   t.match((await post('replies', { wait: 'add', value: 7 })).body, { name: 'taskd.reply add', repliesTo: 'add' });
   t.equal(await answer, 7);
-  t.match(await post('replies', { wait: 'add', value: 8 }), refused(/reply to each signal once/));
+  t.match(await post('replies', { wait: 'add', value: 8 }), refused(/reply was called twice for the message of "add"/));
   await client.runs.signal(id, 'late');
   t.match((await post('waits', { name: 'late', until: '2020-01-01T00:00:00Z' })).body, { state: 'timed-out' });
 });

@@ -94,7 +94,10 @@ t.test('wrong steps are refused, and a replay does the failed step again', async
   await ask('POST', `/runs/${id}/replay`);
   const replay = await take();
   t.match(replay.steps, [{ name: 'a' }]);
-  t.match(await replay.post('waits', { name: 'a' }), refused(/stored as a step, not as a waitFor/));
+  t.match(
+    await replay.post('waits', { name: 'a' }),
+    refused(/"a" as a step, but the code uses the name for a waitFor/),
+  );
 });
 
 t.test("the password of a URL in a worker's error is not stored", async (t) => {
@@ -156,7 +159,7 @@ t.test('a signal creates its run, and further waits for its name carry a number'
   t.match((await post('waits', { name })).body, { value: 1, signal: name, number: 1 });
   t.match((await post('waits', { name, number: 1 })).body, { value: 1 }, 'a repeated request');
   t.match((await post('waits', { name, number: 2 })).body, { state: 'waiting', signal: name, number: 2 });
-  t.match(await post('waits', { name, number: 3 }), refused(/wait 2 .* is still open/));
+  t.match(await post('waits', { name, number: 3 }), refused(/ #2" is still open/));
   await post('suspensions');
   await signal(2);
   await signal(3);

@@ -167,7 +167,7 @@ t.test('a marked try keeps its key, and wrong requests are refused', async (t) =
   t.match(await mark('room'), { error: { message: /used twice/ } });
   t.match(await post('steps', { name: 'taskd.undo room' }), refused(/only for a run with "isUndoing"/));
   await mark('car');
-  t.match(await post('calls', { name: 'car', run: { processor: 'child' } }), refused(/stored as a step/));
+  t.match(await post('calls', { name: 'car', run: { processor: 'child' } }), refused(/stored "car" as a step/));
   t.match(await post('steps', { name: 'car', isUnknown: true }), refused(/needs an error/));
 
   await client.runs.submit('plain', { processor: 'p' });
