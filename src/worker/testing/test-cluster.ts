@@ -8,7 +8,6 @@
  */
 import { invalid } from '../../base/errors.js';
 import { isFinal } from '../../model/run.js';
-import { cancelRecords } from '../../model/run-cancel.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { DispatchEffect, Effect } from '../../roles/scheduler/core/effects.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -101,11 +100,9 @@ export class TestCluster implements AttemptParts {
   }
 
   cancel(run: number, force: boolean | undefined): void {
-    const isCancelling = this.shard.core.views.run(run)!.state === taskd.RunState.CANCELLING;
-    this.shard.command(
-      taskd.RecordType.RUN_CANCEL,
-      cancelRecords(run, { force, isCancelling, rules: this.shard.core.rules })[0]!,
-    );
+    const isSecond = force !== false && this.shard.core.views.run(run)!.state === taskd.RunState.CANCELLING;
+    const record = taskd.RunCancel.encode({ run, isSecond, force: force ?? null }).finish();
+    this.shard.command(taskd.RecordType.RUN_CANCEL, record);
     this.decide();
   }
 

@@ -397,8 +397,8 @@ t.test('bad input is refused with cause and remedy', async (t) => {
     [({ waitFor }) => waitFor('a', { timeout: 5 } as never), /did you mean timeoutMs/],
     [({ call }) => call('a', { processor: 'p', idempotencyKey: 'k' } as never), /only once/],
     [({ call }) => call('a', {} as never), /the processor is not specified/],
-    [({ step, sleep }) => step('a', () => sleep('b', 1)), /sleep "b" was called in the function of a step/],
-    [({ step }) => step('a', async () => [await one(), await step('b', one)]), /in the function of a step/],
+    [({ step, sleep }) => step('a', () => sleep('b', 1)), /sleep "b" was called in the function of step "a"/],
+    [({ step }) => step('a', async () => [await one(), await step('b', one)]), /in the function of step "a"/],
   ];
   for (const [flow, error] of cases) t.match((await new FakeJournal().run(flow)).report, { error, nonRetryable: true });
 
