@@ -139,3 +139,14 @@ t.test('a child runs whatever workers its call asks for, and knows its app and i
     value: { runId, app: 'labels', caller: '3:17', key: 'k', labels: { size: 'a6', tenant: 'acme' } },
   });
 });
+
+t.test('the last attempt ends as timed out, whether the option or the scheduler has counted it', async (t) => {
+  const hangs = (_: unknown, { signal }: FlowContext) =>
+    new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+  t.match(await runProcessor(hangs, 0, { timeoutMs: 1, attempt: 14 }), { outcome: 'timed-out' });
+  const drive = async (run: TestRun): Promise<void> => {
+    await run.advance(hour);
+    t.equal(run.state, 'TIMED_OUT');
+  };
+  t.match(await runProcessor(hangs, 0, { timeoutMs: 1, attemptsMax: 2, drive }), { outcome: 'timed-out', attempt: 2 });
+});

@@ -17,6 +17,11 @@ t.test("a failed undo gives an error that names it, with the run's own as its ca
   t.match(outcome, { outcome: 'failed', isRetryable: false, isUndoIncomplete: true, error: { message, cause: own } });
 });
 
+t.test('a run whose only step with an undo has failed leaves nothing undone', async (t) => {
+  const outcome = await runProcessor((_, { step }) => step('charge', refuse, { undo: refuse }));
+  t.match(outcome, { outcome: 'failed', isUndoIncomplete: false });
+});
+
 t.test("an undo gets the codec's value and the middleware's context, and the middleware ends after it", async (t) => {
   const tenant = new AsyncLocalStorage<string>();
   const seen: unknown[] = [];

@@ -1,6 +1,7 @@
 /** Describes the end of a unit test's run, from the shard's state and from what the run's attempts have thrown. */
 import { inEnglish } from '../../base/reason-sentences.js';
 import { stepList } from '../../client/jobs/step-list.js';
+import { isMarking } from '../../model/marks.js';
 import { resultValue } from '../../model/payload.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { RunStep } from '../../model/steps.js';
@@ -27,7 +28,7 @@ export function outcomeOf(parts: Parts, offset: number): AttemptOutcome<unknown>
   const run = shard.core.views.run(offset)!;
   const { halt, payments } = runs.of(offset);
   const steps = stepsOf(parts, run);
-  const hasMarks = steps.some(({ hasUndo }) => hasUndo) || run.hasMarks === true;
+  const hasMarks = shard.entries(offset).some(({ step }) => isMarking(step!));
   const isUndone = halt === undefined && run.state !== RunState.SUCCEEDED && (hasMarks || run.undoLeft !== undefined);
   return {
     ...(halt === undefined ? endOf(parts, run, steps, hasMarks) : failureOf(halt)),
@@ -52,7 +53,7 @@ function endOf(
   if (run.state === RunState.CANCELLED) return { outcome: 'cancelled', error };
   if (run.state === RunState.TIMED_OUT) return { outcome: 'timed-out', error };
   const hasUndoFailed = steps.some(({ undoes, state }) => undoes !== undefined && state === 'failed');
-  const isOwnFailure = own.report.outcome === Outcome.OUTCOME_FAILED && !hasUndoFailed;
+  const isOwnFailure = own.report.outcome != null && !hasUndoFailed;
   return failureOf({ report: isOwnFailure ? own.report : { nonRetryable: true }, error });
 }
 

@@ -284,11 +284,16 @@ export class TestCluster implements AttemptParts {
  * - `final`: the run gets no further attempt, whatever the scheduler has counted.
  * - `halt`: a real run would go on, but the failure is the test's outcome.
  */
-function verdictOn(report: Report, { tested, attempt }: TestAttempt, retries: boolean): 'final' | 'halt' | undefined {
+function verdictOn(
+  report: Report,
+  { lease, tested, attempt }: TestAttempt,
+  retries: boolean,
+): 'final' | 'halt' | undefined {
   if (report.outcome !== Outcome.OUTCOME_FAILED && report.outcome !== Outcome.OUTCOME_TIMED_OUT) return undefined;
   const { isUndoing } = attempt.flow.start;
   const isThrottled = throttleOf(report) !== undefined;
-  if (!isThrottled && !isUndoing && attempt.attempt >= attempt.attemptsMax) return 'final';
+  if (!isThrottled && !isUndoing && attempt.attempt >= attempt.attemptsMax)
+    return lease.attempt < lease.attemptsMax ? 'final' : undefined;
   if (retries) return undefined;
   return tested.isChild || report.nonRetryable || (isUndoing && !isThrottled) ? 'final' : 'halt';
 }
