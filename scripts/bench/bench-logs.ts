@@ -3,7 +3,7 @@
  * 100 bytes. That run shares the event loop and the connection of the measured runs' worker. The two phases alternate.
  * Each figure is the median of the rounds.
  */
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { percentile, steadyLoad } from './steady-load.js';
@@ -12,7 +12,7 @@ const app = 'bench';
 const filler = 'x'.repeat(92);
 
 /** Resolves with the megabytes per second that it has logged. */
-async function flood(seconds: number, { log }: RunContext): Promise<number> {
+async function flood(seconds: number, { log }: TaskContext): Promise<number> {
   const startMs = performance.now();
   let lines = 0;
   await steadyLoad(1_000, seconds, async () => {

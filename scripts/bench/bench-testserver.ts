@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskdClient } from '../../src/client/client.js';
 import { startTestServer } from '../../src/worker/testing.js';
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { startTaskd } from '../support/programs.js';
 import type { BenchResult } from './bench.js';
 import { percentile } from './steady-load.js';
@@ -25,7 +25,7 @@ async function timed<T>(times: number[], work: () => Promise<T>): Promise<T> {
 
 async function weekAndRetry(servers: string[], advance: (ms: number) => Promise<void>): Promise<void> {
   let reports = 0;
-  const charge = (_args: unknown, { attempt }: RunContext): void => {
+  const charge = (_args: unknown, { attempt }: TaskContext): void => {
     if (attempt === 1) throw new Error('the first attempt fails');
   };
   const worker = new Worker({ servers, app: 'shop', processors: { report: () => ++reports, charge } });

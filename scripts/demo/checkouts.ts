@@ -1,6 +1,6 @@
 /** The demo's flow with steps: checkouts that are charged before the kills, and get their webhooks after them. */
 import type { TaskdClient } from '../../src/client/client.js';
-import type { Steps } from '../../src/worker/steps/step-context.js';
+import type { TaskContext } from '../../src/worker/worker.js';
 import { readStarts } from './starts.js';
 
 const orders = 20;
@@ -9,7 +9,7 @@ const keyOf = (order: number): string => `order-${order}`;
 const isInStock = (order: number): boolean => order % 4 !== 0;
 
 /** Returns the processor. It calls `noteCharge` with the idempotency key of each charge. */
-export function checkout(noteCharge: (key: string) => void): (order: number, context: Steps) => Promise<unknown> {
+export function checkout(noteCharge: (key: string) => void): (order: number, context: TaskContext) => Promise<unknown> {
   return async (order, { step, waitFor, call }) => {
     await step('reserve', () => `reservation ${order}`);
     const charge = await step('charge', ({ idempotencyKey }) => {

@@ -4,7 +4,7 @@
  */
 import { existsSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RunContext } from '../../src/worker/processors/processor.js';
+import type { TaskContext } from '../../src/worker/processors/processor.js';
 import { Worker } from '../../src/worker/worker.js';
 import { checkout } from './checkouts.js';
 import { inspectFile } from './files.js';
@@ -13,7 +13,7 @@ import { stalledLine, victimName } from './victim.js';
 const [name, servers, folder, startsPath] = process.argv.slice(2) as [string, string, string, string];
 const starts = openSync(startsPath, 'a');
 
-function noteStart(context: RunContext): void {
+function noteStart(context: TaskContext): void {
   writeSync(starts, `${context.runId} ${context.leaseToken} ${Date.now()}\n`);
 }
 

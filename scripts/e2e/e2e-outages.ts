@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { freePort, startTaskd, type Taskd } from '../support/programs.js';
 
 const { values } = parseArgs({
@@ -64,7 +64,7 @@ const client = new TaskdClient({ servers: nameServers, logger: silentLogger });
 const acknowledged: string[] = [];
 const starts = new Map<string, number>();
 
-async function work({ ms }: { ms: number }, { runId }: RunContext): Promise<void> {
+async function work({ ms }: { ms: number }, { runId }: TaskContext): Promise<void> {
   starts.set(runId, (starts.get(runId) ?? 0) + 1);
   await sleep(ms);
 }

@@ -9,7 +9,7 @@
 const processors =
   'JsonProcessor | SchemaProcessor | FlowProcessor | BatchProcessor | ManagedProcessor | BytesProcessor';
 const restart = '(args: A) => Promise<never>';
-const waitFor = '(names: string | string[], options?: SignalWaitOptions) => Promise<SignalMessage | undefined>';
+const waitFor = '(names: string | string[], options?: WaitOptions) => Promise<SignalMessage | undefined>';
 
 /** These types get no section, even if they are exported. Each use of one is replaced. */
 export const replacements: ReadonlyMap<string, string> = new Map([
@@ -19,7 +19,6 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['Call', "(name: string, run: ChildRun) => Promise<T[P]['result']>"],
   ['DateLike', 'Date'],
   ['JobChangeFor', 'JobChange'],
-  ['NamedContext', 'FlowContext'],
   ['NoInfer', '$0'],
   ['OutputOf', "$0[$1]['output']"],
   ['ProcessorName', 'P'],
@@ -42,11 +41,9 @@ export const definitions: ReadonlyMap<string, string> = new Map([
   ['AppEvent.run', "SucceededRun<T[P]['result']> | UnsuccessfulRun"],
   ['DeclaredTask.~task', 'object'],
   ['ErrorCode', ''],
-  ['FlowContext.restart', restart],
-  ['FlowContext.waitFor', waitFor],
+  ['TaskContext.restart', restart],
+  ['TaskContext.waitFor', waitFor],
   ['Json', ''],
-  ['Mailbox.restart', restart],
-  ['Mailbox.waitFor', waitFor],
   ['ProcessorOf', `${processors} | FileProcessor`],
   ['Processors', '{ [name: string]: ProcessorOf }'],
   ['Retry', ''],

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { setTimeout as elapse } from 'node:timers/promises';
 import { silentLogger } from '../../src/base/logger.js';
 import type { TaskdClient } from '../../src/client/client.js';
-import { type ProcessorContext, type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { type TemporaryServer, withServer } from './temporary-server.js';
 
 interface Order {
@@ -11,7 +11,7 @@ interface Order {
   readonly isEndless?: boolean;
 }
 
-async function work({ error, isEndless }: Order, { log, progress, signal }: RunContext): Promise<unknown> {
+async function work({ error, isEndless }: Order, { log, progress, signal }: TaskContext): Promise<unknown> {
   log('loaded 1,250 customers');
   for (const batch of [1, 2, 3]) progress(batch / 5, `batch ${batch} of 5`);
   // The stack would show the paths of this machine.
@@ -43,7 +43,7 @@ const slowly =
 
 /** A flow with two children, of which one may wait for a signal. */
 const flows = {
-  checkout: async (order: Order, { step, sleep, call }: ProcessorContext) => {
+  checkout: async (order: Order, { step, sleep, call }: TaskContext) => {
     await step('reserve', slowly(300, { items: 3 }));
     await step('charge', slowly(600, 'ch_4711'));
     await sleep('cool-off', 500);
@@ -52,8 +52,8 @@ const flows = {
       call('ship', { processor: 'ship', arguments: order }),
     ]);
   },
-  invoice: (_: unknown, { step }: ProcessorContext) => step('render', slowly(700, 'invoice.pdf')),
-  ship: async ({ isEndless }: Order, { step, waitFor }: ProcessorContext) => {
+  invoice: (_: unknown, { step }: TaskContext) => step('render', slowly(700, 'invoice.pdf')),
+  ship: async ({ isEndless }: Order, { step, waitFor }: TaskContext) => {
     await step('print-label', slowly(400, 'parcel 0034'));
     if (isEndless) await waitFor('delivered', { timeoutMs: 3 * 86_400_000 });
   },

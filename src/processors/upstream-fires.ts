@@ -1,4 +1,4 @@
-import type { RunContext } from '../worker/processors/processor.js';
+import type { TaskContext } from '../worker/processors/processor.js';
 
 /** `context.after` without the results, as texts for a command's variables and a request's headers. */
 export interface UpstreamFires {
@@ -9,7 +9,7 @@ export interface UpstreamFires {
 }
 
 /** Returns undefined for a run that follows no other job. */
-export function upstreamFires({ after }: Pick<RunContext, 'after'>): UpstreamFires | undefined {
+export function upstreamFires({ after }: Pick<TaskContext, 'after'>): UpstreamFires | undefined {
   if (after === undefined) return undefined;
   const firesMs = Object.values(after).flatMap(({ fireMs }) => fireMs ?? []);
   const entries = Object.entries(after).map(([job, { runId, fireMs }]) => [

@@ -19,13 +19,11 @@ export {
 export type { Middleware } from './processors/middleware.js';
 export type {
   BytesProcessor,
-  FlowContext,
   JsonProcessor,
   ManagedProcessor,
   Processor,
   ProcessorContext,
   ProcessorType,
-  RunContext,
   SchemaProcessor,
   TaskContext,
 } from './processors/processor.js';

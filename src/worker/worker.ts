@@ -50,7 +50,6 @@ export type {
   BatchProcessor,
   BytesProcessor,
   FileProcessor,
-  FlowContext,
   FlowProcessor,
   JsonProcessor,
   ManagedProcessor,
@@ -59,20 +58,17 @@ export type {
   ProcessorOf,
   Processors,
   ProcessorType,
-  RunContext,
   SchemaProcessor,
   StepDefaults,
-  StrictProcessor,
   TaskContext,
 } from './processors/processor.js';
-export type { Mailbox, SignalMessage, SignalWaitOptions } from './steps/flow-context.js';
+export type { TaskRunOptions } from './processors/task-code.js';
 export type {
   Call,
   ChildRun,
-  PayingStepInfo,
+  SignalMessage,
   StepInfo,
   StepOptions,
-  Steps,
   StepValue,
   TaskCall,
   TaskCallOptions,
@@ -82,11 +78,7 @@ export type {
 export { StepFailed } from './steps/step-errors.js';
 export {
   type BatchTask,
-  type BatchTaskOptions,
-  type CommonTaskOptions,
-  type FlowTaskOptions,
   type TaskOptions,
-  type TaskRunOptions,
   task,
   type WorkerTask,
 } from './task.js';
@@ -227,8 +219,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
   readonly #sizes: { readonly prefetch: number | undefined; readonly weight: number | undefined };
 
   /** Throws INVALID for an invalid option. */
-  constructor(options: TaskWorkerOptions<NoInfer<T>, O>);
-  constructor(options: WorkerOptions<NoInfer<T>, O>);
+  constructor(options: TaskWorkerOptions<NoInfer<T>, O> | WorkerOptions<NoInfer<T>, O>);
   constructor(options: Partial<TaskWorkerOptions<T, O>>) {
     checkOptions(options, 'Worker', workerOptions, workerRemedies);
     const { tasks = [], jobSet } = options;

@@ -1,6 +1,6 @@
 /** Fills a cluster for the console in Chinese. No text of the users has a Latin letter. */
 import { z } from 'zod';
-import { type FlowContext, NonRetryable, task, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import { poll } from '../support/poll.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import type { Test } from '../support/tap.js';
@@ -11,7 +11,7 @@ const app = '商城';
 const hourMs = 3_600_000;
 const rate = { count: 100, perMs: 60_000 };
 
-async function 流程(_: unknown, { step, sleep, waitFor }: FlowContext): Promise<void> {
+async function 流程(_: unknown, { step, sleep, waitFor }: TaskContext): Promise<void> {
   await step('扣款', () => '收据', { undo() {} });
   await sleep('稍候', 1);
   await waitFor('确认');

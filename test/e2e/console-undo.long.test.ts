@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { browserMissing, startBrowser } from '../../scripts/support/browser.js';
 import { freePort, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { type FlowContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t from '../support/tap.js';
 
-async function trip(_: unknown, { step, waitFor }: FlowContext): Promise<void> {
+async function trip(_: unknown, { step, waitFor }: TaskContext): Promise<void> {
   const refund = () => Promise.reject(new Error('the bank is closed'));
   await step('charge', () => 'receipt 7', { undo: refund, undoRetry: { delaysMs: [3_600_000] } });
   await step('room', () => 'room 12', { undo: () => {} });

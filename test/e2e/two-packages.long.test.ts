@@ -149,20 +149,20 @@ export const relay: outboxA.OutboxRelay = outbox.relay({ query: async () => [] }
 export const discovery: discoveryA.Discovery = new discoveryB.Discovery();
 export const error: clientA.TaskdError = new workerB.TaskdError(clientA.ErrorCode.BUSY, 'busy');
 
-const greet = async ({ name }: { name: string }, context: workerA.ProcessorContext) => name + context.attempt;
-const count = async (_args: undefined, context: workerA.ProcessorContext<Tasks>) => context.attempt;
+const greet = async ({ name }: { name: string }, context: workerA.TaskContext) => name + context.attempt;
+const count = async (_args: undefined, context: workerA.TaskContext<Tasks>) => context.attempt;
 declare const middleware: workerA.Middleware[];
 export const worker: workerA.Worker<Tasks> = new workerB.Worker<Tasks>({ app: 'a', middleware, processors: { greet, count } });
 void runProcessor(greet, { name: 'you' });
 void runProcessor(count, undefined);
 
 const seat = workerA.task({ app: 'a', name: 'seat', run: (row: number) => ({ row }) });
-const trip = async (_args: undefined, { step, call, stableId }: workerA.FlowContext) => {
+const trip = async (_args: undefined, { step, call, stableId }: workerA.TaskContext) => {
   await step('room', () => stableId, { undo: (room) => room.length, timeoutMs: 5 });
   await call('seat', seat, 4, { undo: ({ row }) => row.toFixed() });
 };
 export const flow = workerB.task({ app: 'a', name: 'trip', run: trip });
-export const contexts = (context: workerA.FlowContext): workerB.FlowContext => context;
+export const contexts = (context: workerA.TaskContext): workerB.TaskContext => context;
 
 export async function result(): Promise<number | undefined> {
   const { id } = await client.runs.submit('a', { processor: 'count' });

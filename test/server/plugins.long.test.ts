@@ -5,7 +5,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import { readConfig } from '../../src/programs/hosting/config.js';
 import { SeededRandom } from '../../src/runtime/seeded-random.js';
 import { loadPlugin } from '../../src/server/plugins.js';
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
 import t from '../support/tap.js';
@@ -43,7 +43,7 @@ t.test('a server uses the strategies of its plugins', async (t) => {
   const client = new TaskdClient({ servers });
   let onStart = (_workerId: string): void => {};
   const workers = ['a', 'b'].map((workerId) => {
-    const hold = (_args: unknown, { signal }: RunContext): Promise<unknown> => {
+    const hold = (_args: unknown, { signal }: TaskContext): Promise<unknown> => {
       onStart(workerId);
       return new Promise((resolve) => signal.addEventListener('abort', resolve));
     };

@@ -8,7 +8,7 @@ import { AdoptedLeases } from '../../src/worker/adopted-leases.js';
 import { type Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
 import { ClusterLink } from '../../src/worker/cluster-link.js';
 import { StandInDriver } from '../../src/worker/stand-in-driver.js';
-import type { RunContext } from '../../src/worker/worker.js';
+import type { TaskContext } from '../../src/worker/worker.js';
 import { expectPassing } from './expect-passing.js';
 
 export const address = { host: '127.0.0.1', port: 7400 };
@@ -108,7 +108,7 @@ async function callBack(leases: AdoptedLeases, executor: Executor, work: Work): 
 function standIn(runtime: Runtime, executor: Executor, isMine: () => boolean, promised: () => void): StandInDriver {
   /** The attempts that occupy their lane. */
   const busy = new Set<Attempt>();
-  const task = async (given: Task, context: RunContext): Promise<void> => {
+  const task = async (given: Task, context: TaskContext): Promise<void> => {
     const attempt = AttemptContext.attemptOf(context);
     busy.add(attempt);
     if (attempt.adoption?.earlier) executor.adoptions++;

@@ -10,7 +10,7 @@ import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import { type Role, roleNames } from '../../src/server/role-names.js';
 import { type RunningRoles, startRoles } from '../../src/server/roles.js';
-import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { startStandalone } from '../support/standalone.js';
 import { EverySubmitEnds } from './every-submit-ends.js';
 import { expectDiskFailure } from './expect-disk-failure.js';
@@ -378,8 +378,8 @@ export class Cluster {
     const life = process.lives;
     const isMine = (): boolean => process.isAlive && process.lives === life;
     const processors = {
-      task: (task: Task, context: RunContext) => this.#process(task, context, runtime, process, isMine),
-      tick: (_arguments: unknown, context: RunContext) => {
+      task: (task: Task, context: TaskContext) => this.#process(task, context, runtime, process, isMine),
+      tick: (_arguments: unknown, context: TaskContext) => {
         if (isMine()) this.fires.fired(context.job, context.dueMs, context.runId);
         return this.#process(
           { key: 'tick', workMs: 5, failures: 0, isHopeless: false },
@@ -418,7 +418,7 @@ export class Cluster {
 
   async #process(
     task: Task,
-    context: RunContext,
+    context: TaskContext,
     { clock }: Runtime,
     process: SimProcess,
     isMine: () => boolean,

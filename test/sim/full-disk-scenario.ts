@@ -14,7 +14,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
-import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { addBreaksToSome } from './breaks.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
@@ -90,7 +90,7 @@ class FullDisk {
   async #operate(runtime: Runtime): Promise<void> {
     const { clock, random } = runtime;
     const client = new TaskdClient({ servers, runtime, deliveryTimeoutMs: 5_000 });
-    const work = (app: string, processors: Record<string, (task: Task, context: RunContext) => unknown>) =>
+    const work = (app: string, processors: Record<string, (task: Task, context: TaskContext) => unknown>) =>
       new Worker({ servers, app, processors, slots: 2, runtime }).start();
     const fail = ({ padding }: Task): never => {
       throw new NonRetryable(padding);

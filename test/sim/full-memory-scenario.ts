@@ -16,7 +16,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import { type Role, roleNames } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { MIB, ModelMemory } from '../support/model-memory.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
@@ -87,7 +87,7 @@ class FullMemory {
       for (const endMs = clock.monotonicMs() + ms; clock.monotonicMs() < endMs; await elapse(clock, 1_000))
         await this.#submit(client);
     };
-    const tick = (_: unknown, { dueMs }: RunContext): void => void this.#fires.add(dueMs);
+    const tick = (_: unknown, { dueMs }: TaskContext): void => void this.#fires.add(dueMs);
     await new Worker({ servers, runtime, app: 'cron', processors: { tick } }).start();
     await client.jobs.put('cron', 'tick', { processor: 'tick', cron: `*/${fireMs / 1_000} * * * * *`, missed: 'skip' });
     while (this.#fires.size === 0) await elapse(clock, 1_000);

@@ -5,7 +5,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { newTimelineName } from '../../src/storage/log/data-folder.js';
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { copyBetween } from './copy-between.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
@@ -58,7 +58,7 @@ export class CopiedCluster {
   }
 
   /** Starts a worker whose only processor has the name `work`. */
-  worker(app: string, work: (text: string, context: RunContext) => unknown): Promise<void> {
+  worker(app: string, work: (text: string, context: TaskContext) => unknown): Promise<void> {
     const runtime = this.#runtimeOf('worker');
     return this.finish(new Worker({ servers, runtime, app, slots: 32, processors: { work } }).start());
   }

@@ -16,7 +16,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { newTimelineName } from '../../src/storage/log/data-folder.js';
-import { type RunContext, Worker } from '../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { fillDisk } from './fault-plan.js';
 import { IssuedOnce } from './issued-once.js';
 import { dataFolder, networkOf } from './replicas/brokers.js';
@@ -64,7 +64,7 @@ class RestoredCluster {
     this.#serve(this.#server, isApart ? ['nameserver', 'broker'] : ['nameserver', 'broker', 'scheduler'], address.port);
     if (isApart) this.#serve(this.#world.process('scheduler'), ['scheduler'], address.port + 1);
     const runtime = this.#runtimeOf('worker');
-    const work = async (text: string, { runId, leaseToken }: RunContext): Promise<string> => {
+    const work = async (text: string, { runId, leaseToken }: TaskContext): Promise<string> => {
       this.ids.run(runId, text);
       this.ids.lease(runId, leaseToken, text.startsWith(`${this.#timeline} `));
       // Some attempts outlive a restore, and then report with a lost lease.

@@ -12,7 +12,7 @@ import { elapse } from '../../src/runtime/waiting.js';
 import { FolderRepair } from '../../src/server/repair/folder-repair.js';
 import { type Role, roleNames } from '../../src/server/role-names.js';
 import { type RunningRoles, startRoles } from '../../src/server/roles.js';
-import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { type Harm, harm, harms } from './rot/harms.js';
 import { apps, Promises, type Task } from './rot/promises.js';
 import { fastPace } from './scenario.js';
@@ -133,7 +133,7 @@ function refusedStart(error: unknown): undefined {
 }
 
 async function startWorkers(runtime: Runtime, promises: Promises): Promise<void> {
-  const work = async ({ key, failures }: Task, { runId, attempt }: RunContext): Promise<string> => {
+  const work = async ({ key, failures }: Task, { runId, attempt }: TaskContext): Promise<string> => {
     promises.started(runId);
     await elapse(runtime.clock, 20);
     if (failures < 0) throw new NonRetryable(`${key} is hopeless`);

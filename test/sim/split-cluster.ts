@@ -10,7 +10,7 @@ import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
-import { NonRetryable, type RunContext, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { address, shardOf } from '../roles/scheduler/split/split-stage.js';
 import { EveryEndOnce } from './every-end-once.js';
 import { EverySubmitEnds } from './every-submit-ends.js';
@@ -204,7 +204,7 @@ export class SplitCluster {
   async #work(runtime: Runtime, name: string, isMine: () => boolean): Promise<void> {
     const worker = `${name}#${runtime.process.pid}`;
     let running = 0;
-    const work = async (task: Task, context: RunContext): Promise<{ key: string }> => {
+    const work = async (task: Task, context: TaskContext): Promise<{ key: string }> => {
       const { runId: run, leaseToken, attempt } = context;
       let isRunning = true;
       let hasSlot = true;

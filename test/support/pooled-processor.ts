@@ -1,7 +1,7 @@
 /** Processors for test/worker/processor-pool.long.test.ts. They run in their own thread or process. */
 import { rmSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
-import { NonRetryable, type RunContext } from '../../src/worker/worker.js';
+import { NonRetryable, type TaskContext } from '../../src/worker/worker.js';
 
 interface Order {
   readonly way: string;
@@ -9,7 +9,7 @@ interface Order {
   readonly sign?: string;
 }
 
-export async function pooled({ way, sign }: Order, context: RunContext): Promise<unknown> {
+export async function pooled({ way, sign }: Order, context: TaskContext): Promise<unknown> {
   if (way === 'return') return { way, job: context.job, attempt: context.attempt, runId: context.runId };
   if (way === 'bytes') return Buffer.from('1.10');
   if (way === 'names') return [context.app, context.processor, context.createdMs];

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { TaskdClient } from '../../src/client/client.js';
 import { runProcessor } from '../../src/worker/testing/run-processor.js';
-import { type BatchProcessor, type RunContext, type TaskOf, Worker } from '../../src/worker/worker.js';
+import { type BatchProcessor, type TaskContext, type TaskOf, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 const day = z.string().transform((text) => new Date(text));
@@ -44,16 +44,15 @@ export async function compiles(): Promise<void> {
   // @ts-expect-error: the output is text
   new Worker<Tasks>({ app: 'a', processors: { measure: { batch, run: (_, [one]) => one!.emit(1).then(() => [1]) } } });
   // @ts-expect-error: a batch has no steps
-  new Worker({ app: 'a', processors: { p: { batch, run: (_, [context]) => [context!.step] } } });
+  new Worker({ app: 'a', processors: { p: { batch, run: (_, [context]) => [context!.sleep('a', 1)] } } });
   new Worker({
     app: 'a',
     processors: {
       plain: { batch: { size: 10, waitMs: 5 }, run: (items, contexts) => items.map((_, i) => contexts[i]!.attempt) },
-      checked: { batch: { size: 10, waitMs: 5 }, schema: day, run: (days: Date[], _: RunContext[]) => days },
+      checked: { batch: { size: 10, waitMs: 5 }, schema: day, run: (days: Date[], _: TaskContext[]) => days },
       single: { schema: day, run: (date, { step }) => step('year', () => date.getFullYear()) },
       // @ts-expect-error: beside batches, the argument is still inferred from the schema
       wrong: { schema: day, run: (date) => date.length },
-      ownField: { bytes: true, batch: 100, run: (bytes: Uint8Array) => bytes.byteLength },
       bytes: { bytes: true, run: (bytes) => bytes.byteLength },
     },
   });

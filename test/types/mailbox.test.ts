@@ -1,9 +1,8 @@
 /** Tests the types of a flow's mailbox. The compiler must refuse the code after each `@ts-expect-error`. */
 import { z } from 'zod';
 import {
+  type AnyTasks,
   type DeclaredTask,
-  type FlowContext,
-  type ProcessorContext,
   type TaskContext,
   type TaskOptions,
   task,
@@ -36,7 +35,7 @@ const cart = task({
 });
 
 declare function send<A, R, S, N extends keyof S>(task: DeclaredTask<A, R, S>, name: N, value: NoInfer<S[N]>): R;
-declare function older(context: TaskContext, oldest: ProcessorContext): void;
+declare function helper(context: TaskContext): void;
 
 export function typed(options: TaskOptions<number, string>): unknown {
   const items: Item[] = send(cart, 'add', { sku: 'a' });
@@ -46,7 +45,7 @@ export function typed(options: TaskOptions<number, string>): unknown {
   send(cart, 'add', null);
   send(task(options), 'any', 1);
   cart.withRun(async ({ user }, context) => {
-    older(context, context);
+    helper(context);
     const count: number = (await context.waitFor('add')).value.count;
     // @ts-expect-error the task has no such signal
     await context.waitFor(['add', 'remove']);
@@ -59,27 +58,28 @@ export function typed(options: TaskOptions<number, string>): unknown {
   task({ app: 'a', name: 'a', run: async (_, { waitFor }) => (await waitFor<string>('paid')).value.length });
   task({
     app: 'a',
-    name: 'released',
+    name: 'undeclared',
     async run(_, { waitFor }) {
-      let [timed, untimed] = [await waitFor<number>('bid', { timeoutMs: 1 }), await waitFor('bid')];
+      const [timed, untimed] = [await waitFor<number>('bid', { timeoutMs: 1 }), await waitFor('bid')];
       await timed?.reply(untimed.sentMs + 1);
-      timed ??= { value: 0 };
-      untimed = { value: timed.value };
-      return untimed;
+      // @ts-expect-error the time is a number
+      return untimed.sentMs.length;
     },
   });
   task({ app: 'a', name: 'b', run: (_, { restart }) => restart() });
   const counting = task({ app: 'a', name: 'c', run: async (n: number, { restart }) => (n > 9 ? 'x' : restart(n + 1)) });
   const text: string = send(counting, 'any', 1);
-  const named = async (n: number, { waitFor, restart }: FlowContext<number, { add: number }>): Promise<number> =>
-    n > 9 ? n : restart(n + (await waitFor('add')).value);
+  const named = async (
+    n: number,
+    { waitFor, restart }: TaskContext<AnyTasks, unknown, number, { add: number }>,
+  ): Promise<number> => (n > 9 ? n : restart(n + (await waitFor('add')).value));
   new Worker({ app: 'a', processors: { named, inferred: (_, { setStatus }) => setStatus(1) } });
   new Worker<{ named: { args: number; result: number } }>({ app: 'a', processors: { named } });
-  const released: [
+  const widened: [
     DeclaredTask<{ user: string }, Item[]>,
     WorkerTask<z.input<typeof Cart>, Item[], z.output<typeof Cart>>,
   ] = [cart, cart];
-  return [items, text, released];
+  return [items, text, widened];
 }
 
 t.test('the types of a mailbox are checked when the tests are compiled', async (t) => {

@@ -1,7 +1,7 @@
 /** Tests the types of `used`. The compiler must refuse the code after each `@ts-expect-error`. */
 
 import { runProcessor } from '../../src/worker/testing.js';
-import { type BatchProcessor, type ProcessorContext, type StepInfo, Worker } from '../../src/worker/worker.js';
+import { Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 interface Tasks {
@@ -26,16 +26,6 @@ export function inferred(): unknown {
       },
     },
   });
-}
-
-export function withoutUsed(
-  rest: Omit<ProcessorContext, 'step' | 'used'>,
-  save: BatchProcessor<number, number>,
-): unknown {
-  const info: StepInfo = { idempotencyKey: 'k', signal: rest.signal, emit: rest.emit };
-  const ask = (_: string, { step }: ProcessorContext): Promise<void> => step('a', (_: StepInfo) => {});
-  void ask('', { ...rest, step: async (_, fn) => fn(info) as never });
-  return new Worker<Tasks>({ app: 'a', processors: { ask, save } });
 }
 
 t.test('a copy of the context has used', async (t) => {

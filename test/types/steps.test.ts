@@ -1,13 +1,6 @@
 /** Tests the types of steps. The compiler must refuse the code after each `@ts-expect-error`. */
 
-import {
-  type JsonProcessor,
-  type ManagedProcessor,
-  type ProcessorContext,
-  type RunContext,
-  type WithCodec,
-  Worker,
-} from '../../src/worker/worker.js';
+import { type SignalMessage, type TaskContext, type WithCodec, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 interface Tasks {
@@ -30,7 +23,7 @@ export function typed(): Worker<Tasks> {
         const other = await call('c', { app: 'other', processor: 'any', arguments: 1 });
         isTrue<Same<typeof other, unknown>>();
         const signal = await waitFor<number>('d', { timeoutMs: 5 });
-        isTrue<Same<typeof signal, { readonly value: number } | undefined>>();
+        isTrue<Same<typeof signal, SignalMessage<number> | undefined>>();
         await sleep('e', new Date());
         // @ts-expect-error there is no such processor
         await call('f', { processor: 'great' });
@@ -53,7 +46,7 @@ export function withStepDefaults(): Worker<Tasks> {
   });
 }
 
-export async function withCodec({ step, call }: ProcessorContext<WithCodec<Tasks>>): Promise<void> {
+export async function withCodec({ step, call }: TaskContext<WithCodec<Tasks>>): Promise<void> {
   const [date, greeted] = [
     await step('a', () => new Date()),
     await call('b', { processor: 'greet', arguments: { name: '' } }),
@@ -62,7 +55,7 @@ export async function withCodec({ step, call }: ProcessorContext<WithCodec<Tasks
 }
 
 export function untyped(): Worker {
-  const plain = (_: unknown, { step }: ProcessorContext): Promise<number> => step('a', () => 1);
+  const plain = (_: unknown, { step }: TaskContext): Promise<number> => step('a', () => 1);
   void new Worker<Tasks>({ app: 'hello', processors: { tidy: plain } });
   return new Worker({
     app: 'hello',
@@ -80,13 +73,4 @@ export function untyped(): Worker {
   });
 }
 
-t.test('a processor can be called with a context that has no steps', (t) => {
-  const context: RunContext = {
-    ...{ signal: new AbortController().signal, attempt: 1, deadline: undefined, leaseToken: 2 },
-    ...{ job: '', runId: '0:1', dueMs: 0, log: () => {}, progress: () => {} },
-  };
-  const process: JsonProcessor<number, number> = (n, { attempt }) => n + attempt;
-  const managed: ManagedProcessor<number, number> = { process };
-  t.equal(managed.process(1, context), process(1, context));
-  t.end();
-});
+t.test('the compiler checks this file', async (t) => t.equal(typeof typed, 'function'));

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import type { TaskdClient } from '../../src/client/client.js';
 import type { Database, Outbox } from '../../src/client/outbox/outbox.js';
 import { runProcessor } from '../../src/worker/testing.js';
-import { type ProcessorContext, type TaskContext, task, Worker } from '../../src/worker/worker.js';
+import { type BatchSettings, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 const Mail = z.object({ tenant: z.string().default('own'), to: z.string() });
@@ -104,7 +104,24 @@ export async function asProcessors(
   return sum;
 }
 
-export const contextOf = (context: TaskContext): ProcessorContext => context;
+export async function withLists(client: TaskdClient): Promise<unknown> {
+  const [app, name, batch] = ['mail', 'x', { size: 9, waitMs: 0 }];
+  const ofList = task({ app, name, key: (ids) => ids.join(), run: (ids: number[]) => ids.map(String) });
+  const ofItems = task({ app, name, batch, key: (id) => id.toFixed(), run: (ids: number[]) => ids.map(String) });
+  const later = task<number, string, BatchSettings>({ app, name, batch }).withRun((ids) =>
+    ids.map((id) => id.toFixed()),
+  );
+  const outside = task({ app, name, batch, run: (ids: number[], _: TaskContext[]) => ids });
+  const texts: string[] = await client.run(ofList, [1]);
+  texts.push(await client.run(ofItems, 1), await client.run(later, 1));
+  // @ts-expect-error a batch task takes single items
+  await client.submit(outside, [1]);
+  // @ts-expect-error a batch returns a list
+  task({ app, name, batch, run: (ids: number[]) => ids.length });
+  // @ts-expect-error a batch has no steps
+  task({ app, name, batch, run: (ids: number[], contexts) => ids.map((_, i) => contexts[i]!.sleep('a', 1)) });
+  return texts;
+}
 
 t.test("runProcessor has the type of a task's result", async (t) => {
   const outcome = await runProcessor(resize, 5);

@@ -67,14 +67,12 @@ t.test('a worker refuses wrong batch processors', async (t) => {
     [{ batch: { size: 1_001, waitMs: 0 }, run }, /batch.size is 1001/],
     [{ batch: { size: 1, waitMs: -1 }, run }, /batch.waitMs is -1/],
     [{ batch: { ...batch, timeout: 1 }, run }, /no option timeout/],
-    [{ batch }, /its run is undefined/],
-    [{ batch, file: '/p.js' }, /can't have file: import the function/],
-    [{ batch, process: run }, /can't have process: name it run/],
-    [{ batch, run, stepRetry: {} }, /can't have stepRetry/],
+    [{ batch }, /has no run/],
+    [{ batch, file: '/p.js' }, /no option batch/],
+    [{ batch, run, stepRetry: {} }, /batch can't be combined with stepRetry/],
   ] as const)
     t.throws(create(given), message);
   await create({ batch: [], process: run })().stop();
-  await create({ batch: 100, bytes: true, run })().stop();
 });
 
 async function rig(run: (items: unknown[]) => unknown, { size = 3, skipsTime = false } = {}) {

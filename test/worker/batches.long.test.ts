@@ -8,8 +8,7 @@ import { elapse } from '../../src/runtime/waiting.js';
 import {
   type BatchProcessor,
   NonRetryable,
-  type ProcessorContext,
-  type RunContext,
+  type TaskContext,
   Worker,
   type WorkerOptions,
 } from '../../src/worker/worker.js';
@@ -140,11 +139,12 @@ scene('the wait for a batch is no part of the timeout, and ends before startWith
 });
 
 scene('an Error in the list, a rejected promise and a wrong item fail only their own runs', async (t, s) => {
-  const entry = (item: number, { attempt }: RunContext): unknown => {
+  const entry = (item: number, { attempt }: TaskContext): unknown => {
     if (item === 1 && attempt === 1) return new Error('later');
     return item === 2 ? Promise.reject(new NonRetryable('never')) : item;
   };
-  const run = (items: number[], contexts: RunContext[]): unknown[] => items.map((item, i) => entry(item, contexts[i]!));
+  const run = (items: number[], contexts: TaskContext[]): unknown[] =>
+    items.map((item, i) => entry(item, contexts[i]!));
   await s.worker({ size: 4, waitMs: 1_000 }, run, { schema: z.number() });
   const runs = await s.run([0, 1, 2, 'three'], { retry: quickRetry });
   t.same(states(runs), ['SUCCEEDED 1', 'SUCCEEDED 2', 'DEAD 1', 'DEAD 1']);
@@ -260,7 +260,7 @@ scene('runs leave a worker whose slot is held by a long batch, and are not sent 
 scene("middleware surrounds each run, can't hold up the call for ever, and lends it no context", async (t, s) => {
   const tenants = new AsyncLocalStorage<unknown>();
   let turn: Promise<unknown> = Promise.resolve();
-  const oneOddAtATime = (args: unknown, _: RunContext, next: () => Promise<unknown>): unknown =>
+  const oneOddAtATime = (args: unknown, _: TaskContext, next: () => Promise<unknown>): unknown =>
     (args as number) % 2 === 0 ? next() : (turn = turn.then(next));
   await s.worker({ size: 4, waitMs: 1_000 }, (items) => items.map(() => tenants.getStore() ?? 'none'), {
     middleware: [(args, _, next) => tenants.run(args, next).then((value) => `${args} ${value}`), oneOddAtATime],
@@ -275,7 +275,7 @@ scene("middleware surrounds each run, can't hold up the call for ever, and lends
 });
 
 scene('a flow calls a batch processor with large and small items, and each call gets one result', async (t, s) => {
-  const flow = (_: unknown, { call }: ProcessorContext): Promise<unknown[]> =>
+  const flow = (_: unknown, { call }: TaskContext): Promise<unknown[]> =>
     Promise.all(
       [70_000, 1, 2].map((length) => call(`c${length}`, { processor: 'double', arguments: 'x'.repeat(length) })),
     );

@@ -11,7 +11,7 @@ import {
   type PayloadCodec,
   type ProcessorType,
   type RetryRule,
-  type RunContext,
+  type TaskContext,
   Worker,
   type WorkerOptions,
 } from '../../src/worker/worker.js';
@@ -26,7 +26,7 @@ const codec: PayloadCodec = (await example('v8-codec.mjs')).default;
 const fullJitter: (settings: object) => RetryRule = (await example('full-jitter.mjs')).fullJitter;
 const classMethod: ProcessorType<object> = (await example('class-method.mjs')).classMethod;
 const file = new URL('../support/extended-processors.js', import.meta.url);
-const onlySignal = (_args: unknown, { signal }: RunContext): Promise<never> =>
+const onlySignal = (_args: unknown, { signal }: TaskContext): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 
 t.test('with a real server', async (t) => {
@@ -46,7 +46,7 @@ t.test('with a real server', async (t) => {
     await worker.start();
     return worker;
   };
-  type Echo = Pick<RunContext, 'key' | 'fireMs' | 'part' | 'parts' | 'after'> & { args: unknown };
+  type Echo = Pick<TaskContext, 'key' | 'fireMs' | 'part' | 'parts' | 'after'> & { args: unknown };
   const echoed = async (run: { id: string }): Promise<Echo> => (await client.runs.result(run.id)).value as Echo;
   const rich = new Map<unknown, unknown>([[1n, new Date(5)]]);
 

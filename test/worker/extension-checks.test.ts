@@ -14,7 +14,7 @@ import {
   type ManagedProcessor,
   type PayloadCodec,
   type RetryRule,
-  type RunContext,
+  type TaskContext,
 } from '../../src/worker/testing.js';
 import t from '../support/tap.js';
 
@@ -109,7 +109,7 @@ t.test('checkCodec', async (t) => {
 t.test('checkProcessorType', async (t) => {
   const aborted = (signal: AbortSignal): Promise<never> =>
     new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
-  const double = async (n: number, { signal }: RunContext): Promise<number> => {
+  const double = async (n: number, { signal }: TaskContext): Promise<number> => {
     signal.throwIfAborted();
     if (n < 0) throw new Error('negative');
     return 2 * (await (n === 0 ? aborted(signal) : turn(n)));

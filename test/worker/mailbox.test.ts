@@ -1,11 +1,11 @@
 /** The mailbox in the test kit. The rules that all hosts share are in stories/table/mailbox.ts. */
 import { z } from 'zod';
 import { runProcessor } from '../../src/worker/testing.js';
-import { type FlowContext, task } from '../../src/worker/worker.js';
+import { type TaskContext, task } from '../../src/worker/worker.js';
 import { summing } from '../support/restarting-task.js';
 import t from '../support/tap.js';
 
-const run = (code: (context: FlowContext) => unknown, options = {}) =>
+const run = (code: (context: TaskContext) => unknown, options = {}) =>
   runProcessor((_, context) => code(context), undefined, options);
 const refused = (message: RegExp) => ({ outcome: 'failed', isRetryable: false, error: { message } });
 const add = (value: unknown) => ({ name: 'add', value });
@@ -36,12 +36,10 @@ t.test('the kit goes through restarts, and shows the mailbox', async (t) => {
   t.strictSame(replied.replies, [{ signal: 1, name: 'add', value: 7 }]);
 });
 
-t.test('the message of a single name looks as in earlier releases', async (t) => {
+t.test('the message of a single name is plain data', async (t) => {
   await run(
     async ({ waitFor, createdMs }) => {
-      const message = await waitFor('add');
-      t.strictSame(message, { value: 1 });
-      t.strictSame([message.name, message.sentMs - createdMs], ['add', 5]);
+      t.strictSame(await waitFor('add'), { name: 'add', value: 1, sentMs: createdMs + 5 });
       t.strictSame((await waitFor(['add'])).value, Buffer.from('2'), 'bytes stay bytes');
     },
     {
@@ -113,7 +111,7 @@ t.test('a wrong restart or status is never silent', async (t) => {
   const tooMuch = await runProcessor(summing(), { sum: 100 }, { signals: [add(1)] });
   t.match(tooMuch, refused(/the arguments of restart don't match the schema: sum/));
   const lines: string[] = [];
-  const failing = ({ setStatus }: FlowContext): never => {
+  const failing = ({ setStatus }: TaskContext): never => {
     void setStatus('failed');
     throw new Error('no');
   };

@@ -10,8 +10,9 @@ import type { LogSink } from '../../src/worker/attempts/attempt.js';
 import { Attempt, AttemptContext } from '../../src/worker/attempts/attempt.js';
 import type { LogLine } from '../../src/worker/attempts/attempt-log.js';
 import { failureReport } from '../../src/worker/attempts/report.js';
-import { inlineProcessor } from '../../src/worker/processors/processor-file.js';
+import { importingProcessor } from '../../src/worker/processors/processor-file.js';
 import { ProcessorPool } from '../../src/worker/processors/processor-pool.js';
+import { Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
 import t from '../support/tap.js';
@@ -94,7 +95,7 @@ for (const runIn of ['thread', 'process'] as const) {
 }
 
 t.test('a processor from a file runs in the worker itself', async (t) => {
-  const processor = inlineProcessor('pooled', { file });
+  const processor = importingProcessor('pooled', file);
   if (typeof processor === 'function') throw new Error('it takes bytes');
   const context = new AttemptContext(attemptOf(new ProcessorPool(new NodeClock(), 'pooled', { file }), 'return'));
   t.match(await processor.run(Buffer.from('{"way":"return"}'), context), { job: 'nightly' });
@@ -106,10 +107,11 @@ t.test('invalid options are refused', async (t) => {
     [{ file: '/absent.js' }, /there is no file \/absent\.js/],
     [{ file, runIn: 'worker' }, /runIn is "worker"/],
     [{ file, runIn: 'thread', slots: 0 }, /slots is 0/],
-    [{ file, slots: 2 }, /slots applies only if runIn/],
+    [{ file, runIn: 'thread', slots: 257 }, /slots is 257/],
     [{ file, concurrency: 2 }, /concurrency/],
   ];
-  for (const [options, message] of cases) t.throws(() => inlineProcessor('p', options as never), { message });
+  for (const [options, message] of cases)
+    t.throws(() => new Worker({ servers: '127.0.0.1:1', app: 'a', processors: { p: options as never } }), { message });
 });
 
 for (const runIn of ['thread', 'process'] as const) {
@@ -198,7 +200,9 @@ t.test('a file that could not be loaded is loaded again for the next run', async
       `const text = (await import('node:fs')).readFileSync(${JSON.stringify(config)}); export default () => text;`,
     );
     const processor =
-      runIn === 'inline' ? inlineProcessor('pooled', options) : new ProcessorPool(new NodeClock(), 'pooled', options);
+      runIn === 'inline'
+        ? importingProcessor('pooled', options.file)
+        : new ProcessorPool(new NodeClock(), 'pooled', options);
     if (processor instanceof ProcessorPool) t.teardown(() => processor.close());
     const run = () => attemptOf(processor as ProcessorPool, '').call() as Promise<Uint8Array>;
     await t.rejects(run(), runIn);

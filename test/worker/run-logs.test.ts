@@ -4,7 +4,7 @@ import type { taskd } from '../../src/net/wire/generated/messages.js';
 import type { Attempt } from '../../src/worker/attempts/attempt.js';
 import { type LogLine, lineBytes } from '../../src/worker/attempts/attempt-log.js';
 import { HostLog } from '../../src/worker/processors/host-log.js';
-import type { RunContext } from '../../src/worker/processors/processor.js';
+import type { TaskContext } from '../../src/worker/processors/processor.js';
 import t from '../support/tap.js';
 import { dispatch, type FakeOwner, rig } from './worker-rig.js';
 
@@ -14,7 +14,7 @@ const sentLines = (owner: FakeOwner): taskd.RunLogLine.$Properties[] =>
   );
 
 t.test('lines are sent before the report of their attempt, and none after it', async (t) => {
-  let kept: RunContext | undefined;
+  let kept: TaskContext | undefined;
   const { clock, owner } = await rig({
     work: (_: unknown, context) => {
       kept = context;

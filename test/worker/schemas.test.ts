@@ -50,8 +50,8 @@ t.test('an asynchronous check of zod runs once, and its error fails only the att
 });
 
 t.test('a wrong processor is refused', async (t) => {
-  await t.rejects(errorOf({ type: 'object' } as never), /has a schema that is not a Standard Schema/);
-  await t.rejects(runProcessor({ schema: order } as never), /has a schema, but its run is undefined/);
+  await t.rejects(errorOf({ type: 'object' } as never), /schema is not a Standard Schema/);
+  await t.rejects(runProcessor({ schema: order } as never), /has no run/);
 });
 
 interface Tasks {

@@ -311,7 +311,7 @@ t.test('wrong declarations and workers are refused by name', async (t) => {
     t.throws(() => new Worker({ servers: '127.0.0.1:1', ...options } as never), invalid(message));
 });
 
-t.test('a released form of processor warns of each option that it ignores', async (t) => {
+t.test('a processor object warns of each option that it ignores', async (t) => {
   const ignored = (x: object): unknown => {
     const logger = new MemoryLogger();
     new Worker({ servers: '127.0.0.1:1', app, logger, processors: { x: x as never } });

@@ -1,11 +1,11 @@
 /** What `runProcessor` adds to the stories: the checks of `retries`, `budgets` and `drive`, ids, and large values. */
 import { ErrorCode } from '../../src/base/errors.js';
 import { RetryAfter, runProcessor, type TestRun, Throttled } from '../../src/worker/testing.js';
-import { type FlowContext, task } from '../../src/worker/worker.js';
+import { type TaskContext, task } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 const hour = 3_600_000;
-const waits = (_: unknown, { waitFor }: FlowContext) => waitFor('go').then((message) => message!.value);
+const waits = (_: unknown, { waitFor }: TaskContext) => waitFor('go').then((message) => message!.value);
 
 t.test("retries follow the task's delays, and only with that option", async (t) => {
   const flaky = task({
@@ -68,7 +68,7 @@ t.test("a task's own budgets must exist if the test lists any", async (t) => {
 
 t.test('drive sees the states, and moves the clock only when it asks to', async (t) => {
   const states: string[] = [];
-  const flow = async (_: unknown, context: FlowContext) => {
+  const flow = async (_: unknown, context: TaskContext) => {
     await context.sleep('rest', hour);
     return context.call('ask', { processor: 'waits' });
   };
@@ -118,7 +118,7 @@ t.test('a run whose only attempt is killed says so', async (t) => {
 
 t.test('values that are too large for a record pass through all of a flow', async (t) => {
   const large = 'x'.repeat(2 ** 20);
-  const flow = async (given: string, { step, call, waitFor }: FlowContext) => {
+  const flow = async (given: string, { step, call, waitFor }: TaskContext) => {
     const stored = await step('copy', () => given);
     const echoed = await call('echo', { processor: 'echo', arguments: stored });
     return `${echoed}${(await waitFor('more'))!.value}`;
@@ -129,9 +129,9 @@ t.test('values that are too large for a record pass through all of a flow', asyn
 });
 
 t.test('a child runs whatever workers its call asks for, and knows its app and its caller', async (t) => {
-  const flow = (_: unknown, { call }: FlowContext) =>
+  const flow = (_: unknown, { call }: TaskContext) =>
     call('print', { processor: 'print', app: 'labels', tags: ['printer'], key: 'k', labels: { size: 'a6' } });
-  const print = (_: unknown, { runId, app, caller, key, labels }: FlowContext) => ({ runId, app, caller, key, labels });
+  const print = (_: unknown, { runId, app, caller, key, labels }: TaskContext) => ({ runId, app, caller, key, labels });
   const outcome = await runProcessor(flow, 0, { runId: '3:17', labels: { tenant: 'acme' }, children: { print } });
   const { runId } = outcome.steps![0]!.child!;
   t.match(runId, /^3:/);
@@ -141,7 +141,7 @@ t.test('a child runs whatever workers its call asks for, and knows its app and i
 });
 
 t.test('the last attempt ends as timed out, whether the option or the scheduler has counted it', async (t) => {
-  const hangs = (_: unknown, { signal }: FlowContext) =>
+  const hangs = (_: unknown, { signal }: TaskContext) =>
     new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
   t.match(await runProcessor(hangs, 0, { timeoutMs: 1, attempt: 14 }), { outcome: 'timed-out' });
   const drive = async (run: TestRun): Promise<void> => {

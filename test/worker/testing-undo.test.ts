@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { deserialize, serialize } from 'node:v8';
 import { runProcessor } from '../../src/worker/testing.js';
-import { type FlowContext, type Middleware, NonRetryable, task } from '../../src/worker/worker.js';
+import { type Middleware, NonRetryable, type TaskContext, task } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 const refuse = (): Promise<never> => Promise.reject(new NonRetryable('no'));
@@ -33,7 +33,7 @@ t.test("an undo gets the codec's value and the middleware's context, and the mid
   const cancel = new AbortController();
   const seat = task({ app: 'air', name: 'seat', run: (row: number) => new Set([row]) });
   const undo = (result: unknown): unknown => seen.push([result, tenant.getStore()]);
-  const flow = async (_: unknown, { step, call }: FlowContext): Promise<void> => {
+  const flow = async (_: unknown, { step, call }: TaskContext): Promise<void> => {
     await call('seat', seat, 4, { undo });
     await step('room', () => 12n, { undo });
     await step('last', () => cancel.abort());

@@ -1,8 +1,8 @@
-import { AttemptStopped, NonRetryable, RetryAfter, type RunContext, runProcessor } from '../../src/worker/testing.js';
+import { AttemptStopped, NonRetryable, RetryAfter, runProcessor, type TaskContext } from '../../src/worker/testing.js';
 import t from '../support/tap.js';
 
 t.test('arguments and result are encoded as in a real run', async (t) => {
-  const greet = async ({ name, at }: { name: string; at: unknown }, context: RunContext): Promise<object> => ({
+  const greet = async ({ name, at }: { name: string; at: unknown }, context: TaskContext): Promise<object> => ({
     text: `hello ${name}`,
     kind: typeof at,
     seen: [context.attempt, context.job, context.dueMs, context.deadline, context.runId, context.signal.aborted],
@@ -24,7 +24,7 @@ t.test('arguments and result are encoded as in a real run', async (t) => {
     runProcessor(() => 1, 'x'.repeat(2 ** 26)),
     { message: /at most 67108864/ },
   );
-  await t.rejects(runProcessor('greet' as never), { message: /is "greet", not a function/ });
+  await t.rejects(runProcessor('greet' as never), { message: /is "greet": give/ });
   await t.rejects(
     runProcessor(() => 1, undefined, { timeout: 1 } as never),
     { message: /did you mean timeoutMs/ },
@@ -46,7 +46,7 @@ t.test('errors have the same effect as in a worker', async (t) => {
   t.match(await runProcessor(renamed(new RetryAfter(60_000, 'later'))), { ...failed, retryAfterMs: 60_000 });
 });
 
-const obedient = (_args: unknown, { signal }: RunContext): Promise<never> =>
+const obedient = (_args: unknown, { signal }: TaskContext): Promise<never> =>
   new Promise((_, reject) => {
     if (signal.aborted) reject(signal.reason);
     signal.addEventListener('abort', () => reject(signal.reason));
@@ -70,7 +70,7 @@ t.test('a timeout and a cancel abort the signal', async (t) => {
 
 t.test('a copy of the context has all its members, and no internal ones', async (t) => {
   const cancel = new AbortController();
-  let copy!: RunContext;
+  let copy!: TaskContext;
   await runProcessor(
     (_, context) => {
       copy = { ...context };

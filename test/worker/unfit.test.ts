@@ -5,7 +5,7 @@ import { AllowedCommands } from '../../src/processors/exec/allowed-commands.js';
 import { Attempt } from '../../src/worker/attempts/attempt.js';
 import { failureReport, type Report } from '../../src/worker/attempts/report.js';
 import type { Processor } from '../../src/worker/processors/processor.js';
-import { inlineProcessor } from '../../src/worker/processors/processor-file.js';
+import { importingProcessor } from '../../src/worker/processors/processor-file.js';
 import { ProcessorPool } from '../../src/worker/processors/processor-pool.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -31,7 +31,7 @@ for (const runIn of ['inline', 'thread'] as const) {
       const file = join(folder, `${name}.mjs`);
       writeFileSync(file, source);
       const pool = runIn === 'inline' ? undefined : new ProcessorPool(new ManualClock(), 'p', { file, runIn });
-      const report = await failureOf(pool ?? inlineProcessor('p', { file }));
+      const report = await failureOf(pool ?? importingProcessor('p', file));
       await pool?.close();
       t.match(report.error, /absent\.mjs/);
       t.equal(report.unfit, unfit, name);

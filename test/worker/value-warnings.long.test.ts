@@ -1,7 +1,7 @@
 /** Covers the ways that the table of awkward values doesn't take. */
 import { z } from 'zod';
 import { silentLogger } from '../../src/base/logger.js';
-import { type FlowContext, task } from '../../src/worker/worker.js';
+import { type TaskContext, task } from '../../src/worker/worker.js';
 import { onStage } from '../roles/scheduler/policy-world.js';
 import t from '../support/tap.js';
 
@@ -24,7 +24,7 @@ t.test('a map, a job, a call and a restart name only the Date that their schema 
       app: 'a',
       name: 'flow',
       schema,
-      run: ({ isLast }, { call, restart }: FlowContext) => (isLast ? call('only', child, dates) : restart(dates)),
+      run: ({ isLast }, { call, restart }: TaskContext) => (isLast ? call('only', child, dates) : restart(dates)),
     });
     await stage.worker({}, { tasks: [flow, child], logger } as object);
     const client = stage.newClient({ logger });
@@ -45,7 +45,7 @@ t.test('each reader of a result names a rounded integer', (t) =>
     const { named, logger } = listener();
     const processors = {
       source: () => Buffer.from('{"id":9007199254740993}'),
-      parent: async (_: unknown, { call }: FlowContext) => void (await call('load', { processor: 'source' })),
+      parent: async (_: unknown, { call }: TaskContext) => void (await call('load', { processor: 'source' })),
     };
     await stage.worker(processors, { logger });
     const client = stage.newClient({ logger });

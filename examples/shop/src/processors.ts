@@ -1,11 +1,11 @@
 import { Injectable } from '@nestjs/common';
-import type { ProcessorContext, Processors } from 'taskd/worker';
+import type { Processors, TaskContext } from 'taskd/worker';
 import type * as v from 'valibot';
 import { Database } from './database.js';
 import { Mailer, SearchIndex } from './providers.js';
 import { day, mail, order, product, type Tasks } from './tasks.js';
 
-type Context = ProcessorContext<Tasks>;
+type Context = TaskContext<Tasks>;
 
 @Injectable()
 export class ShopProcessors {

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../src/base/logger.js';
 import { type Run, TaskdClient } from '../../../src/client/client.js';
-import { type RunContext, Worker } from '../../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../../src/worker/worker.js';
 import { nextGap, type Start } from '../../bench/scheduler-failover.js';
 import { until } from '../../support/until.js';
 import { type Part, say } from './part.js';
@@ -25,7 +25,7 @@ export class AuditedLoad {
 
   constructor(nameServers: readonly Pick<Server, 'listen'>[]) {
     const servers = nameServers.map(({ listen }) => listen);
-    const work = (number: number, { runId }: RunContext): void => {
+    const work = (number: number, { runId }: TaskContext): void => {
       this.#starts.push({ runId, number, wallMs: Date.now() });
     };
     this.client = new TaskdClient({ servers, logger: silentLogger });

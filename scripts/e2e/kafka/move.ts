@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { parseRunId } from '../../../src/model/run-id.js';
-import { type RunContext, Worker } from '../../../src/worker/worker.js';
+import { type TaskContext, Worker } from '../../../src/worker/worker.js';
 import { fill, jobApps, largeApp, repeat, sizesOf } from '../../bench/scale-data.js';
 import { until } from '../../support/until.js';
 import { type Part, say } from './part.js';
@@ -126,7 +126,7 @@ async function execute(
     if (offset <= (old.get(shard) ?? -1)) counts.tooLow++;
     raise(highest, shard, offset);
   };
-  const send = (_: unknown, { runId, leaseToken }: RunContext): void =>
+  const send = (_: unknown, { runId, leaseToken }: TaskContext): void =>
     note('tokens', parseRunId(runId).shard, Number(leaseToken));
   const chosen = [...census.apps.values()]
     .map((names) => names.filter((name) => name !== largeApp))

@@ -4,7 +4,7 @@ import { elapse, orAfter } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
-import type { RunContext } from '../../worker/processors/processor.js';
+import type { TaskContext } from '../../worker/processors/processor.js';
 import type { Step, Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpSteps, type MarkedTry, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
@@ -53,7 +53,7 @@ export class HttpExecution {
   readonly #undoes: boolean;
   #timer: Timer | undefined;
 
-  constructor(context: RunContext, announces: boolean, isDraining: () => boolean, undoes = false) {
+  constructor(context: TaskContext, announces: boolean, isDraining: () => boolean, undoes = false) {
     this.#attempt = AttemptContext.attemptOf(context);
     const { link: journalLink, start: journalStart, acceptance } = this.#attempt.flow;
     this.#clock = this.#attempt.stepHost!.clock;

@@ -16,7 +16,7 @@ import { errorTextMax } from '../../worker/attempts/run-error.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { PaidCall } from '../../worker/payments/corrections.js';
 import { batched } from '../../worker/processors/batch-call.js';
-import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
+import type { BytesProcessor, TaskContext } from '../../worker/processors/processor.js';
 import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
@@ -55,7 +55,7 @@ export interface HttpRun {
   readonly leaseToken: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
-  readonly context: RunContext;
+  readonly context: TaskContext;
   /** For a worker that uses steps: what earlier executions have stored. Undefined until it is loaded. */
   stored?: { readonly steps: readonly ToldStep[]; readonly entries: number; readonly undos: readonly OpenUndo[] };
   /** True if the worker had no free slot when the run was sent. */
@@ -557,7 +557,7 @@ export class HttpWorker {
     );
   }
 
-  #hold(processor: string, bytes: Uint8Array, context: RunContext, batch?: number): Promise<Uint8Array | Restart> {
+  #hold(processor: string, bytes: Uint8Array, context: TaskContext, batch?: number): Promise<Uint8Array | Restart> {
     return new Promise((resolve, reject) => {
       const attempt = AttemptContext.attemptOf(context);
       const { shard } = attempt;

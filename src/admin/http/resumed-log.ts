@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
-import type { RunContext } from '../../worker/processors/processor.js';
+import type { TaskContext } from '../../worker/processors/processor.js';
 import type { JournalStart } from '../../worker/steps/journal-link.js';
 
 const keptMsMax = 1_000;
@@ -21,13 +21,13 @@ export function isResumed({ seenEntries = 0, length, wasSuspended, isNewAttempt 
  */
 export class ResumedLog {
   readonly #clock: Clock;
-  readonly #context: RunContext;
+  readonly #context: TaskContext;
   /** Undefined once lines are written at once. */
   #kept: Line[] | undefined;
   #length = 0;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, context: RunContext, isResumed: boolean) {
+  constructor(clock: Clock, context: TaskContext, isResumed: boolean) {
     this.#clock = clock;
     this.#context = context;
     this.#kept = isResumed ? [] : undefined;

@@ -8,7 +8,7 @@ import type { Environment } from '../../runtime/process.js';
 import { AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, ReportedFailure } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
-import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
+import type { BytesProcessor, TaskContext } from '../../worker/processors/processor.js';
 import {
   checkArguments,
   checkFields,
@@ -82,7 +82,7 @@ export class ExecProcessor implements BytesProcessor {
     this.#guards = settings.users.map((user) => new Guard(user));
   }
 
-  readonly run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
+  readonly run = async (bytes: Uint8Array, context: TaskContext): Promise<unknown> => {
     const given = parseRunArguments(payloadText(bytes), ['args', 'env']);
     const args = checkArguments(schema, given, '{"command":"backup.sh","args":["--full"]}');
     const path = this.#settings.commands.find(args.command);
@@ -123,7 +123,7 @@ export class ExecProcessor implements BytesProcessor {
     );
   }
 
-  #envOf({ env }: Arguments, user: User, context: RunContext): Record<string, string> {
+  #envOf({ env }: Arguments, user: User, context: TaskContext): Record<string, string> {
     const { allowedEnv, app } = this.#settings;
     for (const name of Object.keys(env)) {
       const matches = (each: string): boolean =>
@@ -161,7 +161,7 @@ function resultOf(
   path: string,
   user: User,
   args: Arguments,
-  context: RunContext,
+  context: TaskContext,
 ): unknown {
   if (end.kind === 'guard-lost') throw failure(`${path} was ended, because the worker's guard process ${end.problem}`);
   if (end.kind === 'not-started') {

@@ -25,7 +25,7 @@ import { readTextFile } from '../../text/text-file.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
 import type { DetachedReports, LeaseId } from '../../worker/detached-reports.js';
-import type { RunContext } from '../../worker/processors/processor.js';
+import type { TaskContext } from '../../worker/processors/processor.js';
 import { checkFields, must } from '../run-arguments.js';
 import { charsetOf, decodeBody } from './charsets.js';
 
@@ -124,7 +124,7 @@ export class Callbacks {
   }
 
   /** Returns the URL to which the service posts its result. That request ends the attempt. */
-  async urlFor({ runId, leaseToken }: Pick<RunContext, 'runId' | 'leaseToken'>): Promise<string> {
+  async urlFor({ runId, leaseToken }: Pick<TaskContext, 'runId' | 'leaseToken'>): Promise<string> {
     const { shard, run } = parseRunId(runId);
     const { jobsTopicId, createdMs } = await this.#reports.prepare(shard, run);
     const name = [jobsTopicId, createdMs, shard, run, leaseToken].join('.');

@@ -13,7 +13,7 @@ import { fieldText } from '../../text/json-numbers.js';
 import { AttemptContext } from '../../worker/attempts/attempt.js';
 import { detached, ReportedFailure, throttleReport } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
-import type { BytesProcessor, RunContext } from '../../worker/processors/processor.js';
+import type { BytesProcessor, TaskContext } from '../../worker/processors/processor.js';
 import {
   checkArguments,
   checkFields,
@@ -92,7 +92,7 @@ const isIn = (list: readonly string[], status: number): boolean =>
 export function httpProcessor(reach: Reach, callbacks: Callbacks | undefined): BytesProcessor {
   const { hosts, proxies } = reach;
   const userAgent = `taskd/${version}`;
-  const run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
+  const run = async (bytes: Uint8Array, context: TaskContext): Promise<unknown> => {
     const json = payloadText(bytes);
     const example = '{"url":"https://shop.example.com/health"}';
     const args = checkArguments(schema, parseRunArguments(json, ['headers']), example);
@@ -126,7 +126,7 @@ export function httpProcessor(reach: Reach, callbacks: Callbacks | undefined): B
 }
 
 /** Returns the run's result, or throws the `ReportedFailure` that the answer means. */
-function judged(answer: HttpAnswer, args: Arguments, secrets: readonly string[], context: RunContext): unknown {
+function judged(answer: HttpAnswer, args: Arguments, secrets: readonly string[], context: TaskContext): unknown {
   const { status, redirect } = answer;
   const decoded = bodyText(answer);
   const whole = hidden(decoded.text, secrets);
@@ -168,7 +168,7 @@ function notFollowed(status: number, { url }: HttpCall): string {
   return `${cause} If the service has moved, correct the URL. If it answers so after doing the work, set "success":["2xx",${status}].`;
 }
 
-async function callbackUrl(callbacks: Callbacks | undefined, context: RunContext): Promise<string> {
+async function callbackUrl(callbacks: Callbacks | undefined, context: TaskContext): Promise<string> {
   if (callbacks === undefined) {
     throw unfitWorker('this worker takes no callbacks: start it with --callback-listen and --callback-key');
   }
@@ -181,7 +181,7 @@ async function callbackUrl(callbacks: Callbacks | undefined, context: RunContext
 /** Many servers refuse a request whose headers exceed 8 KiB, so a longer `Taskd-After` is left out. */
 const afterLengthMax = 4_096;
 
-function runHeaders(context: RunContext, callback: string | undefined): Headers {
+function runHeaders(context: TaskContext, callback: string | undefined): Headers {
   const { runId, attempt, fireMs, traceparent } = context;
   const after = upstreamFires(context);
   return {

@@ -145,7 +145,7 @@ export class AttemptFlow {
     this.#endCall?.(this.#ending);
   }
 
-  /** See `FlowContext.restart`. Resolves with a `Restart`. */
+  /** See `TaskContext.restart`. Resolves with a `Restart`. */
   restart(args: unknown): Promise<unknown> {
     const attempt = this.#attempt;
     const checked = async (): Promise<unknown> => {

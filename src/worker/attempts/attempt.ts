@@ -14,7 +14,7 @@ import { isTracing, Span } from '../../runtime/node/tracing.js';
 import { Emitter, tooLateToEmit } from '../output/emitter.js';
 import type { OutputHost } from '../output/output-link.js';
 import { Corrections } from '../payments/corrections.js';
-import type { FlowContext, Processor, ProcessorContext, RunContext, TaskContext } from '../processors/processor.js';
+import type { Processor, TaskContext } from '../processors/processor.js';
 import type { Accepted } from '../steps/acceptance.js';
 import type { JournalStart, StepHost } from '../steps/journal-link.js';
 import type { StepTry } from '../steps/output-origin.js';
@@ -135,7 +135,7 @@ export class Attempt extends DispatchedLease {
     return (this.output ??= new Emitter(this.outputHost!.linkOf(this)));
   }
 
-  /** See `ProcessorContext.emit`, and with `from`, `StepInfo.emit`. */
+  /** See `TaskContext.emit`, and with `from`, `StepInfo.emit`. */
   emit(value: unknown, from?: StepTry): Promise<void> {
     const { execution } = this.flow;
     const origin = execution?.tries.origin;
@@ -158,7 +158,7 @@ export class Attempt extends DispatchedLease {
     return this.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
   }
 
-  /** See `TaskContext.used`, and with `from`, `PayingStepInfo.used`. */
+  /** See `TaskContext.used`, and with `from`, `StepInfo.used`. */
   used(costs: unknown, from?: StepTry): Promise<void> {
     const { execution, link } = this.flow;
     // The next execution repeats this code, and corrects the costs then.
@@ -173,7 +173,7 @@ export class Attempt extends DispatchedLease {
     });
   }
 
-  /** See `ProcessorContext.defer`. */
+  /** See `TaskContext.defer`. */
   defer(fn: unknown): void {
     (this.deferred ??= new Deferred(this.stepHost!.clock, this.scope, (text) => this.warn(text))).add(fn);
     if (this.hasEnded) void this.deferred.run();
@@ -356,7 +356,7 @@ export class Attempt extends DispatchedLease {
   }
 
   /** Throws INVALID if the text is not JSON. A rounded integer is noted in the log of each run, and once in the worker's. */
-  parseArguments(text: string, context: RunContext): unknown {
+  parseArguments(text: string, context: TaskContext): unknown {
     const args = parsePayload(text, 'the arguments');
     const losses = roundedIntegers(text);
     if (losses === undefined) return args;
@@ -374,7 +374,7 @@ const noLabels: Labels = Object.freeze({});
  * The context passed to a processor. It can be copied and destructured. `stableId` and the functions for steps are
  * getters, so that a run without steps doesn't create them.
  */
-export class AttemptContext extends SignalContext implements FlowContext {
+export class AttemptContext extends SignalContext implements TaskContext {
   // Without `declare`, each field would first be set to undefined, for every run.
   declare readonly runId: string;
   declare stableId: string;
@@ -389,22 +389,22 @@ export class AttemptContext extends SignalContext implements FlowContext {
   declare readonly app: string;
   declare readonly deadline: number | undefined;
   declare readonly traceparent: string;
-  declare readonly key: RunContext['key'];
+  declare readonly key: TaskContext['key'];
   declare readonly labels: Labels;
-  declare readonly fireMs: RunContext['fireMs'];
-  declare readonly part: RunContext['part'];
-  declare readonly parts: RunContext['parts'];
-  declare readonly caller: RunContext['caller'];
-  declare readonly after: RunContext['after'];
+  declare readonly fireMs: TaskContext['fireMs'];
+  declare readonly part: TaskContext['part'];
+  declare readonly parts: TaskContext['parts'];
+  declare readonly caller: TaskContext['caller'];
+  declare readonly after: TaskContext['after'];
   declare step: TaskContext['step'];
-  declare sleep: ProcessorContext['sleep'];
-  declare waitFor: FlowContext['waitFor'];
-  declare setStatus: FlowContext['setStatus'];
-  declare restart: FlowContext['restart'];
+  declare sleep: TaskContext['sleep'];
+  declare waitFor: TaskContext['waitFor'];
+  declare setStatus: TaskContext['setStatus'];
+  declare restart: TaskContext['restart'];
   declare call: TaskContext['call'];
-  declare patched: ProcessorContext['patched'];
-  declare defer: ProcessorContext['defer'];
-  declare emit: ProcessorContext['emit'];
+  declare patched: TaskContext['patched'];
+  declare defer: TaskContext['defer'];
+  declare emit: TaskContext['emit'];
   declare used: TaskContext['used'];
   readonly #source: Attempt;
 
@@ -437,7 +437,7 @@ export class AttemptContext extends SignalContext implements FlowContext {
    * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this. It doesn't work on
    * a copy of a context, and built-in processors always get the original.
    */
-  static attemptOf(context: RunContext): Attempt {
+  static attemptOf(context: TaskContext): Attempt {
     return (context as AttemptContext).taskdAttempt;
   }
 
@@ -446,10 +446,10 @@ export class AttemptContext extends SignalContext implements FlowContext {
     return this.#source;
   }
 
-  readonly log: RunContext['log'] = (...values) =>
+  readonly log: TaskContext['log'] = (...values) =>
     this.#source.log({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
 
-  readonly progress: RunContext['progress'] = (done, text = '') => {
+  readonly progress: TaskContext['progress'] = (done, text = '') => {
     const progress = Math.min(1, Math.max(0, Number(done) || 0));
     const note = progress === done ? '' : `(progress must be from 0 to 1, but is ${textOf(done)}) `;
     this.#source.log({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });

@@ -7,7 +7,7 @@ import { nodeRuntime } from '../../runtime/node/node-runtime.js';
 import { withSlashes } from '../../runtime/node/slashes.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import { parentOf } from '../../runtime/whole-file.js';
-import type { RunContext } from '../processors/processor.js';
+import type { TaskContext } from '../processors/processor.js';
 
 const pollMs = 100;
 /** Maximum number of lines to read in one turn of the event loop. */
@@ -27,7 +27,11 @@ const endMs = 2_000;
  * await followLog(context, '/var/log/backup.log', () => promisify(execFile)('backup', ['--all']));
  * ```
  */
-export async function followLog<T>(context: Pick<RunContext, 'log'>, path: string, work: () => T): Promise<Awaited<T>> {
+export async function followLog<T>(
+  context: Pick<TaskContext, 'log'>,
+  path: string,
+  work: () => T,
+): Promise<Awaited<T>> {
   if (typeof path !== 'string' || path === '' || typeof work !== 'function') {
     throw invalid(`followLog got ${shown(path)} and ${shown(work)}: give a path and a function`);
   }

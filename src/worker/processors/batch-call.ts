@@ -16,7 +16,7 @@ import { type Attempt, AttemptContext } from '../attempts/attempt.js';
 import type { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import type { Refusal } from '../steps/journal-link.js';
-import type { RunContext } from './processor.js';
+import type { TaskContext } from './processor.js';
 
 /**
  * The wait for missing attempts goes on in rounds, as long as each round brings one. It is limited, because a transfer
@@ -25,18 +25,18 @@ import type { RunContext } from './processor.js';
 const roundMs = 250;
 const roundsMax = 4;
 
-type BatchRun<A> = (items: A[], contexts: RunContext[]) => unknown;
+type BatchRun<A> = (items: A[], contexts: TaskContext[]) => unknown;
 
 interface Member<A> {
   readonly item: A;
-  readonly context: RunContext;
+  readonly context: TaskContext;
   readonly attempt: Attempt;
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
 
 /** Returns the processor of a single run, which joins the call of `run` for the run's batch. */
-export function batched<A>(name: string, run: BatchRun<A>): (item: A, context: RunContext) => Promise<unknown> {
+export function batched<A>(name: string, run: BatchRun<A>): (item: A, context: TaskContext) => Promise<unknown> {
   // Otherwise the call would see what middleware has stored for one of the runs, such as its tenant.
   const callWith = inPresentContext((members: readonly Member<A>[]) => callWhenPaid(name, run, members));
   return (item, context) =>

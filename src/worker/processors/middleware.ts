@@ -6,7 +6,8 @@ import { AttemptContext } from '../attempts/attempt.js';
 import { ReportedFailure, resultReport } from '../attempts/report.js';
 import { Restart } from '../attempts/restart.js';
 import { Suspended } from '../attempts/run-error.js';
-import { functionProblem, type Processor, type RunContext } from './processor.js';
+import type { Processor, TaskContext } from './processor.js';
+import { functionProblem } from './task-code.js';
 
 /**
  * Code around each call of a processor. It runs in the worker's own thread, also if the processor doesn't, and inside
@@ -25,14 +26,14 @@ import { functionProblem, type Processor, type RunContext } from './processor.js
  * also an error that it has caught. To skip the processor, return another value without calling `next`; undefined then
  * makes the run a dead letter. Once `next` was called, the attempt doesn't end before the processor does.
  */
-export type Middleware = (args: unknown, context: RunContext, next: () => Promise<unknown>) => unknown;
+export type Middleware = (args: unknown, context: TaskContext, next: () => Promise<unknown>) => unknown;
 
 /** Returns a copy of the option `middleware`. Throws INVALID if it is not a list of functions. @internal */
 export function checkMiddleware(given: unknown = []): readonly Middleware[] {
   const remedy = 'async (args, context, next) => next()';
   if (!Array.isArray(given)) throw invalid(`middleware is ${shown(given)}: give an array, [${remedy}]`);
   for (const [index, each] of given.entries()) {
-    const problem = typeof each === 'function' ? functionProblem(each) : `is ${shown(each)}: give ${remedy}`;
+    const problem = functionProblem(each, remedy);
     if (problem !== '') throw invalid(`middleware[${index}] ${problem}`);
   }
   return [...given];
@@ -51,10 +52,10 @@ export function around(middleware: readonly Middleware[], processor: Processor):
 }
 
 /** Wraps an inline processor from a file, which decodes its own arguments. @internal */
-export function aroundFile<C extends RunContext>(
+export function aroundFile(
   middleware: readonly Middleware[],
   codec: PayloadCodec | undefined,
-  run: (bytes: Uint8Array, context: C) => unknown,
+  run: (bytes: Uint8Array, context: TaskContext) => unknown,
 ): typeof run {
   if (middleware.length === 0) return run;
   return (bytes, context) => callChain(middleware, resultValue(bytes, codec), context, () => run(bytes, context));
@@ -64,7 +65,7 @@ export function aroundFile<C extends RunContext>(
 export function aroundHost(
   middleware: readonly Middleware[],
   codec: PayloadCodec | undefined,
-  run: (bytes: Uint8Array, context: RunContext) => Promise<Uint8Array | Restart>,
+  run: (bytes: Uint8Array, context: TaskContext) => Promise<Uint8Array | Restart>,
 ): typeof run {
   if (middleware.length === 0) return run;
   const encoded = (value: unknown): Uint8Array => resultReport(value, codec).result!;
@@ -88,7 +89,7 @@ const ignore = (): void => {};
 function callChain(
   middleware: readonly Middleware[],
   args: unknown,
-  context: RunContext,
+  context: TaskContext,
   processor: () => unknown,
 ): Promise<unknown> {
   const attempt = AttemptContext.attemptOf(context);

@@ -1,16 +1,8 @@
 /** Parses a run's arguments with its processor's schema, in each execution. */
 import type { StandardSchema } from '../../model/standard-schema.js';
+import type { Attempt } from '../attempts/attempt.js';
 import { refusalOfArguments } from '../attempts/report.js';
-import type { JournalStart } from '../steps/journal-link.js';
-import { type ParsingAttempt, withReparsed } from '../steps/reparse.js';
-
-/** What this file uses of an `AttemptContext`, which it can't import without a cycle. */
-interface Context {
-  readonly taskdAttempt: ParsingAttempt & {
-    readonly journalStart: JournalStart | undefined;
-    acceptsArguments?: true;
-  };
-}
+import { withReparsed } from '../steps/reparse.js';
 
 const cannotGoOn =
   "This flow has begun, but can't go on with its stored arguments, because no earlier execution has parsed them without a change. " +
@@ -19,12 +11,11 @@ const cannotGoOn =
 
 /** Like `withParsed`. A flow goes on with arguments that an earlier execution has accepted unchanged. */
 export function withParsedArguments(
-  context: object,
+  attempt: Attempt,
   schema: StandardSchema,
   args: unknown,
   run: (parsed: unknown) => unknown,
 ): unknown {
-  const attempt = (context as Context).taskdAttempt;
   const start = attempt.journalStart;
   const wasAccepted = start?.hasAcceptedArguments === true;
   return withReparsed(attempt, schema, args, run, {

@@ -1,53 +1,29 @@
 /** Checks and imports the files of processors, and the file of the codec that those processors use. */
 
-import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
-import { decodePayload, isCodec, type PayloadCodec, payloadText } from '../../model/payload.js';
+import { isCodec, type PayloadCodec, payloadText } from '../../model/payload.js';
+import { isStandardSchema } from '../../model/schema-check.js';
 import { programFile } from '../../runtime/node/program-file.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { errorOf } from '../attempts/error-copy.js';
 import { LoadFailure } from '../attempts/report.js';
-import { inlineFormOf } from '../task.js';
+import { inlineProcessor } from './inline-processor.js';
 import { aroundFile, type Middleware } from './middleware.js';
-import { callable, type FileProcessor, hasJsonRun, type Processor, type ProcessorContext } from './processor.js';
-import { stepDefaultsOf, withStepDefaults } from './step-defaults.js';
-
-const options: OptionNames<FileProcessor> = {
-  file: true,
-  runIn: true,
-  slots: true,
-  stepRetry: true,
-  strictCancel: true,
-};
-const poolSlotsMax = 256;
+import type { Processor } from './processor.js';
+import { codeOf, isManaged } from './task-code.js';
 
 /** The comments tell bundlers to leave this import to the runtime. They would look for the file in the bundle. */
 function importFile(url: string): Promise<unknown> {
   return import(/* webpackIgnore: true */ /* turbopackIgnore: true */ /* @vite-ignore */ url);
 }
 
-/** Returns the URL of a processor's file. Throws INVALID if `given` is invalid. */
-export function checkFileProcessor(name: string, given: FileProcessor): string {
-  const what = `processor "${name}"`;
-  checkOptions(given, what, options);
-  const { file, runIn, slots } = given;
-  const invalid = (problem: string): TaskdError => new TaskdError(ErrorCode.INVALID, `${what}: ${problem}`);
-  if (runIn !== undefined && !['inline', 'thread', 'process'].includes(runIn)) {
-    throw invalid(`runIn is ${shown(runIn)}: choose "inline", "thread" or "process"`);
-  }
-  if (slots !== undefined && !(Number.isSafeInteger(slots) && slots >= 1 && slots <= poolSlotsMax)) {
-    throw invalid(`slots is ${shown(slots)}: a whole number from 1 to ${poolSlotsMax} is allowed`);
-  }
-  if (slots !== undefined && (runIn ?? 'inline') === 'inline') {
-    throw invalid(
-      'slots applies only if runIn is "thread" or "process"; for an inline processor, set "slots" on the worker',
-    );
-  }
+/** Returns the URL of a processor's file. Throws INVALID if there is no such file. */
+export function processorUrl(name: string, file: string | URL): string {
   try {
     return programFile(file);
   } catch (error) {
-    throw invalid((error as Error).message);
+    throw invalid(`processor "${name}": ${(error as Error).message}`);
   }
 }
 
@@ -55,7 +31,7 @@ export function checkFileProcessor(name: string, given: FileProcessor): string {
  * Imports the processor from `url`. Uses an exported task with this `name`, the export called `name`, or else the default
  * export.
  */
-export async function loadProcessor(url: string, name: string): Promise<Processor> {
+export async function loadProcessor(url: string, name: string, codec?: PayloadCodec): Promise<Processor> {
   const exported = (await importFile(url)) as Record<string, unknown>;
   const byDefault = exported['default'] as Record<string, unknown> | undefined;
   // For a CommonJS file, `default` is the whole `module.exports`. If TypeScript compiled that file, the value of its
@@ -64,14 +40,24 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
     (each): each is DeclaredTask => isTask(each) && each.name === name && 'run' in partsOf(each).processor,
   );
   const found =
-    (task && inlineFormOf(task)) ??
+    task ??
     named(exported, name) ??
-    (hasJsonRun(byDefault) ? byDefault : named(byDefault, name)) ??
+    (hasOptions(byDefault) ? byDefault : named(byDefault, name)) ??
     byDefault?.['default'] ??
     byDefault;
   if (found === undefined)
     throw new Error(`${url} has no export named "${name}" and no default export: export the processor`);
-  return withStepDefaults(stepDefaultsOf(found), callable(name, found));
+  const code = codeOf(name, found);
+  if (code.run !== undefined && code.batch === undefined && !isManaged(found))
+    return inlineProcessor(name, code, { codec });
+  const problem = `processor "${name}" has batch, process or file, which a processor file can't export`;
+  throw invalid(`${problem}: export a function, or pass the object in the worker's 'processors' option`);
+}
+
+/** True for a `SchemaProcessor`, whose properties are not processors of their own. */
+function hasOptions(holder: Record<string, unknown> | undefined): boolean {
+  if (typeof holder?.['run'] !== 'function') return false;
+  return isStandardSchema(holder['schema']) || 'stepRetry' in holder || 'strictCancel' in holder;
 }
 
 /**
@@ -93,31 +79,32 @@ function named(holder: Record<string, unknown> | undefined, name: string): unkno
  * Returns a processor that runs in the worker's own thread, and imports its file at the first attempt. If the import
  * fails, the next attempt imports the file again.
  */
-export function inlineProcessor(
+export function importingProcessor(
   name: string,
-  options: FileProcessor,
+  file: string | URL,
   codec?: PayloadCodec,
   middleware: readonly Middleware[] = [],
 ): Processor {
-  const url = checkFileProcessor(name, options);
+  const url = processorUrl(name, file);
   let loading: Promise<Processor> | undefined;
   let processor: Processor | undefined;
   let failures = 0;
   return {
     bytes: true,
-    run: aroundFile(middleware, codec, async (bytes, context: ProcessorContext) => {
+    run: aroundFile(middleware, codec, async (bytes, context) => {
       // Node.js caches a failed import by its URL, so each new try uses another URL.
-      loading ??= loadProcessor(failures === 0 ? url : `${url}?try=${failures}`, name).catch((error: unknown) => {
-        failures++;
-        loading = undefined;
-        throw error;
-      });
+      loading ??= loadProcessor(failures === 0 ? url : `${url}?try=${failures}`, name, codec).catch(
+        (error: unknown) => {
+          failures++;
+          loading = undefined;
+          throw error;
+        },
+      );
       // Don't await once it is loaded. After an `await`, the watchdog can't tell which run blocks the event loop.
       processor ??= await loading.catch(
         (error: unknown): Promise<Processor> => Promise.reject(new LoadFailure(errorOf(error))),
       );
       if (typeof processor !== 'function') return processor.run(bytes, context);
-      if (codec !== undefined) return processor(decodePayload(bytes, 'the arguments', codec), context);
       return processor(AttemptContext.attemptOf(context).parseArguments(payloadText(bytes), context), context);
     }),
   };

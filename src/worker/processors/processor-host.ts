@@ -20,7 +20,7 @@ import type { PayingStep } from '../steps/journal-link.js';
 import { RemoteJournal } from './host-journal.js';
 import { HostLog } from './host-log.js';
 import { RemoteOutput } from './host-output.js';
-import { decodingWith, type Related } from './processor.js';
+import type { Related } from './processor.js';
 import { loadCodec, loadProcessor } from './processor-file.js';
 import type {
   HostAwaits,
@@ -113,15 +113,14 @@ async function run({
   span,
   journal,
   stepDefaults,
-  attemptsMax,
 }: HostRun): Promise<Pick<HostReport, 'report' | 'thrown' | 'throttle'>> {
   let attempt: Attempt | undefined;
   try {
     const codec = codecUrl === '' ? undefined : await loadCodec(codecUrl);
-    const processor = decodingWith(codec, await loadProcessor(url, name));
+    const processor = await loadProcessor(url, name, codec);
     folder ??= workingFolder();
     const [shard = 0, run = 0] = context.runId.split(':').map(Number);
-    const { leaseToken: token, attempt: number, job, dueMs, createdMs = 0, app = '', traceparent = '' } = context;
+    const { leaseToken: token, attempt: number, attemptsMax, job, dueMs, createdMs, app, traceparent } = context;
     const given = {
       run,
       token,

@@ -10,6 +10,7 @@
  */
 
 import { BoundedMap } from '../../base/bounded-map.js';
+import { checkInteger } from '../../base/option-values.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
 import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, type ResultWait, timedWaits } from '../../model/result-waits.js';
@@ -32,11 +33,12 @@ import { HostSteps, type JournalCall, type StepsMessage } from './host-journal.j
 import { OutputLines } from './host-log.js';
 import { type OutputCall, type OutputFlushed, performOutput } from './host-output.js';
 import { aroundHost, type Middleware } from './middleware.js';
-import type { BytesProcessor, FileProcessor, RunContext, StepDefaults } from './processor.js';
-import { checkFileProcessor, codecUrl } from './processor-file.js';
+import type { BytesProcessor, FileProcessor, Related, StepDefaults, TaskContext } from './processor.js';
+import { codecUrl, processorUrl } from './processor-file.js';
 import { stepDefaultsOf } from './step-defaults.js';
 
 const killGraceMs = 5_000;
+const poolSlotsMax = 256;
 /** Maximum size of `Host.suspended`. */
 const suspendedMax = 4_096;
 
@@ -45,8 +47,11 @@ export interface HostRun {
   readonly kind: 'run';
   readonly arguments: Uint8Array;
   /** The processor's context. The results of upstream jobs in `context.after` are not decoded yet. */
-  readonly context: Omit<RunContext, 'signal' | 'deadline' | 'log' | 'progress'>;
-  readonly attemptsMax: number;
+  readonly context: Related &
+    Pick<
+      TaskContext,
+      'attempt' | 'attemptsMax' | 'leaseToken' | 'job' | 'runId' | 'dueMs' | 'createdMs' | 'app' | 'traceparent'
+    >;
   readonly deadline: number | undefined;
   /** The attempt's tracing span, as a W3C `traceparent` string. Empty if the worker has not started a span. */
   readonly span: string;
@@ -152,7 +157,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
    * worker.
    */
   readonly slots: Slots;
-  readonly run: (args: Uint8Array, context: RunContext) => Promise<Uint8Array | Restart>;
+  readonly run: (args: Uint8Array, context: TaskContext) => Promise<Uint8Array | Restart>;
   readonly #clock: Clock;
   readonly #name: string;
   readonly #url: string;
@@ -174,7 +179,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
   ) {
     this.#clock = clock;
     this.#name = name;
-    this.#url = checkFileProcessor(name, options);
+    checkInteger(options.slots, `processor "${name}": slots`, 1, poolSlotsMax);
+    this.#url = processorUrl(name, options.file);
     this.#codecUrl = codec === undefined ? '' : codecUrl(codec);
     this.#runIn = options.runIn === 'process' ? 'process' : 'thread';
     this.#stepDefaults = stepDefaultsOf(options);
@@ -186,13 +192,13 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
    * Resolves with the result's bytes. Rejects with `ReportedFailure` if the processor threw. Never settles if the run is
    * suspended.
    */
-  readonly #run = async (args: Uint8Array, context: RunContext): Promise<Uint8Array | Restart> => {
+  readonly #run = async (args: Uint8Array, context: TaskContext): Promise<Uint8Array | Restart> => {
     context.signal.throwIfAborted();
     const [host = this.#start()] = this.#idle;
     this.#idle.delete(host);
     host.script.isBusy = true;
-    const { attempt, leaseToken, job, runId, dueMs, deadline, signal, traceparent = '' } = context;
-    const { createdMs = 0, app = '' } = context;
+    const { attempt, attemptsMax, leaseToken, job, runId, dueMs, createdMs, app, deadline, signal, traceparent } =
+      context;
     // If OpenTelemetry has no tracer, no span was created for this attempt, and the active span belongs to the client
     // that submitted the run. Send no span in that case.
     const source = AttemptContext.attemptOf(context);
@@ -240,6 +246,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         host.runsTotal++;
         const info = {
           attempt,
+          attemptsMax,
           leaseToken,
           job,
           runId,
@@ -254,7 +261,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
           kind: 'run',
           arguments: args,
           context: info,
-          attemptsMax: source.attemptsMax,
           deadline,
           span,
           journal,

@@ -5,39 +5,22 @@ import { shown } from '../../base/options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
 import { checkName, type Work } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
 import { declarationOf } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Prepare } from '../preparer.js';
 import { Slots } from '../slots.js';
-import { inlineFormOf, type TaskRunOptions, taskNames } from '../task.js';
-import { batchOf } from './batch-processor.js';
+import { taskNames } from '../task.js';
 import { preparingWith } from './computed-settings.js';
+import { inlineProcessor, type SharedOptions } from './inline-processor.js';
 import type { Lifecycle } from './managed-processors.js';
-import { around, type Middleware } from './middleware.js';
-import {
-  callable,
-  checkManaged,
-  decodingWith,
-  type FileProcessor,
-  isBatch,
-  isManaged,
-  type Processor,
-  type ProcessorContext,
-  type StepDefaults,
-} from './processor.js';
-import { inlineProcessor } from './processor-file.js';
+import type { Processor, TaskContext } from './processor.js';
+import { importingProcessor } from './processor-file.js';
 import { ProcessorPool } from './processor-pool.js';
 import { stepDefaultsOf, withStepDefaults } from './step-defaults.js';
+import { codeOf, type TaskCode } from './task-code.js';
 
 const processorsMax = 1_000;
-
-/** The worker's options that apply to each of its processors. */
-export interface SharedOptions extends StepDefaults {
-  readonly codec: PayloadCodec | undefined;
-  readonly middleware: readonly Middleware[];
-}
 
 export class ProcessorTable {
   readonly processors: Map<string, Processor> = new Map();
@@ -45,6 +28,8 @@ export class ProcessorTable {
   readonly batches: Map<string, BatchSettings> = new Map();
   readonly declarations: taskd.TaskDeclaration.$Properties[] = [];
   readonly prepare: Prepare;
+  /** The sources of `managed`. An object that serves several names is started only once. */
+  readonly #managedSources = new Set<unknown>();
   readonly #clock: Clock;
   readonly #shared: SharedOptions;
 
@@ -64,14 +49,16 @@ export class ProcessorTable {
     for (const [name, processor] of Object.entries(processors)) {
       checkName(name, 'a processor');
       if (isTask(processor)) throw invalid(`processor "${name}" is a task: list it in the option tasks`);
-      this.#add(name, processor);
-      const options = ignoredOptions(processor);
+      const options = ignoredOptions(processor, this.#add(name, processor));
       if (options.length === 0) continue;
       const problem = `processor "${name}" ignores ${options.join(', ')}`;
       logger.warn({ processor: name, options }, `${problem}: declare it with task(), and list it in the option tasks`);
     }
     for (const task of tasks) {
-      this.#addTask(task);
+      if (this.processors.has(task.name))
+        throw invalid(`"${task.name}" is both a task and a processor: remove one of them`);
+      this.#add(task.name, task);
+      this.declarations.push(declarationOf(task));
       const problem = batchProblem(task);
       if (problem !== '') logger.warn({ processor: task.name }, problem);
     }
@@ -82,42 +69,29 @@ export class ProcessorTable {
     throw invalid(`${size} processors: give 1 to ${processorsMax}${note}`);
   }
 
-  #add(name: string, given: unknown): void {
-    const { codec, middleware } = this.#shared;
-    if (isBatch(given)) {
-      const { settings, single } = batchOf(name, given);
-      this.batches.set(name, settings);
-      this.processors.set(name, decodingWith(codec, around(middleware, single)));
-      return;
+  #add(name: string, given: unknown): TaskCode {
+    const code = codeOf(name, given);
+    this.processors.set(name, this.#processorOf(name, code));
+    if (code.batch) this.batches.set(name, { ...code.batch });
+    if ((code.start || code.close) && !this.#managedSources.has(given)) {
+      this.#managedSources.add(given);
+      this.managed.set(code, name);
     }
-    this.processors.set(name, decodingWith(codec, this.#processorOf(name, given)));
-    if (isManaged(given)) this.managed.set(given, name);
+    return code;
   }
 
-  #processorOf(name: string, given: unknown): Processor {
+  #processorOf(name: string, code: TaskCode): Processor {
     const { codec, middleware } = this.#shared;
-    const defaults = stepDefaultsOf(this.#shared, given);
-    if (isManaged(given)) return withStepDefaults(defaults, around(middleware, checkManaged(name, given)));
-    if (typeof given !== 'object' || given === null || !('file' in given)) {
-      return withStepDefaults(defaults, around(middleware, callable(name, given)));
+    const { run, file, runIn = 'inline', slots } = code;
+    const defaults = stepDefaultsOf(this.#shared, code);
+    if (runIn !== 'inline') {
+      return new ProcessorPool(this.#clock, name, { ...code, ...defaults, file: file! }, codec, middleware);
     }
-    const options = given as FileProcessor;
-    if (options.runIn === 'thread' || options.runIn === 'process')
-      return new ProcessorPool(this.#clock, name, { ...options, ...defaults }, codec, middleware);
-    return withStepDefaults(defaults, inlineProcessor(name, options, codec, middleware));
-  }
-
-  #addTask(task: DeclaredTask): void {
-    const { name } = task;
-    if (this.processors.has(name)) throw invalid(`"${name}" is both a task and a processor: remove one of them`);
-    const { processor } = partsOf(task);
-    const { file, runIn = 'inline', slots, start, close, stepRetry, strictCancel } = processor as TaskRunOptions;
-    const inline = inlineFormOf(task);
-    this.#add(name, runIn === 'inline' ? inline : { file, runIn, slots, stepRetry, strictCancel });
-    if (runIn === 'inline' && slots !== undefined)
-      this.processors.set(name, limited(this.processors.get(name)!, slots));
-    if (start || close) this.managed.set({ ...(start && { start }), ...(close && { close }) }, name);
-    this.declarations.push(declarationOf(task));
+    const processor =
+      run === undefined
+        ? withStepDefaults(defaults, importingProcessor(name, file!, codec, middleware))
+        : inlineProcessor(name, code, this.#shared);
+    return slots === undefined ? processor : limited(processor, slots);
   }
 }
 
@@ -135,21 +109,17 @@ function batchProblem(task: DeclaredTask): string {
 function limited(processor: Processor, limit: number): Processor {
   const own =
     typeof processor === 'function'
-      ? (args: unknown, context: ProcessorContext) => processor(args, context)
+      ? (args: unknown, context: TaskContext) => processor(args, context)
       : { ...processor };
   return Object.assign(own, { slots: new Slots(limit) });
 }
 
-/**
- * The options of a task that an object literal has, but that its form of processor doesn't read. An instance of a class
- * may have any field for its own use. A processor with `file` refuses unknown options.
- */
-function ignoredOptions(given: unknown): string[] {
-  if (typeof given !== 'object' || given === null || 'file' in given) return [];
+/** The options of a task that an object literal has, but that are not in its code. An instance of a class may have any field. */
+function ignoredOptions(given: unknown, code: TaskCode): string[] {
+  if (typeof given !== 'object' || given === null) return [];
   if (Object.getPrototypeOf(Object.getPrototypeOf(given) ?? {}) !== null) return [];
-  const ofForm = isManaged(given) ? ['start', 'close'] : ['run', ...(Reflect.get(given, 'bytes') ? [] : ['schema'])];
-  const read = ['name', 'bytes', 'stepRetry', 'strictCancel', ...ofForm, ...(isBatch(given) ? ['batch'] : [])];
+  const isIgnored = (name: string): boolean => name !== 'name' && Object.hasOwn(taskNames, name) && !(name in code);
   return Object.entries(given)
-    .filter(([name, value]) => value !== undefined && Object.hasOwn(taskNames, name) && !read.includes(name))
+    .filter(([name, value]) => value !== undefined && value !== false && isIgnored(name))
     .map(([name]) => name);
 }

@@ -1,25 +1,42 @@
-import { invalid } from '../../base/errors.js';
-import { isGeneratorFunction, shown } from '../../base/options.js';
+/** The types of a task's context, and of the forms that a processor can have. task-code.ts makes them one form. */
+import type { DateLike } from '../../base/option-values.js';
 import type { BatchSettings } from '../../model/batches.js';
 import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
-import { decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { RunLinks } from '../../model/run-links.js';
-import { isStandardSchema } from '../../model/schema-check.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnySignals } from '../../model/task-signals.js';
 import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
-import type { Mailbox } from '../steps/flow-context.js';
-import type { Call, PayingStepInfo, StepOptions, Steps, StepValue, TaskCall } from '../steps/step-context.js';
-import { withParsedArguments } from './parsed-arguments.js';
+import type { Call, StepInfo, StepOptions, StepValue, TaskCall, WaitFor } from '../steps/step-context.js';
 
-/** Information about the current attempt, and functions for logging. See `ProcessorContext` for steps. */
-export interface RunContext extends RunLinks {
+/**
+ * The second argument of a task's `run` or of a processor. With a task map `T`, the compiler checks the children of `call`.
+ * `V` is the type that it emits, and `A` that of the arguments of `restart`. `S` has the types of the values of signals, by
+ * their names.
+ *
+ * `step`, `sleep`, `waitFor`, `call` and `patched` are the functions for steps. A run that uses them may be executed many
+ * times, each time from the processor's first line. Finished steps then give their stored outcomes, in the order in which
+ * they were stored. Code outside steps is repeated, so put all I/O into steps. Only its calls of `log`, `progress` and
+ * `emit` are not repeated.
+ *
+ * Each `name` has 1 to 256 characters, and may be used once in a run, except by `waitFor` and `patched`. The function of a
+ * step can't use the functions for steps. If it awaits a wait or a call that the processor has begun, the run keeps its
+ * slot. If the child can't start because of that, the attempt fails.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: a function that takes a plain `TaskContext` must fit each task
+export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, S = AnySignals> extends RunLinks {
   /** Aborted when the attempt should stop. Its reason is an `AttemptStopped`. */
   readonly signal: AbortSignal;
   /** 1 for the first attempt. */
   readonly attempt: number;
+  /** How many attempts the run may use. */
+  readonly attemptsMax: number;
+  /**
+   * True if the run becomes a dead letter when this attempt fails. `NonRetryable`, a retry rule and `startWithinMs` can
+   * end a run earlier.
+   */
+  readonly isLastAttempt: boolean;
   /** When the attempt times out, in milliseconds on the wall clock. Undefined if it has no timeout. */
   readonly deadline: number | undefined;
   /** Grows with each attempt of a run. Use it as a fencing token for writes to other systems. */
@@ -30,19 +47,21 @@ export interface RunContext extends RunLinks {
   readonly runId: string;
   /**
    * A UUID for the run's work, to use as an idempotency key. Unlike `runId`, it is the same in a replay of the dead letter,
-   * unless the run's steps were undone. It changes with `restart`. A worker always sets it.
+   * unless the run's steps were undone. It changes with `restart`.
    */
-  readonly stableId?: string;
+  readonly stableId: string;
   /**
    * When this attempt was due, in milliseconds on the wall clock. See `fireMs` for the time in the job's schedule.
    */
   readonly dueMs: number;
   /** When the run was created, in milliseconds on the broker's clock. Unlike `dueMs`, it is the same in each attempt. */
-  readonly createdMs?: number;
+  readonly createdMs: number;
   /** The name under which this processor was called. */
-  readonly processor?: string;
+  readonly processor: string;
   /** The name of the run's app. */
-  readonly app?: string;
+  readonly app: string;
+  /** The run's labels. Empty if it has none. */
+  readonly labels: Labels;
   /**
    * For a job that runs after other jobs: the run of each upstream job, keyed by job name or `app/job`. `value` is the
    * run's result, or undefined if the result exceeds 64 KiB. Load such a result with `client.runs.result(runId)`.
@@ -59,7 +78,7 @@ export interface RunContext extends RunLinks {
    * The tracing span that submitted the run, in the format of the W3C Trace Context header `traceparent`. A run that
    * has none gets the span of its first traced execution. Until then, this is empty.
    */
-  readonly traceparent?: string;
+  readonly traceparent: string;
   /**
    * Adds a line to the run's log, which `taskctl runs logs` shows. Never throws and never waits. If there are too many
    * lines, some are dropped and counted.
@@ -67,20 +86,6 @@ export interface RunContext extends RunLinks {
   readonly log: (text: string, ...more: unknown[]) => void;
   /** Like `log`, but also reports progress. `done` is the completed fraction, from 0 to 1. */
   readonly progress: (done: number, text?: string) => void;
-}
-
-/**
- * The second argument of a processor. With a task map `T`, the compiler checks the children of `call`. `V` is what it
- * emits. `TaskContext` adds `used`, `attemptsMax` and calls of tasks.
- */
-// biome-ignore lint/suspicious/noExplicitAny: a context without `V` must fit each entry of a task map
-export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> extends RunContext, Steps<T> {
-  // Optional in `RunContext` only so that tests can build one without them.
-  readonly createdMs: number;
-  readonly processor: string;
-  readonly app: string;
-  /** The run's labels. Empty if it has none. */
-  readonly labels: Labels;
   /**
    * Calls `fn` when this execution ends: when the processor has returned or thrown, when the worker stops waiting for
    * it, and when a run with steps is suspended, where `finally` doesn't run. Use it to release connections and timers.
@@ -98,26 +103,6 @@ export interface ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> exte
    * rejects, the step or the attempt fails. So it does if a buffered value is refused.
    */
   readonly emit: (value: V) => Promise<void>;
-}
-
-/** A `ProcessorContext` with further members. `FlowContext` adds those for a flow's mailbox. */
-// biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
-export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends ProcessorContext<T, V> {
-  /** How many attempts the run may use. */
-  readonly attemptsMax: number;
-  /**
-   * True if the run becomes a dead letter when this attempt fails. `NonRetryable`, a retry rule and `startWithinMs` can
-   * end a run earlier.
-   */
-  readonly isLastAttempt: boolean;
-  /** As in `Steps`. It also takes a task with its arguments. */
-  readonly call: TaskCall<T> & Call<T>;
-  /** As in `Steps`. */
-  readonly step: <R>(
-    name: string,
-    fn: (info: PayingStepInfo) => R,
-    options?: StepOptions<StepValue<Awaited<R>, T>>,
-  ) => Promise<StepValue<Awaited<R>, T>>;
   /**
    * Sets the totals that this attempt has really used of the rates in the run's `uses`, such as `{ tokens: 400 }`. They
    * may be higher or lower than what was paid, or 0. Repeating a call changes nothing. In a step's function, it corrects
@@ -128,27 +113,61 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any> extends P
    * INVALID for a budget that was not paid. A rejection is also written to the run's log.
    */
   readonly used: (costs: Costs) => Promise<void>;
+  /** Calls `fn` unless its result is stored. Resolves with the decoded result, once that is on disk. */
+  readonly step: <R>(
+    name: string,
+    fn: (info: StepInfo) => R,
+    options?: StepOptions<StepValue<Awaited<R>, T>>,
+  ) => Promise<StepValue<Awaited<R>, T>>;
+  /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
+  readonly sleep: (name: string, duration: number | DateLike) => Promise<void>;
+  /**
+   * Takes the oldest signal with this name that was sent to the run, or waits for one. Resolves with undefined after the
+   * time limit. The run holds no slot meanwhile.
+   *
+   * Once a wait has ended, another with the same name takes the next signal. Lists of steps show it as `name #2`. A wait
+   * that has lost a race stays open and still gets its signal: keep its promise, and await it again.
+   *
+   * With a list, it takes the oldest signal that has one of these names, and leaves no wait open. Waits with a list are
+   * identified by their order in the run, so later code may add names to a list.
+   *
+   * Rejects with INVALID if the task's `signals` lack a name, or if the signal can't be decoded or fails its schema.
+   */
+  readonly waitFor: WaitFor<S>;
+  /**
+   * Submits a child run, once: a task with its arguments, or a processor by name. Resolves with its result, or rejects with
+   * `StepFailed`. Holds no slot meanwhile.
+   */
+  readonly call: TaskCall<T> & Call<T>;
+  /**
+   * Chooses between old and new code. Resolves with false if the run passed this place before the code had this call,
+   * and otherwise with true. A run has passed it once it has stored a later step or has waited there. The answer is
+   * stored, and is the same for each call with this name in the run.
+   */
+  readonly patched: (name: string) => Promise<boolean>;
+  /**
+   * Sets the run's `status`, which clients read without a worker. Resolves when it is on disk. It counts as a step.
+   * Rejects with TOO_LARGE above 64 KiB.
+   */
+  readonly setStatus: (status: unknown) => Promise<void>;
+  /**
+   * Write `return restart(args)`. The run then begins again with these arguments, an empty journal, no attempts used, and
+   * new idempotency keys for its steps. It keeps its id, key, labels, status and unread signals. Open calls are cancelled.
+   *
+   * Rejects with INVALID if the arguments fail the task's schema. If the processor returns anything else after this call,
+   * the run becomes a dead letter.
+   */
+  readonly restart: (...args: undefined extends A ? [args?: A] : [args: A]) => Promise<never>;
 }
 
-/**
- * What a task or a processor gets from a worker: a `TaskContext` with `setStatus`, `restart`, and more forms of `waitFor`.
- * `A` is the type of the arguments of `restart`. `S` has the types of the values of signals, by their names.
- */
-// biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
-export interface FlowContext<A = any, S = AnySignals, T extends TaskMap<T> = AnyTasks, V = any>
-  extends Omit<TaskContext<T, V>, 'waitFor'>,
-    Mailbox<A, S> {
-  /** See `RunContext`. */
-  readonly stableId: string;
-}
+/** Another name for `TaskContext`. */
+// biome-ignore lint/suspicious/noExplicitAny: as in `TaskContext`
+export type ProcessorContext<T extends TaskMap<T> = AnyTasks, V = any> = TaskContext<T, V>;
 
-/**
- * What the compiler infers for a processor that is no task. It fits a `FlowContext`, but `waitFor` with a single name keeps
- * the type that it has in `Steps`.
- */
-// biome-ignore lint/suspicious/noExplicitAny: as in `ProcessorContext`
-export type NamedContext<A = any, T extends TaskMap<T> = AnyTasks, V = any> = TaskContext<T, V> &
-  Mailbox<A> & { readonly stableId: string };
+export type StepFunction = 'step' | 'sleep' | 'waitFor' | 'call' | 'patched';
+
+/** The context's fields for the run's key, its labels, its scheduled time, its parent or parts, and its upstream runs. */
+export type Related = RunLinks & Pick<TaskContext, 'after'>;
 
 /**
  * Settings that workers and all processors that are objects can have.
@@ -183,29 +202,6 @@ export interface StepDefaults {
   readonly strictCancel?: boolean | undefined;
 }
 
-/** A function with a default for the retries of its steps. */
-// biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export interface FlowProcessor<A = any, R = unknown, C = ProcessorContext> extends StepDefaults {
-  /** See `StepDefaults`. */
-  readonly stepRetry: Retry;
-  /** Handles a run. Its steps are retried as `stepRetry` says, unless they have their own `retry`. */
-  readonly run: JsonProcessor<A, R, C>;
-  readonly bytes?: undefined;
-  readonly schema?: undefined;
-  readonly batch?: undefined;
-}
-
-/** Like `FlowProcessor`, with only `strictCancel`. */
-export interface StrictProcessor<A, R = unknown, C = ProcessorContext>
-  extends Omit<FlowProcessor<A, R, C>, 'stepRetry'> {
-  /** See `StepDefaults`. */
-  readonly strictCancel: boolean;
-  readonly stepRetry?: undefined;
-}
-
-/** The context's fields for the run's key, its labels, its scheduled time, its parent or parts, and its upstream runs. */
-export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
-
 /**
  * Handles a run. Its return value is the run's result, of at most 64 MiB. Binary data, such as a `Uint8Array`, is
  * stored unchanged. Any other value is stored as JSON. If the processor throws, the attempt fails. Throw `NonRetryable`
@@ -214,24 +210,25 @@ export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.
  *
- * `C` is what the processor needs of its context. Give `ProcessorContext` if it uses steps, and `FlowContext` for all members.
+ * `C` is its `TaskContext`, for example with a task map.
  */
 // biome-ignore lint/suspicious/noExplicitAny: arguments are what the submitter sent; the processor says what it expects
-export type JsonProcessor<A = any, R = unknown, C = RunContext> = (args: A, context: C) => R | Promise<R>;
+export type JsonProcessor<A = any, R = unknown, C = TaskContext> = (args: A, context: C) => R | Promise<R>;
 
 /** A processor that gets its arguments as bytes instead of JSON. */
-export interface BytesProcessor<R = unknown, C = RunContext> extends StepDefaults {
+export interface BytesProcessor<R = unknown, C = TaskContext> extends StepDefaults {
   /** Tells the worker not to decode the arguments. */
   readonly bytes: true;
   /** Handles a run like a `JsonProcessor`, but gets the arguments as the bytes that were stored. */
   readonly run: (args: Uint8Array, context: C) => R | Promise<R>;
+  readonly batch?: undefined;
 }
 
 /**
  * A processor whose arguments are checked. `I` is the schema's input, which clients submit, and `O` is its output, which
  * `run` gets.
  */
-export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext> extends StepDefaults {
+export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = TaskContext> extends StepDefaults {
   /**
    * If the arguments don't match, the run becomes a dead letter at once, and its error names up to 10 wrong fields. If
    * the schema throws, the attempt fails as if `run` had. The check may be asynchronous. It is repeated for each attempt,
@@ -241,9 +238,17 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
   /** Handles a run whose arguments have passed the check. It gets the schema's output. */
   readonly run: (args: O, context: C) => R | Promise<R>;
   readonly bytes?: undefined;
-  /** With a `size` and a `waitMs` here, this is a `BatchProcessor`. */
-  readonly batch?: unknown;
+  readonly batch?: undefined;
 }
+
+/** A function with `stepRetry`, `strictCancel` or both: see `StepDefaults`. */
+// biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
+export type FlowProcessor<A = any, R = unknown, C = TaskContext> = StepDefaults & {
+  readonly run: JsonProcessor<A, R, C>;
+  readonly bytes?: undefined;
+  readonly schema?: undefined;
+  readonly batch?: undefined;
+} & ({ readonly stepRetry: Retry } | { readonly strictCancel: boolean });
 
 /**
  * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps
@@ -251,7 +256,7 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = RunContext
  * that of its result. A batch processor runs in the worker's own thread and can't use steps, but a flow can `call` it.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {
+export interface BatchProcessor<A = any, R = unknown, C = TaskContext> {
   /** How many runs one call gets at most, and how long the worker waits for them. */
   readonly batch: BatchSettings;
   readonly bytes?: undefined;
@@ -273,10 +278,10 @@ export interface BatchProcessor<A = any, R = unknown, C = ProcessorContext> {
   readonly run: (items: A[], contexts: BatchContext<C>[]) => BatchResults<R> | Promise<BatchResults<R>>;
 }
 
-/** A run's context, without the functions for steps. */
-type BatchContext<C> = Omit<C, keyof Steps | keyof Mailbox<unknown>>;
+/** The context of a run in a batch, whose functions for steps can't be called. */
+export type BatchContext<C> = C & { readonly [F in StepFunction | 'setStatus' | 'restart']: never };
 
-type BatchResults<R> = readonly (R | Error | Promise<R | Error>)[];
+export type BatchResults<R> = readonly (R | Error | Promise<R | Error>)[];
 
 /**
  * A processor in a file of its own. Use it for long computations, for code that may crash, and for code that must be
@@ -302,17 +307,16 @@ export interface FileProcessor extends StepDefaults {
    * use `process`, or compile the file.
    */
   readonly runIn?: 'inline' | 'thread' | 'process';
-  /** Maximum number of threads or processes. Default: one per CPU core. */
+  /** Maximum number of its runs at the same time, as for a task. Default with a thread or process: one per CPU core. */
   readonly slots?: number;
 }
 
 /** A plain function that handles runs, or a `BytesProcessor`. `ProcessorOf` lists all forms of a processor. */
-// biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export type Processor = JsonProcessor<any, unknown, ProcessorContext> | BytesProcessor<unknown, ProcessorContext>;
+export type Processor = JsonProcessor | BytesProcessor;
 
 /** A processor that keeps a resource, such as a connection, between runs. It runs in the worker's own thread. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export interface ManagedProcessor<A = any, R = unknown, C = RunContext> extends StepDefaults {
+export interface ManagedProcessor<A = any, R = unknown, C = TaskContext> extends StepDefaults {
   /**
    * Called by the worker's `start`, before any run. If it throws, the worker stops, and `close` isn't called.
    *
@@ -334,21 +338,15 @@ export interface ManagedProcessor<A = any, R = unknown, C = RunContext> extends 
  * not open any resources. Open those in the `start` method of the processor that it returns.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-export type ProcessorType<S, A = any, R = unknown, C = RunContext> = (settings: S) => ManagedProcessor<A, R, C>;
+export type ProcessorType<S, A = any, R = unknown, C = TaskContext> = (settings: S) => ManagedProcessor<A, R, C>;
 
 /**
- * Several kinds of processors have a `run`. The compiler tells them apart by these properties, and so infers the
- * parameters of `run`, only if each member of the union declares them.
+ * Several forms have a `run`. The compiler tells them apart by the properties that an object lacks, and so infers the
+ * parameters of `run`, only if each member of the union declares these properties.
  */
-type NotBytes<P> = NotBatch<P> & { readonly bytes?: unknown };
-export type NotBatch<P> = P & { readonly batch?: unknown };
-/** The same for the properties whose absence shows that a `run` is that of a batch processor. */
-type BesideBatch<P> = P & { readonly schema?: unknown; readonly stepRetry?: unknown; readonly strictCancel?: unknown };
-
-export type WithoutRun<A, R, C> = NotBytes<JsonProcessor<A, R, C> | ManagedProcessor<A, R, C> | FileProcessor>;
-
-// biome-ignore lint/suspicious/noExplicitAny: the map declares what clients submit, and the schema may accept more
-type AnyInput = any;
+export type Declaring<P, K extends string = 'bytes' | 'batch' | 'schema' | keyof StepDefaults> = P & {
+  readonly [_ in K]?: unknown;
+};
 
 /**
  * A `BatchProcessor` whose `run` the compiler checks, but doesn't take the types of parameters from, because it has two
@@ -359,12 +357,16 @@ interface UninferredBatch<A, R, C> extends BatchProcessor<A, R, C> {
 }
 
 type Decoding<A, R, C> =
-  | BesideBatch<WithoutRun<A, R, C>>
-  | SchemaProcessor<AnyInput, A, R, C>
+  | Declaring<JsonProcessor<A, R, C> | ManagedProcessor<A, R, C>>
+  // biome-ignore lint/suspicious/noExplicitAny: the map declares what clients submit, and a schema may accept more
+  | SchemaProcessor<any, A, R, C>
   | FlowProcessor<A, R, C>
-  | StrictProcessor<A, R, C>
   | (BatchProcessor<A, R, C> & { readonly schema?: undefined })
   | UninferredBatch<A, R, C>;
+
+type Parsing<I, O, R, C> = (SchemaProcessor<I, O, R, C> | UninferredBatch<O, R, C>) & {
+  readonly schema: StandardSchema<I, O>;
+};
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
@@ -374,134 +376,33 @@ type Decoding<A, R, C> =
  */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
-      ?
-          | SchemaProcessor<T[P]['args'], O, T[P]['result'], ContextOf<T, P>>
-          | (UninferredBatch<O, T[P]['result'], ContextOf<T, P>> & {
-              readonly schema: StandardSchema<T[P]['args'], O>;
-            })
+      ? Parsing<T[P]['args'], O, T[P]['result'], ContextOf<T, P>>
       : Uint8Array extends T[P]['args']
         ? unknown extends T[P]['args']
           ? Decoding<T[P]['args'], T[P]['result'], ContextOf<T, P>>
           : never
         : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ContextOf<T, P>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
-  | (NotBatch<BytesProcessor<T[P]['result'], ContextOf<T, P>>> & { readonly schema?: undefined })
-  | (BesideBatch<NotBytes<FileProcessor>> & { readonly batch?: undefined });
+  | (Declaring<BytesProcessor<T[P]['result'], ContextOf<T, P>>> & { readonly schema?: undefined })
+  | Declaring<FileProcessor>;
 
-type ContextOf<T extends TaskMap<T>, P extends ProcessorName<T>> = NamedContext<T[P]['args'], T, Emitted<T[P]>>;
+type ContextOf<T extends TaskMap<T>, P extends ProcessorName<T>> = TaskContext<T, Emitted<T[P]>, T[P]['args']>;
 
 /** A processor without a task map. `O` is the output of its schema, if it has one. */
 type Untyped<O> =
-  // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  | BesideBatch<WithoutRun<any, unknown, NamedContext> | NotBatch<BytesProcessor<unknown, NamedContext>>>
-  | FlowProcessor<O, unknown, NamedContext>
-  | StrictProcessor<O, unknown, NamedContext>
-  | BatchProcessor<AnyInput, unknown, NamedContext>
-  | SchemaProcessor<unknown, O, unknown, NamedContext>;
+  | Declaring<JsonProcessor | ManagedProcessor | FileProcessor | BytesProcessor>
+  | FlowProcessor<O>
+  | BatchProcessor
+  | SchemaProcessor<unknown, O>;
 
 /** The processors of a worker without a task map. The compiler infers `O`, the outputs of their schemas. */
 export type InferredProcessors<O> =
   | { readonly [P in keyof O]: Untyped<O[P]> }
   // For a choice between objects with different names.
-  | Readonly<
-      Record<
-        string,
-        Exclude<
-          Untyped<never>,
-          | { readonly schema: unknown }
-          | FlowProcessor<never, unknown, NamedContext>
-          | StrictProcessor<never, unknown, NamedContext>
-        >
-      >
-    >;
+  | Readonly<Record<string, Exclude<Untyped<never>, SchemaProcessor<unknown, never> | FlowProcessor<never>>>>;
 
 /** The processors of a worker, by name. A worker doesn't have to implement every processor that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
   ? // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
     Readonly<Record<string, Untyped<any>>>
   : { readonly [P in ProcessorName<T>]?: ProcessorOf<T, P> };
-
-/**
- * Returns `given`, or for `{ schema, run }` a function that checks and runs. Throws INVALID if the value can't be called
- * as a processor. The message says what to give instead.
- */
-export function callable(name: string, given: unknown): Processor {
-  const problem = problemOf(given);
-  if (problem !== '') throw invalid(`processor "${name}" ${problem}`);
-  if (isFlow(given)) return (args, context) => given.run(args, context);
-  if (!hasSchema(given)) return given as Processor;
-  return (args, context) => withParsedArguments(context, given.schema, args, (parsed) => given.run(parsed, context));
-}
-
-/** True for an object whose `run` gets decoded arguments. */
-export function hasJsonRun(given: unknown): boolean {
-  return hasSchema(given) || isFlow(given);
-}
-
-function isFlow(given: unknown): given is FlowProcessor {
-  if (typeof given !== 'object' || given === null) return false;
-  const { schema, run, bytes } = given as Record<string, unknown>;
-  const hasDefaults = 'stepRetry' in given || 'strictCancel' in given;
-  return bytes !== true && typeof run === 'function' && schema === undefined && hasDefaults;
-}
-
-function hasSchema(given: unknown): given is SchemaProcessor {
-  if (typeof given !== 'object' || given === null) return false;
-  const { schema, run, bytes } = given as Record<string, unknown>;
-  return bytes !== true && typeof run === 'function' && isStandardSchema(schema);
-}
-
-/** Says why a function can't be called for its result. Empty if it can. */
-export function functionProblem(given: object): string {
-  if (isGeneratorFunction(given)) return 'is a generator, whose body would never run: remove the *';
-  const isClass = /^class\b/.test(Function.prototype.toString.call(given));
-  return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
-}
-
-function problemOf(given: unknown): string {
-  if (typeof given === 'function') return functionProblem(given);
-  if (isManaged(given))
-    return "is an object with a process() method, which a processor file can't export: export a function, or pass the object in the worker's 'processors' option";
-  const { bytes, run, schema } = (given ?? {}) as Record<string, unknown>;
-  if (isBatch(given))
-    return "is a batch processor, which a processor file can't export: pass the object in the worker's 'processors' option";
-  if (schema !== undefined && bytes !== true) {
-    if (!isStandardSchema(schema))
-      return 'has a schema that is not a Standard Schema: give one such as z.object({ … }), from zod 3.24, valibot 1 or later';
-    if (typeof run !== 'function') return `has a schema, but its run is ${shown(run)}: give (args, context) => result`;
-    return functionProblem(run);
-  }
-  if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
-  if (bytes === true || isFlow(given)) return problemOf(run);
-  return 'is an object with a run() method but without bytes: true; add that property or a schema, or give a function to get arguments as JSON';
-}
-
-/** What is a valid processor without `batch` may have such a field for its own use, unless that has both settings. */
-export function isBatch(given: unknown): given is BatchProcessor {
-  if (typeof given !== 'object' || given === null) return false;
-  const { batch, bytes } = given as Record<string, unknown>;
-  if (!isManaged(given) && !hasJsonRun(given) && bytes !== true) return batch !== undefined;
-  return 'size' in Object(batch) && 'waitMs' in Object(batch);
-}
-
-export function isManaged(given: unknown): given is ManagedProcessor {
-  if (typeof given !== 'object' || given === null) return false;
-  const { process: handle, bytes } = given as Partial<ManagedProcessor & BytesProcessor>;
-  return typeof handle === 'function' && bytes !== true;
-}
-
-/** Returns the function that handles the processor's runs. Throws INVALID if `start` or `close` is not a function. */
-export function checkManaged(name: string, given: ManagedProcessor): JsonProcessor {
-  for (const hook of ['start', 'close'] as const) {
-    if (given[hook] === undefined || typeof given[hook] === 'function') continue;
-    throw invalid(`processor "${name}": ${hook} is ${shown(given[hook])}: give a function, or leave it out`);
-  }
-  callable(name, given.process);
-  return (args, context) => given.process(args, context);
-}
-
-/** Makes a processor decode its arguments with `codec`. Without a codec, returns the processor itself. */
-export function decodingWith(codec: PayloadCodec | undefined, processor: Processor): Processor {
-  if (codec === undefined || typeof processor !== 'function') return processor;
-  return { bytes: true, run: (bytes, context) => processor(decodePayload(bytes, 'the arguments', codec), context) };
-}

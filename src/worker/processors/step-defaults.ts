@@ -2,7 +2,7 @@
 import { checkBoolean } from '../../base/option-values.js';
 import { checkRetry } from '../../model/job-definition.js';
 import { AttemptContext } from '../attempts/attempt.js';
-import type { Processor, ProcessorContext, StepDefaults } from './processor.js';
+import type { Processor, StepDefaults, TaskContext } from './processor.js';
 
 /** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */
 export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
@@ -17,7 +17,7 @@ export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
 /** Of several such wrappers, the innermost that sets an option counts. */
 export function withStepDefaults(defaults: StepDefaults, processor: Processor): Processor {
   if (Object.keys(defaults).length === 0) return processor;
-  const prepared = (context: ProcessorContext): ProcessorContext => {
+  const prepared = (context: TaskContext): TaskContext => {
     const { flow } = AttemptContext.attemptOf(context);
     flow.defaults = { ...flow.defaults, ...defaults };
     return context;

@@ -3,13 +3,12 @@ import type { HandlerScope } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
 import type { EarlyThrottle, Report } from '../attempts/report.js';
 import type { Emitter } from '../output/emitter.js';
-import type { StepDefaults } from '../processors/processor.js';
+import type { StepDefaults, StepFunction } from '../processors/processor.js';
 import type { Acceptance } from './acceptance.js';
 import type { ExecutionCore, Slot, SlotKind } from './execution-core.js';
 import type { JournalLink, JournalStart, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
 import type { ParsingAttempt } from './reparse.js';
-import type { Steps } from './step-context.js';
 import { StepPromise } from './step-promise.js';
 import type { Undo } from './step-requests.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
@@ -18,7 +17,7 @@ import type { StepSpans, TracedRun } from './step-spans.js';
 export type NoteKind = 'setStatus' | 'reply';
 
 /** The functions that a processor can call to use its journal. */
-export type RequestKind = keyof Steps | NoteKind;
+export type RequestKind = StepFunction | NoteKind;
 
 /** One call of `step`, `sleep`, `waitFor` or `call`, or one note. */
 export class Ask {

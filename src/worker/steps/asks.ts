@@ -20,10 +20,9 @@ import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import { Ask, type NoteKind, type Shared } from './ask.js';
 import type { Hand, Slot, SlotKind } from './execution-core.js';
-import type { SignalWaitOptions } from './flow-context.js';
 import type { Step } from './journal-link.js';
 import { messageOf } from './messages.js';
-import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions } from './step-context.js';
+import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
 import { StepFailed, storedError } from './step-errors.js';
 import { patchName, replyName, statusName, undoName } from './step-keys.js';
 import {
@@ -234,7 +233,7 @@ export class Asks {
       this.#declareUndo(ask, { ...options, ...(given as ChildRun) });
       ask.begin = () => this.#opening(ask, step, parent, traceparent);
     } else {
-      const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as SignalWaitOptions);
+      const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as WaitOptions);
       ask.begin = () => step;
     }
   }
@@ -281,7 +280,7 @@ export class Asks {
     });
   }
 
-  #nextWait(ask: Ask, options: SignalWaitOptions | undefined): Step {
+  #nextWait(ask: Ask, options: WaitOptions | undefined): Step {
     const { attempt, clock, unsettled } = this.#shared;
     const signals = ask.signals as string | string[];
     const names = [signals].flat();

@@ -4,9 +4,9 @@ import { thrownLine } from '../../base/user-code.js';
 import { decodePayload, isJson, type PayloadCodec, resultValue } from '../../model/payload.js';
 import { signalSchema } from '../../model/task-signals.js';
 import type { Ask, Shared } from './ask.js';
-import type { SignalMessage } from './flow-context.js';
 import type { Step } from './journal-link.js';
 import { withReparsed } from './reparse.js';
+import type { SignalMessage } from './step-context.js';
 
 /** Fails if the code must not get the signal. The result is a promise only if the signal's schema is asynchronous. */
 export function messageOf({ attempt, codec }: Shared, ask: Ask, signal: Step): SignalMessage | Promise<SignalMessage> {
@@ -18,12 +18,10 @@ export function messageOf({ attempt, codec }: Shared, ask: Ask, signal: Step): S
   }
   const message = (value: unknown): SignalMessage => {
     const reply = (answer?: unknown) => attempt.flow.ask('reply', ask.name, answer, ask.slot!.firstId) as Promise<void>;
-    const sentMs = signal.sentMs ?? 0;
-    if (typeof signals !== 'string') return { name, value, sentMs, reply };
-    // Code for earlier releases may return, log or compare the whole message.
-    const hidden = (value: unknown): PropertyDescriptor => ({ value, writable: true, configurable: true });
-    const additions = { name: hidden(name), sentMs: hidden(sentMs), reply: hidden(reply) };
-    return Object.defineProperties({ value }, additions) as SignalMessage;
+    // Without `reply` among its fields, a message is plain data, which a flow can return or store.
+    return Object.defineProperty({ name, value, sentMs: signal.sentMs ?? 0 }, 'reply', {
+      value: reply,
+    }) as SignalMessage;
   };
   const value = decoded(name, signal, codec);
   const schema = attempt.task && signalSchema(attempt.task, name);

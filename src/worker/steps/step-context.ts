@@ -1,11 +1,11 @@
-/** The functions for durable steps in a processor's context. */
+/** The parameters and results of the functions for steps in a `TaskContext`. */
 import type { DateLike } from '../../base/option-values.js';
 import type { DeclaredTask, TaskArguments, TaskReferences, TaskValue } from '../../model/declared-task.js';
 import type { Retry, Submission, WorkFor } from '../../model/job-definition.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap, ValueOf } from '../../model/tasks.js';
 
-/** The argument of a step's function. `PayingStepInfo` adds `used`. */
+/** The argument of a step's function. */
 export interface StepInfo {
   /**
    * A UUID that is the same each time this step of this run is tried, also after a replay of the dead letter. Pass it
@@ -19,10 +19,6 @@ export interface StepInfo {
    * connection or a queue that several steps share. It rejects once the try has ended.
    */
   readonly emit: (value: unknown) => Promise<void>;
-}
-
-/** What a step's function gets from a worker: a `StepInfo` with `used`. */
-export interface PayingStepInfo extends StepInfo {
   /**
    * Sets the totals that this try has really used of the rates in the step's `uses`, higher or lower. For any other
    * budget, it is the context's `used`. It rejects once the try has ended.
@@ -95,6 +91,49 @@ export interface StepOptions<V = any> extends UndoOptions<V> {
 export interface WaitOptions {
   /** How long to wait, counted from when the wait is first stored; at most 10 years. Default: no limit. */
   readonly timeoutMs?: number;
+  /**
+   * When the wait ends, instead of `timeoutMs`: a `Date`, or milliseconds since 1970. The wait still gets a signal that
+   * arrived before then, even if that time has passed.
+   */
+  readonly until?: number | DateLike | undefined;
+}
+
+interface NoTimeLimit {
+  readonly timeoutMs?: undefined;
+  readonly until?: undefined;
+}
+
+/** A signal, as `waitFor` gives it. `reply` is not enumerable, so a flow can return or store the message. */
+// biome-ignore lint/suspicious/noExplicitAny: the value is what the sender sent; the processor says what it expects
+export interface SignalMessage<V = any, N extends string = string> {
+  /** The signal's name. */
+  readonly name: N;
+  /** What was sent. If the task has `signals`, it is the output of the signal's schema. */
+  readonly value: V;
+  /** When the signal arrived, in milliseconds on the broker's clock. It is the same in each execution. */
+  readonly sentMs: number;
+  /**
+   * Gives `client.ask` its answer, and resolves when that is on disk. It counts as a step. It does no harm if the sender
+   * awaits no reply. A second reply to a message rejects with INVALID.
+   */
+  readonly reply: (value?: unknown) => Promise<void>;
+}
+
+/** The type of `waitFor`. `S` has the types of the values of signals, by their names. */
+export type WaitFor<S> = string extends keyof S ? WaitForAny : WaitForDeclared<S>;
+
+interface WaitForAny {
+  // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
+  <V = any>(names: string | readonly string[], options?: NoTimeLimit): Promise<SignalMessage<V>>;
+  // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
+  <V = any>(names: string | readonly string[], options?: WaitOptions): Promise<SignalMessage<V> | undefined>;
+}
+
+type MessageOf<S, N> = N extends keyof S & string ? SignalMessage<S[N], N> : never;
+
+interface WaitForDeclared<S> {
+  <N extends keyof S & string>(names: N | readonly N[], options?: NoTimeLimit): Promise<MessageOf<S, N>>;
+  <N extends keyof S & string>(names: N | readonly N[], options?: WaitOptions): Promise<MessageOf<S, N> | undefined>;
 }
 
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
@@ -144,40 +183,3 @@ export type TaskCall<T = AnyTasks> = <A, R>(
   task: DeclaredTask<A, R>,
   ...rest: TaskArguments<A, CallOptions & UndoOptions<TaskValue<R, T>>>
 ) => Promise<TaskValue<R, T>>;
-
-/**
- * A run that uses these functions may be executed many times, each time from the processor's first line. Finished steps
- * then give their stored outcomes, in the order in which they were stored. Code outside steps is repeated, so put all
- * I/O into steps. Only its calls of `log`, `progress` and `emit` are not repeated.
- *
- * Each `name` has 1 to 256 characters, and may be used once in a run, except by `waitFor` and `patched`. The function of a
- * step can't use these functions. If it awaits a wait or a call that the processor has begun, the run keeps its slot.
- * If the child can't start because of that, the attempt fails.
- */
-export interface Steps<T extends TaskMap<T> = AnyTasks> {
-  /** Calls `fn` unless its result is stored. Resolves with the decoded result, once that is on disk. */
-  readonly step: <R>(
-    name: string,
-    fn: (info: StepInfo) => R,
-    options?: StepOptions<StepValue<Awaited<R>, T>>,
-  ) => Promise<StepValue<Awaited<R>, T>>;
-  /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
-  readonly sleep: (name: string, duration: number | DateLike) => Promise<void>;
-  /**
-   * Takes the oldest signal with this name that `runs.signal` has sent to the run, or waits for one. Resolves with
-   * undefined after the timeout. The run holds no slot meanwhile.
-   *
-   * Once a wait has ended, another with the same name takes the next signal. Lists of steps show it as `name #2`. A wait
-   * that has lost a race stays open and still gets its signal: keep its promise, and await it again.
-   */
-  // biome-ignore lint/suspicious/noExplicitAny: the value is what the sender sent; the processor says what it expects
-  readonly waitFor: <V = any>(name: string, options?: WaitOptions) => Promise<{ readonly value: V } | undefined>;
-  /** Submits a child run, once. Resolves with its result, or rejects with `StepFailed`. Holds no slot meanwhile. */
-  readonly call: Call<T>;
-  /**
-   * Chooses between old and new code. Resolves with false if the run passed this place before the code had this call,
-   * and otherwise with true. A run has passed it once it has stored a later step or has waited there. The answer is
-   * stored, and is the same for each call with this name in the run.
-   */
-  readonly patched: (name: string) => Promise<boolean>;
-}

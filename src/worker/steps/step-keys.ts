@@ -8,7 +8,7 @@ export function idempotencyBase({ shard, originRun, originMs }: JournalStart): s
   return uuidV8(`${shard}:${originRun}:${originMs}`);
 }
 
-/** See `RunContext.stableId`. */
+/** See `TaskContext.stableId`. */
 export function stableId({ shard, originRun, originMs, stableRun, stableMs }: JournalStart): string {
   return uuidV8(`stable ${shard}:${stableRun ?? originRun}:${stableRun === undefined ? originMs : stableMs}`);
 }

@@ -18,16 +18,15 @@ import { catalogue } from '../../model/setting-catalogue.js';
 import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
-import type { SignalWaitOptions } from './flow-context.js';
 import type { Step, Uses } from './journal-link.js';
-import type { ChildRun, PayingStepInfo, StepInfo, StepOptions, UndoOptions } from './step-context.js';
+import type { ChildRun, StepInfo, StepOptions, UndoOptions, WaitOptions } from './step-context.js';
 import { listWaitName, waitName } from './step-keys.js';
 
 const { StepKind } = taskd;
 
 /** A step's function, and how often it is tried. */
 export interface StepWork {
-  readonly fn: (info: PayingStepInfo) => unknown;
+  readonly fn: (info: StepInfo) => unknown;
   readonly retry: { readonly attemptsMax: number; readonly delaysMs: readonly number[] } | undefined;
   readonly isCancellable: boolean;
   /** Undefined if the step pays nothing. */
@@ -54,7 +53,7 @@ const stepOptions: OptionNames<StepOptions> = {
 };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
-const waitOptions: OptionNames<SignalWaitOptions> = { timeoutMs: true, until: true };
+const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true, until: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
 const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true, ...undoNames };
 const once = 'leave it out, because a call submits its child only once';
@@ -150,12 +149,7 @@ export function checkedSignalNames(names: readonly unknown[]): string[] {
 }
 
 /** `number` counts from 1: the run's waits for this single signal, or all its waits with a list. */
-export function waitStep(
-  signals: string | string[],
-  number: number,
-  clock: Clock,
-  options: SignalWaitOptions = {},
-): Step {
+export function waitStep(signals: string | string[], number: number, clock: Clock, options: WaitOptions = {}): Step {
   const label = `"${[signals].flat().join('", "')}"`;
   checkOptions(options, `the second argument of waitFor ${label}`, waitOptions);
   const { timeoutMs, until } = options;

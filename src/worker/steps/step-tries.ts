@@ -14,7 +14,7 @@ import type { Ask, Shared } from './ask.js';
 import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
 import { OutputOrigin, type StepTry } from './output-origin.js';
-import type { PayingStepInfo } from './step-context.js';
+import type { StepInfo } from './step-context.js';
 import { failureStep } from './step-errors.js';
 import { stepKey } from './step-keys.js';
 import type { StepWork } from './step-requests.js';
@@ -129,7 +129,7 @@ export class StepTries {
     return key || stepKey(this.#shared.attempt.flow.start, name);
   }
 
-  #infoOf(ask: Ask, begun: StepTry): PayingStepInfo {
+  #infoOf(ask: Ask, begun: StepTry): StepInfo {
     const key = (): string => this.#keyOf(ask.slot!);
     const signal = (): AbortSignal => {
       // The controller may belong to the next try by now.
@@ -245,11 +245,11 @@ export function resultsOf(name: string): string {
  * Makes the key and the signal when they are read. They are own properties, so that a spread copies them. All objects
  * share the two getters: new getters would be allocated in the old generation, and keep each execution alive there.
  */
-class LazyStepInfo implements PayingStepInfo {
+class LazyStepInfo implements StepInfo {
   declare readonly idempotencyKey: string;
   declare readonly signal: AbortSignal;
-  readonly emit: PayingStepInfo['emit'];
-  readonly used: PayingStepInfo['used'];
+  readonly emit: StepInfo['emit'];
+  readonly used: StepInfo['used'];
   readonly #key: () => string;
   readonly #signal: () => AbortSignal;
 
@@ -267,12 +267,7 @@ class LazyStepInfo implements PayingStepInfo {
     },
   };
 
-  constructor(
-    key: () => string,
-    signal: () => AbortSignal,
-    emit: PayingStepInfo['emit'],
-    used: PayingStepInfo['used'],
-  ) {
+  constructor(key: () => string, signal: () => AbortSignal, emit: StepInfo['emit'], used: StepInfo['used']) {
     this.emit = emit;
     this.used = used;
     this.#key = key;

@@ -6,7 +6,7 @@ import type { BudgetOptions } from '../../model/budgets.js';
 import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
 import { checkMiddleware, type Middleware } from '../processors/middleware.js';
-import type { NamedContext, Related, StepDefaults } from '../processors/processor.js';
+import type { Related, StepDefaults, TaskContext } from '../processors/processor.js';
 import type { TestRun } from './test-run.js';
 
 /** Properties of the attempt. The processor sees them in its context. */
@@ -71,7 +71,7 @@ export interface AttemptOptions extends Related, StepDefaults {
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-type TestChild = (args: any, context: NamedContext) => unknown;
+type TestChild = (args: any, context: TaskContext) => unknown;
 
 /** A signal that `runProcessor` sends to the run, as `runs.signal` would. */
 export interface TestSignal {

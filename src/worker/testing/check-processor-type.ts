@@ -6,7 +6,8 @@ import { timeoutMsMax } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { timeLimit } from '../processors/managed-processors.js';
-import { checkManaged, isManaged, type ManagedProcessor, type ProcessorType } from '../processors/processor.js';
+import type { ManagedProcessor, ProcessorType } from '../processors/processor.js';
+import { codeOf, isManaged } from '../processors/task-code.js';
 import type { AttemptOutcome } from './attempt-outcome.js';
 import { runProcessor } from './run-processor.js';
 
@@ -106,7 +107,7 @@ class Trial<S> {
   #create(): ManagedProcessor {
     const processor = this.#type(this.#cases.settings);
     if (!isManaged(processor)) throw new Error(`it returned ${shown(processor)}: return { process(args, context) }`);
-    checkManaged('checked', processor);
+    codeOf('checked', processor);
     return processor;
   }
 

@@ -1,5 +1,5 @@
 /**
- * Runs a single processor in a unit test, without a server or a worker. This file finds out what kind of processor it is.
+ * Runs a single processor in a unit test, without a server or a worker. This file prepares its runs.
  * test-cluster.ts then executes it under the scheduler's core, so a real run's rules and limits apply.
  */
 
@@ -7,41 +7,33 @@ import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
-import { type DeclaredTask, isTask, partsOf, submissionOf, type TaskArguments } from '../../model/declared-task.js';
+import { type DeclaredTask, submissionOf, type TaskArguments } from '../../model/declared-task.js';
 import { runSubmit } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import type { ResultValue } from '../../model/tasks.js';
-import { batchOf } from '../processors/batch-processor.js';
-import {
-  type BatchProcessor,
-  type BytesProcessor,
-  callable,
-  checkManaged,
-  type FlowProcessor,
-  isBatch,
-  isManaged,
-  type NamedContext,
-  type NotBatch,
-  type Processor,
-  type SchemaProcessor,
-  type StrictProcessor,
-  type WithoutRun,
+import type {
+  BatchProcessor,
+  BytesProcessor,
+  Declaring,
+  FileProcessor,
+  FlowProcessor,
+  JsonProcessor,
+  ManagedProcessor,
+  SchemaProcessor,
 } from '../processors/processor.js';
-import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
-import { type BatchTask, inlineFormOf, type TaskRunOptions } from '../task.js';
+import { codeOf, type TaskCode } from '../processors/task-code.js';
+import type { BatchTask } from '../task.js';
 import { type AttemptOptions, checkAttemptOptions } from './attempt-options.js';
 import type { AttemptOutcome } from './attempt-outcome.js';
 import { testRunOf } from './run-handle.js';
 import { TestCluster } from './test-cluster.js';
-import { type TestItem, testJson } from './tested-run.js';
+import { ownProcessor, type TestItem, testJson } from './tested-run.js';
 
 type AnyProcessor<A, R, O> =
-  | WithoutRun<A, R, NamedContext>
-  | NotBatch<BytesProcessor<R, NamedContext>>
-  | FlowProcessor<O, R, NamedContext>
-  | StrictProcessor<O, R, NamedContext>
-  | SchemaProcessor<A, O, R, NamedContext>
+  | Declaring<JsonProcessor<A, R> | ManagedProcessor<A, R> | FileProcessor | BytesProcessor<R>, 'bytes' | 'batch'>
+  | SchemaProcessor<A, O, R>
+  | FlowProcessor<O, R>
   // For a value of the type `ProcessorOf`, which may be any kind of processor.
   | { readonly batch: BatchSettings; readonly bytes?: undefined };
 
@@ -75,7 +67,7 @@ export function runProcessor<A, R>(
   ...rest: TaskArguments<A, AttemptOptions>
 ): Promise<AttemptOutcome<ResultValue<R>>>;
 export function runProcessor<A, R>(
-  processor: BatchProcessor<A, R, NamedContext>,
+  processor: BatchProcessor<A, R>,
   items: readonly NoInfer<A>[],
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Exclude<R, Error>>>[]>;
@@ -96,68 +88,35 @@ export async function runProcessor(
   options: AttemptOptions = {},
 ): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
   checkAttemptOptions(options);
-  return isTask(processor) ? runTask(processor, args, options) : runNamed(processor, { args, options });
-}
-
-async function runNamed(
-  // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
-  processor: AnyProcessor<any, unknown, any>,
-  item: TestItem,
-): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
-  const { args, options } = item;
-  if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
-    throw invalid("runProcessor doesn't load files: import the processor, and pass it");
+  const code = codeOf(options.processor ?? ownProcessor, processor);
+  if (code.run === undefined) throw invalid("runProcessor doesn't load files: import the processor, and pass it");
+  const items: TestItem[] = [];
+  for (const each of code.batch ? itemsOf(args, code.batch) : [args]) {
+    items.push(code.task ? await itemOfTask(code.task, each, options) : { args: each, options });
   }
-  if (isBatch(processor)) {
-    const batch = batchOf(options.processor ?? 'runProcessor', processor);
-    return runBatch(
-      batch,
-      itemsOf(args, batch.settings).map((each) => ({ args: each, options })),
-      options,
-    );
-  }
-  const defaults = stepDefaultsOf(options, processor);
-  if (!isManaged(processor)) return runAttempt(withStepDefaults(defaults, callable('runProcessor', processor)), item);
-  const handle = checkManaged('runProcessor', processor);
-  await processor.start?.();
+  if (code.start !== undefined) await code.start();
   try {
-    return await runAttempt(withStepDefaults(defaults, handle), item);
+    return await (code.batch ? runBatch(code, items, options) : runAttempt(code, items[0]!));
   } finally {
-    await processor.close?.();
+    await code.close?.();
   }
 }
 
-async function runTask(
-  task: DeclaredTask,
-  args: unknown,
-  given: AttemptOptions,
-): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
-  const processor = inlineFormOf(task);
-  const runs: TestItem[] = [];
-  for (const item of isBatch(processor) ? itemsOf(args, processor.batch) : [args]) {
-    const work = await submissionOf(task, item, { labels: given.labels }, given.codec ?? testJson);
-    runSubmit(0, work, undefined, given.codec);
-    const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
-    const options = {
-      app: task.app,
-      processor: task.name,
-      key,
-      timeoutMs,
-      finishWithinMs,
-      attemptsMax,
-      ...given,
-      labels,
-    };
-    runs.push({ args: work.arguments, options, uses: work.uses, delaysMs: work.retry?.delaysMs });
-  }
-  const { start, close } = partsOf(task).processor as TaskRunOptions;
-  await start?.();
-  try {
-    if (isBatch(processor)) return await runBatch(batchOf(task.name, processor), runs, given);
-    return await runNamed(processor as BytesProcessor, runs[0]!);
-  } finally {
-    await close?.();
-  }
+async function itemOfTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<TestItem> {
+  const work = await submissionOf(task, args, { labels: given.labels }, given.codec ?? testJson);
+  runSubmit(0, work, undefined, given.codec);
+  const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
+  const options = {
+    app: task.app,
+    processor: task.name,
+    key,
+    timeoutMs,
+    finishWithinMs,
+    attemptsMax,
+    ...given,
+    labels,
+  };
+  return { args: work.arguments, options, uses: work.uses, delaysMs: work.retry?.delaysMs };
 }
 
 function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
@@ -167,20 +126,18 @@ function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
 }
 
 function runBatch(
-  { settings, single }: ReturnType<typeof batchOf>,
+  code: TaskCode,
   items: readonly TestItem[],
   options: AttemptOptions,
 ): Promise<AttemptOutcome<unknown>[]> {
   if (options.drive !== undefined) throw invalid('drive acts on one run, so it is not for a batch: leave it out');
-  const batch = { uses: checkedUses(settings.uses ?? {}) };
-  return new TestCluster({ ...options, signals: [] }).finish(
-    items.map((item) => ({ ...item, processor: single, batch })),
-  );
+  const batch = { uses: checkedUses(code.batch!.uses ?? {}) };
+  return new TestCluster({ ...options, signals: [] }).finish(items.map((item) => ({ ...item, code, batch })));
 }
 
-async function runAttempt(processor: Processor, item: TestItem): Promise<AttemptOutcome<unknown>> {
+async function runAttempt(code: TaskCode, item: TestItem): Promise<AttemptOutcome<unknown>> {
   const cluster = new TestCluster(item.options);
   const { drive } = item.options;
-  const [outcome] = await cluster.finish([{ ...item, processor }], drive && ((run) => drive(testRunOf(cluster, run))));
+  const [outcome] = await cluster.finish([{ ...item, code }], drive && ((run) => drive(testRunOf(cluster, run))));
   return outcome!;
 }

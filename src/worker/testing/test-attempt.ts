@@ -9,7 +9,6 @@ import type { StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
 import { AttemptPayments } from '../payments/attempt-payments.js';
 import type { PaymentChannel } from '../payments/payment-channel.js';
-import { stepDefaultsOf } from '../processors/step-defaults.js';
 import type { JournalLink, PaymentLink, Step, StoreAnswer } from '../steps/journal-link.js';
 import { TestJournal, type TestParts } from './test-journal.js';
 import type { Ending, TestedRun } from './tested-run.js';
@@ -137,7 +136,6 @@ export class TestAttempt {
     const wentOn = (_: unknown, busyMs: number, error?: string): void => this.#parts.wake(lease, busyMs, error);
     attempt.stepHost = { clock, codec: runs.codec, linkOf: () => this.#link(), wentOn };
     const { flow } = attempt;
-    flow.defaults = stepDefaultsOf(options);
     // With fixed times, the idempotency keys of steps are the same in each test.
     const originRun = (lease.journal?.originRun ?? lease.run) + runs.shift;
     flow.start = { ...flow.start, originRun, originMs: 1, stableMs: 1 };

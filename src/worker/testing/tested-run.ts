@@ -10,12 +10,11 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import type { Attempt } from '../attempts/attempt.js';
 import { type Report, throttleOf } from '../attempts/report.js';
-import { batchOf } from '../processors/batch-processor.js';
-import { around } from '../processors/middleware.js';
-import { callable, decodingWith, hasJsonRun, isBatch, type Processor } from '../processors/processor.js';
-import { stepDefaultsOf, withStepDefaults } from '../processors/step-defaults.js';
+import { inlineProcessor } from '../processors/inline-processor.js';
+import type { Processor } from '../processors/processor.js';
+import { stepDefaultsOf } from '../processors/step-defaults.js';
+import { codeOf, type TaskCode } from '../processors/task-code.js';
 import type { Step, Uses } from '../steps/journal-link.js';
-import { inlineFormOf } from '../task.js';
 import type { AttemptOptions } from './attempt-options.js';
 import { testAppId } from './memory-shard.js';
 import { PaymentRecord } from './test-payments.js';
@@ -39,7 +38,7 @@ export interface TestItem {
 }
 
 export interface TestWork extends TestItem {
-  readonly processor: Processor;
+  readonly code: TaskCode;
   /** For a batch processor. Runs with the same object that start together are one batch. */
   readonly batch?: { readonly uses: Uses } | undefined;
 }
@@ -69,7 +68,7 @@ export class TestedRun {
 
   constructor(work: TestWork, key?: string) {
     this.work = work;
-    this.processor = decodingWith(work.options.codec, around(work.options.middleware ?? [], work.processor));
+    this.processor = inlineProcessor(work.options.processor ?? ownProcessor, work.code, work.options);
     this.key = key;
   }
 
@@ -80,19 +79,15 @@ export class TestedRun {
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
-    const given = isTask(children[name]) ? inlineFormOf(children[name]) : children[name];
-    const isBatched = isBatch(given) && 'run' in given;
-    const processor = isBatched
-      ? batchOf(name, given).single
-      : typeof given === 'function' || hasJsonRun(given)
-        ? withStepDefaults(stepDefaultsOf(given), callable(name, given))
-        : () => given;
+    const given = children[name];
+    const isCode = isTask(given) || typeof given === 'function' || typeof Object(given).run === 'function';
+    const code = codeOf(name, isCode ? given : () => given);
     const options = {
       ...{ processor: name, app: call.app || app, children, middleware, timeoutMs },
       ...(codec && { codec }),
       ...stepDefaultsOf(caller.work.options),
     };
-    return new TestedRun({ processor, args: undefined, options, batch: isBatched ? { uses: [] } : undefined });
+    return new TestedRun({ code, args: undefined, options, batch: code.batch && { uses: [] } });
   }
 
   get isChild(): boolean {

@@ -9,7 +9,7 @@ import { httpProcessor } from '../../../src/processors/http/http-processor.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { Proxies } from '../../../src/runtime/node/proxies.js';
 import type { ReportedFailure } from '../../../src/worker/attempts/report.js';
-import type { RunContext } from '../../../src/worker/processors/processor.js';
+import type { TaskContext } from '../../../src/worker/processors/processor.js';
 import { Worker } from '../../../src/worker/worker.js';
 import { openProxy } from '../../support/mock-proxy.js';
 import { startStandalone } from '../../support/standalone.js';
@@ -33,7 +33,7 @@ const { port } = server.address() as AddressInfo;
 const host = `127.0.0.1:${port}`;
 
 /** Resolves with the result or the failure's report, and with the requests that the service got. */
-async function run(path: string, args: object = {}, environment = {}, context: Partial<RunContext> = {}) {
+async function run(path: string, args: object = {}, environment = {}, context: Partial<TaskContext> = {}) {
   const reach = { hosts: new AllowedHosts([parseHostPattern(host)]), proxies: new Proxies(environment) };
   const bytes = Buffer.from(JSON.stringify({ url: `http://${host}${path}`, body: 'order', ...args }));
   const whole = {
@@ -45,7 +45,7 @@ async function run(path: string, args: object = {}, environment = {}, context: P
     ...context,
   };
   const outcome = await Promise.resolve(
-    httpProcessor(reach, undefined).run(bytes, whole as unknown as RunContext),
+    httpProcessor(reach, undefined).run(bytes, whole as unknown as TaskContext),
   ).then(
     (value) => ({ value }),
     ({ report }: ReportedFailure) => ({

@@ -1,5 +1,5 @@
 import { inEnglish } from '../../../src/base/reason-sentences.js';
-import { NonRetryable, type RunContext } from '../../../src/worker/worker.js';
+import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, range } from './policy-world.js';
 
@@ -153,7 +153,7 @@ t.test('a pause keeps the successes that waited, and ignores those that happen d
 t.test('a job that queues all fires gets each success of its one upstream job, also if they pile up', (t) =>
   onStage(async ({ client, worker, elapse, outage }) => {
     const got: Record<string, unknown[]> = { all: [], together: [], latest: [], recent: [], far: [] };
-    const later = (_: unknown, { job, after = {} }: RunContext) => void got[job]!.push(Object.values(after)[0]!.value);
+    const later = (_: unknown, { job, after = {} }: TaskContext) => void got[job]!.push(Object.values(after)[0]!.value);
     await worker({ first: (i: number) => i });
     await client.jobs.put('a', 'first', { processor: 'first', arguments: -1, overlap: 'allow', sharedWith: ['b'] });
     await client.runs.result((await client.jobs.run('a', 'first')).id);
@@ -194,7 +194,7 @@ t.test('a change of a job keeps the successes that wait for it, and revives no o
 t.test('with afterAny, each success of either job fires once, and passes on only its own result', (t) =>
   onStage(async ({ client, worker, elapse, outage }) => {
     const got: Record<string, string[]> = { all: [], latest: [] };
-    const later = (_: unknown, { job, after = {} }: RunContext) =>
+    const later = (_: unknown, { job, after = {} }: TaskContext) =>
       void got[job]!.push(
         Object.entries(after)
           .map(([name, { value }]) => `${name}${value}`)

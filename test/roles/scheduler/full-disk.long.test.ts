@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import type { RunContext } from '../../../src/worker/worker.js';
+import type { TaskContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, range, type Stage } from './policy-world.js';
 
@@ -77,7 +77,7 @@ t.test('held fires run in order after a restart, except those that are past the 
   onSmallDisk(async (stage) => {
     const { client, worker, elapse, outage, now } = stage;
     const fires: Record<string, number[]> = { once: [], skip: [], within: [] };
-    await worker({ tick: (_: unknown, { job, dueMs }: RunContext) => void fires[job]!.push(dueMs) });
+    await worker({ tick: (_: unknown, { job, dueMs }: TaskContext) => void fires[job]!.push(dueMs) });
     const job = { processor: 'tick', cron: '*/20 * * * * *' };
     await client.jobs.put('a', 'once', job);
     await client.jobs.put('a', 'skip', { ...job, missed: 'skip' });
@@ -124,7 +124,7 @@ t.test('the history and the logs of runs give way to new runs, oldest first', (t
     const { runs } = stage.client;
     stage.leaveFree(6 * MIB);
     await stage.worker({
-      chat: (text: string, { log }: RunContext) => {
+      chat: (text: string, { log }: TaskContext) => {
         log(text);
         return text;
       },

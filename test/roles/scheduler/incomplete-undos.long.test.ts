@@ -1,6 +1,6 @@
 /** Who learns of a run whose undoing is incomplete: alarms, figures, and the answer of an erasure. */
 import type { AlarmMessage } from '../../../src/model/alarm-rules.js';
-import { type FlowContext, NonRetryable } from '../../../src/worker/worker.js';
+import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage } from './policy-world.js';
 import { onSplitStage } from './split/split-stage.js';
@@ -11,7 +11,7 @@ const fail = (): never => {
 const slowRetry = { attemptsMax: 5, delaysMs: [60_000] };
 
 /** Its undo works only if it is told so. */
-async function order(isUndoable: unknown, { step, waitFor }: FlowContext): Promise<void> {
+async function order(isUndoable: unknown, { step, waitFor }: TaskContext): Promise<void> {
   await step('charge', () => 1, { undo: isUndoable ? () => {} : fail, undoRetry: slowRetry });
   await waitFor('packed');
 }
@@ -25,7 +25,7 @@ t.test('such a run is counted, listed and raises an alarm, until it is replayed'
     async (stage) => {
       const { client, metrics } = stage;
       let isOpen = false;
-      const trip = async (_: unknown, { step }: FlowContext): Promise<void> => {
+      const trip = async (_: unknown, { step }: TaskContext): Promise<void> => {
         await step('charge', () => 1, { undo: () => isOpen || fail(), undoRetry: { attemptsMax: 1 } });
         throw new NonRetryable('no seats');
       };
@@ -56,16 +56,16 @@ t.test('such a run is counted, listed and raises an alarm, until it is replayed'
 
 t.test('the dead descendants of an undone run are not replayed, unless they have work left to undo', (t) =>
   onStage(async ({ client, worker, elapse }) => {
-    const trip = async (_: unknown, { step, call }: FlowContext): Promise<void> => {
+    const trip = async (_: unknown, { step, call }: TaskContext): Promise<void> => {
       await step('room', () => 1, { undo: () => {} });
       await Promise.allSettled([call('half', { processor: 'half' }), call('pay', { app: 'b', processor: 'pay' })]);
       throw new NonRetryable('no seats');
     };
-    const half = async (_: unknown, { step }: FlowContext): Promise<void> => {
+    const half = async (_: unknown, { step }: TaskContext): Promise<void> => {
       await step('seat', () => 1, { undo: fail, undoRetry: { attemptsMax: 1 } });
       throw new NonRetryable('no meal');
     };
-    const pay = (_: unknown, { call }: FlowContext) => call('card', { processor: 'card', parts: 1 });
+    const pay = (_: unknown, { call }: TaskContext) => call('card', { processor: 'card', parts: 1 });
     const card = () => Promise.reject(new NonRetryable('declined'));
     await worker({ trip, half });
     await worker({ pay, card }, { app: 'b' });
@@ -83,11 +83,11 @@ for (const app of ['a', 'b']) {
   for (const how of ['fails', 'is cancelled']) {
     t.test(`a caller names a child in app ${app} that ${how}, and leaves work behind`, (t) =>
       onStage(async ({ client, worker, elapse }) => {
-        const trip = async (_: unknown, { step, call }: FlowContext): Promise<void> => {
+        const trip = async (_: unknown, { step, call }: TaskContext): Promise<void> => {
           await step('room', () => 1, { undo: () => {} });
           await call('pay', { app, processor: 'pay' });
         };
-        const pay = async (_: unknown, { step, waitFor }: FlowContext): Promise<void> => {
+        const pay = async (_: unknown, { step, waitFor }: TaskContext): Promise<void> => {
           await step('charge', () => 1, { undo: fail, undoRetry: { attemptsMax: 1 } });
           if (how === 'fails') throw new NonRetryable('no receipt');
           await waitFor('packed');
@@ -106,8 +106,8 @@ for (const app of ['a', 'b']) {
 
 t.test('an erasure waits 10 s, and lists the runs and descendants that it has cut off', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
-    const parent = (_: unknown, { call }: FlowContext) => call('c', { app: 'b', processor: 'order' });
-    const stuck = async (_: unknown, { step, waitFor }: FlowContext): Promise<void> => {
+    const parent = (_: unknown, { call }: TaskContext) => call('c', { app: 'b', processor: 'order' });
+    const stuck = async (_: unknown, { step, waitFor }: TaskContext): Promise<void> => {
       await step('charge', () => 1, { undo: () => elapse(600_000) });
       await waitFor('packed');
     };

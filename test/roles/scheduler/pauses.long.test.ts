@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import type { RunContext } from '../../../src/worker/worker.js';
+import type { TaskContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, range } from './policy-world.js';
 import { onSplitStage, shardOf } from './split/split-stage.js';
@@ -9,7 +9,7 @@ const noop = (): void => {};
 t.test('prefetched runs come back without using an attempt, and running attempts go on', (t) =>
   onStage(async ({ client, worker, elapse, outage }) => {
     const starts: number[] = [];
-    const work = async (ms: number, { attempt }: RunContext): Promise<void> => {
+    const work = async (ms: number, { attempt }: TaskContext): Promise<void> => {
       starts.push(attempt);
       await elapse(ms);
     };

@@ -1,4 +1,4 @@
-import { NonRetryable, type RunContext } from '../../../src/worker/worker.js';
+import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, type Stage } from './policy-world.js';
 
@@ -6,7 +6,7 @@ import { onStage, type Stage } from './policy-world.js';
 async function roundsGraph({ client, worker, elapse }: Stage, steps: Record<string, [after: string, ms: number]>) {
   const graph = { joins: [] as unknown[][], failing: '' };
   let round = 0;
-  const valuesOf = ({ after }: RunContext) => Object.values(after!).map(({ value }) => value);
+  const valuesOf = ({ after }: TaskContext) => Object.values(after!).map(({ value }) => value);
   await worker({
     root: () => ++round,
     step: async (ms: number, context) => {

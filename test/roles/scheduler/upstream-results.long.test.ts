@@ -1,4 +1,4 @@
-import { NonRetryable, type RunContext } from '../../../src/worker/worker.js';
+import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { onStage, range } from './policy-world.js';
 
@@ -6,7 +6,7 @@ const years = [2001, 2002, 2003].map((year) => Date.UTC(year, 0, 1));
 const period = { fromMs: years[0]!, toMs: years[2]! };
 
 /** The processor `note` collects, by job, the fire that each run follows. */
-function noting(): { fires: Record<string, unknown[]>; note: (args: unknown, context: RunContext) => void } {
+function noting(): { fires: Record<string, unknown[]>; note: (args: unknown, context: TaskContext) => void } {
   const fires: Record<string, unknown[]> = {};
   return { fires, note: (_, { job, after }) => void (fires[job] ??= []).push(Object.values(after!)[0]!.fireMs) };
 }

@@ -6,9 +6,8 @@ import { elapse } from '../../../src/runtime/waiting.js';
 import {
   type AttemptStopped,
   NonRetryable,
-  type ProcessorContext,
-  type RunContext,
   type StepInfo,
+  type TaskContext,
   Throttled,
   Worker,
 } from '../../../src/worker/worker.js';
@@ -24,16 +23,16 @@ const siblingMs = 1_000;
 
 export function createWorkers(servers: Servers, runtime: Runtime, witness: Witness, workerId: string): Worker[] {
   const service = new Processors(new TaskdClient({ servers, runtime }), runtime, witness);
-  const task = (given: Task, context: ProcessorContext) => service.task(given, context);
+  const task = (given: Task, context: TaskContext) => service.task(given, context);
   const processors = {
     task,
     other: task,
     plain: task,
-    talk: (given: Task, context: ProcessorContext) => service.talk(given, context),
-    pay: (given: Task, context: ProcessorContext) => service.pay(given, context),
+    talk: (given: Task, context: TaskContext) => service.talk(given, context),
+    pay: (given: Task, context: TaskContext) => service.pay(given, context),
     batch: {
       batch: { size: batchSize, waitMs: 80 },
-      run: (tasks: Task[], contexts: readonly RunContext[]) => service.batch(tasks, contexts),
+      run: (tasks: Task[], contexts: readonly TaskContext[]) => service.batch(tasks, contexts),
     },
   };
   const common = { servers, runtime, workerId };
@@ -43,7 +42,7 @@ export function createWorkers(servers: Servers, runtime: Runtime, witness: Witne
   ];
 }
 
-const leaseOf = ({ runId, leaseToken }: RunContext) => ({ run: runId, lease: leaseToken });
+const leaseOf = ({ runId, leaseToken }: TaskContext) => ({ run: runId, lease: leaseToken });
 
 class Processors {
   readonly #client: TaskdClient;
@@ -61,7 +60,7 @@ class Processors {
     this.#witness = witness;
   }
 
-  async task(task: Task, context: ProcessorContext): Promise<number> {
+  async task(task: Task, context: TaskContext): Promise<number> {
     this.#called(task, context);
     const finish = async (signal: AbortSignal): Promise<void> => {
       await this.#work(task.workMs, context, signal);
@@ -81,7 +80,7 @@ class Processors {
     return task.number;
   }
 
-  async batch(tasks: readonly Task[], contexts: readonly RunContext[]): Promise<(number | Error)[]> {
+  async batch(tasks: readonly Task[], contexts: readonly TaskContext[]): Promise<(number | Error)[]> {
     const throws = tasks.some(({ fate }, i) => fate === 'fails its batch' && contexts[i]!.attempt === 1);
     this.#witness.note({ type: 'batch', runs: contexts.map(({ runId }) => runId), throws });
     for (const [i, task] of tasks.entries()) this.#called(task, contexts[i]!);
@@ -91,7 +90,7 @@ class Processors {
   }
 
   /** The second step fails once in each process. */
-  async pay(task: Task, context: ProcessorContext): Promise<number> {
+  async pay(task: Task, context: TaskContext): Promise<number> {
     this.#called(task, context);
     for (const name of ['first', 'second']) {
       const work = async ({ signal }: StepInfo): Promise<void> => {
@@ -104,7 +103,7 @@ class Processors {
   }
 
   /** Emits the parts that `partsOf` in output-rules.ts lists. The second step fails once in each process. */
-  async talk(task: Task, context: ProcessorContext): Promise<number> {
+  async talk(task: Task, context: TaskContext): Promise<number> {
     this.#called(task, context);
     const say = async (part: string): Promise<void> => {
       for (let i = 0; i < wordsPerPart; i++) {
@@ -134,11 +133,11 @@ class Processors {
     return task.number;
   }
 
-  #called(task: Task, context: RunContext): void {
+  #called(task: Task, context: TaskContext): void {
     this.#witness.note({ type: 'called', ...leaseOf(context), task, attempt: context.attempt });
   }
 
-  async #work(ms: number, context: RunContext, signal: AbortSignal): Promise<void> {
+  async #work(ms: number, context: TaskContext, signal: AbortSignal): Promise<void> {
     const { clock } = this.#runtime;
     signal.throwIfAborted();
     this.#witness.note({ type: 'works', ...leaseOf(context) });
@@ -154,14 +153,14 @@ class Processors {
   }
 
   /** The caller must throw or return the result at once. */
-  #throttleOf({ throttle }: Task, context: RunContext): Throttled | undefined {
+  #throttleOf({ throttle }: Task, context: TaskContext): Throttled | undefined {
     if (throttle === undefined || !isNew(this.#throttled, context.runId)) return undefined;
     this.#witness.note({ type: 'throttles', ...leaseOf(context) });
     void this.#awaitStored(context, this.#witness.nowMs() + throttle.ms);
     return new Throttled(throttle.ms, throttle.name);
   }
 
-  async #awaitStored(context: RunContext, untilMs: number): Promise<void> {
+  async #awaitStored(context: TaskContext, untilMs: number): Promise<void> {
     for (let waitMs = 10; this.#witness.nowMs() < untilMs; waitMs = Math.min(2 * waitMs, pollMs)) {
       await elapse(this.#runtime.clock, waitMs);
       const run = await this.#client.runs.get(context.runId).catch(expectPassing);
@@ -185,7 +184,7 @@ function childOf({ number, app, workMs }: Task) {
   return { ...settings, arguments: { ...settings, number: -number, app, workMs } };
 }
 
-function failureOf(task: Task, { attempt }: RunContext): Error | undefined {
+function failureOf(task: Task, { attempt }: TaskContext): Error | undefined {
   if (task.fate === 'dies') return new NonRetryable(errorText(task));
   return task.fate === 'fails' && attempt === 1 ? new Error(errorText(task)) : undefined;
 }

@@ -7,7 +7,6 @@ import {
   type ChildRun,
   task as declare,
   NonRetryable,
-  type RunContext,
   StepFailed,
   type TaskContext,
   Throttled,
@@ -49,7 +48,7 @@ export const batch = { size: 3, waitMs: 100 } as const;
 /** No sleep, wait for a signal or retry delay of a step is longer. */
 export const napMsMax = 1_300;
 
-type Context = RunContext & Pick<TaskContext, 'emit' | 'used' | 'attemptsMax'>;
+type Context = TaskContext & Pick<TaskContext, 'emit' | 'used' | 'attemptsMax'>;
 type StepName = 'write' | 'ask' | 'ask too' | 'confirm' | 'undo';
 
 export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger): Worker[] {

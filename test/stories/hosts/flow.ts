@@ -2,15 +2,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   AttemptStopped,
-  type FlowContext,
   NonRetryable,
   RetryAfter,
   type SignalMessage,
-  type SignalWaitOptions,
   StepFailed,
   type StepInfo,
+  type TaskContext,
   Throttled,
   type UndoOptions,
+  type WaitOptions,
 } from '../../../src/worker/worker.js';
 import { poll } from '../../support/poll.js';
 import { Notes } from '../notes.js';
@@ -31,19 +31,19 @@ export const processorOptions = {
   stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
 } as const;
 
-export default function flow(script: Script, context: FlowContext): Promise<unknown> {
+export default function flow(script: Script, context: TaskContext): Promise<unknown> {
   return new Flow(script, context).execute();
 }
 
 class Flow {
   readonly #script: Script;
-  readonly #context: FlowContext;
+  readonly #context: TaskContext;
   readonly #notes: Notes;
   readonly #kept = new Map<string, unknown>();
   readonly #waits = new Map<string, number>();
   #message: SignalMessage | undefined;
 
-  constructor(script: Script, context: FlowContext) {
+  constructor(script: Script, context: TaskContext) {
     this.#script = script;
     this.#context = context;
     this.#notes = new Notes(script.notes);
@@ -64,7 +64,7 @@ class Flow {
         const outcome = await this.#begin(operation);
         if ('waitFor' in operation || 'oldest' in operation)
           this.#message = (outcome as SignalMessage) ?? this.#message;
-        value = plain(outcome);
+        value = plain(outcome, 'oldest' in operation);
       } catch (error) {
         if (name !== undefined) this.#notes.add('got', name, `throws ${errorText(error)}`);
         throw error;
@@ -139,7 +139,7 @@ class Flow {
     return Promise.race([this.#run(op.timeLimit), this.#leftoverTimer()]);
   }
 
-  #limitOf({ hours, untilHour }: { readonly hours?: number; readonly untilHour?: number }): SignalWaitOptions {
+  #limitOf({ hours, untilHour }: { readonly hours?: number; readonly untilHour?: number }): WaitOptions {
     if (untilHour !== undefined) return { until: this.#context.createdMs + untilHour * hourMs };
     return hours === undefined ? {} : { timeoutMs: hours * hourMs };
   }
@@ -206,7 +206,7 @@ class Flow {
     });
     if (settled)
       for (const each of await Promise.allSettled(promises)) if (each.status === 'rejected') throw each.reason;
-    return (await Promise.all(promises)).map(plain);
+    return (await Promise.all(promises)).map((each) => plain(each, false));
   }
 }
 
@@ -220,12 +220,10 @@ function failIfDue({ fails = 0, error }: Failing, calls: number): void {
     : new DOMException('no', error);
 }
 
-/** Unwraps the value of a signal. Only the message of a wait with a list has an enumerable name. */
-function plain(value: unknown): unknown {
+/** Unwraps the value of a signal. `isNamed` puts the signal's name before it. */
+function plain(value: unknown, isNamed: boolean): unknown {
   if (typeof value !== 'object' || value === null || !('value' in value)) return value ?? null;
-  return Object.keys(value).includes('name')
-    ? `${(value as SignalMessage).name}: ${value.value}`
-    : (value.value ?? null);
+  return isNamed ? `${(value as SignalMessage).name}: ${value.value}` : (value.value ?? null);
 }
 
 function errorText(error: unknown): string {

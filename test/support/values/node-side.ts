@@ -4,7 +4,7 @@ import { deserialize, serialize } from 'node:v8';
 import { z } from 'zod';
 import { silentLogger } from '../../../src/base/logger.js';
 import { json, TaskdClient } from '../../../src/client/client.js';
-import { type FlowContext, task, Worker } from '../../../src/worker/worker.js';
+import { type TaskContext, task, Worker } from '../../../src/worker/worker.js';
 import type { Arrival, Row, Trip } from './trips.js';
 
 export const topic = 'values';
@@ -91,7 +91,7 @@ export class NodeSide {
   #task(trip: Trip) {
     const { key, way, mode } = trip;
     const schema = z.object({ [key]: evaluate(this.#row.schema ?? 'z.any()') });
-    const run = async ({ box }: { box: unknown }, context: FlowContext): Promise<unknown> => {
+    const run = async ({ box }: { box: unknown }, context: TaskContext): Promise<unknown> => {
       if (way === 'arguments') return this.#judge(trip, box);
       if (way === 'signal') return this.#judge(trip, (await context.waitFor(key)).value);
       if (way === 'step') return this.#judge(trip, await context.step(key, () => this.#box(trip)));

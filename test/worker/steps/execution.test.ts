@@ -30,7 +30,7 @@ t.test('a stored step is not done again, and gives the decoded value each time',
   };
   t.equal((await journal.run(flow)).known, 3);
   journal.signal('packed', 7);
-  t.same((await journal.run(flow)).value, { value: 7 });
+  t.match((await journal.run(flow)).value, { name: 'packed', value: 7 });
   const values = ['1970-01-01T00:00:00.000Z', Buffer.from('12')];
   t.strictSame(seen, [...values, ...values]);
   t.equal(new Set(keys).size, 2);

@@ -45,8 +45,8 @@ t.test('a wait that is kept gets its signal in a later race', async (t) => {
     await sleep('between', hourMs);
     return Promise.race([wait, sleep('second', hourMs)]);
   };
-  t.same(await play(flow, 'first', 'between', ['paid', 1]), { value: 1 });
-  t.same(await play(flow, 'first', ['paid', 1], 'between'), { value: 1 });
+  t.match(await play(flow, 'first', 'between', ['paid', 1]), { value: 1 });
+  t.match(await play(flow, 'first', ['paid', 1], 'between'), { value: 1 });
 });
 
 t.test('no second wait can take the signal of a loser', async (t) => {

@@ -4,7 +4,7 @@ import { ClusterNetwork } from '../../../../src/client/client-network.js';
 import { Schedulers } from '../../../../src/link/schedulers.js';
 import type { AlarmMessage } from '../../../../src/model/alarm-rules.js';
 import { namedFinder } from '../../../../src/roles/broker/artifacts/named.js';
-import { NonRetryable, type RunContext } from '../../../../src/worker/worker.js';
+import { NonRetryable, type TaskContext } from '../../../../src/worker/worker.js';
 import t from '../../../support/tap.js';
 import { Peak, range } from '../policy-world.js';
 import { address, onSplitStage, shardOf } from './split-stage.js';
@@ -18,7 +18,7 @@ const shardsOf = (ids: readonly string[]): number[] => [...new Set(ids.map(shard
 t.test('plain runs go to all shards, and everything else stays in the home shard', (t) =>
   onSplitStage(async (stage) => {
     const { client } = stage;
-    const echo = (value: number, context: RunContext): number => {
+    const echo = (value: number, context: TaskContext): number => {
       context.log(`got ${value}`);
       return value;
     };
@@ -48,7 +48,7 @@ t.test("a worker's slots hold over its sessions, no shard starves, and drain wai
   onSplitStage(async (stage) => {
     const peak = new Peak();
     const order: string[] = [];
-    const slow = (_: unknown, { runId }: RunContext): Promise<void> => {
+    const slow = (_: unknown, { runId }: TaskContext): Promise<void> => {
       order.push(runId);
       return peak.during(stage.elapse(200));
     };
@@ -68,7 +68,7 @@ t.test("a worker's slots hold over its sessions, no shard starves, and drain wai
 t.test('lists, statistics, cancelling, dead letters and deletion cover all shards', (t) =>
   onSplitStage(async (stage) => {
     const { client } = stage;
-    const hang = (_: unknown, { signal }: RunContext): Promise<void> =>
+    const hang = (_: unknown, { signal }: TaskContext): Promise<void> =>
       new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
     await stage.worker({ noop, fail, hang });
     await stage.split(3);
@@ -290,7 +290,7 @@ t.test('shards share a limit, even if the runs take as long as a cycle of turns'
     const { client } = stage;
     const started: string[] = [];
     let isFixed = false;
-    const work = (_: unknown, { runId }: RunContext): Promise<void> => {
+    const work = (_: unknown, { runId }: TaskContext): Promise<void> => {
       if (!isFixed) fail();
       started.push(runId);
       return stage.elapse(2_980);

@@ -1,6 +1,6 @@
 /** The two releases of a print shop's program, and what each declares. */
 import type { StandardSchema } from '../../../../src/model/standard-schema.js';
-import { type DeclaredTask, type RunContext, task } from '../../../../src/worker/worker.js';
+import { type DeclaredTask, type TaskContext, task } from '../../../../src/worker/worker.js';
 import type { Dice } from '../features.js';
 
 export const app = 'press';
@@ -29,7 +29,7 @@ export interface Release {
 /** What a worker does with an order. */
 export interface Hands {
   refused(order: Order): void;
-  work(order: Order, context: RunContext): Promise<void>;
+  work(order: Order, context: TaskContext): Promise<void>;
 }
 
 export function releasesOf(dice: Dice): readonly [old: Release, next: Release] {

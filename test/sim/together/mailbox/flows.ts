@@ -3,12 +3,18 @@
 import type { Clock } from '../../../../src/runtime/clock.js';
 import { worldEpochMs } from '../../../../src/runtime/sim/sim-clock.js';
 import { elapse } from '../../../../src/runtime/waiting.js';
-import { type DeclaredTask, type FlowContext, type SignalMessage, task } from '../../../../src/worker/worker.js';
+import {
+  type AnyTasks,
+  type DeclaredTask,
+  type SignalMessage,
+  type TaskContext,
+  task,
+} from '../../../../src/worker/worker.js';
 import type { Dice } from '../features.js';
 import type { Ledger } from '../ledger.js';
 import { type Contents, type FlowArguments, mailApp, type Place, type Room, replyTo } from './mail.js';
 
-type Context = FlowContext<FlowArguments>;
+type Context = TaskContext<AnyTasks, unknown, FlowArguments>;
 type Message = SignalMessage<Contents> | undefined;
 
 /** Its key is `TASK:ROOM`. */

@@ -1,13 +1,19 @@
 /** The processor of the trips. It checks the order of its undos and the keys of its steps at once. */
 import type { Runtime } from '../../../../src/runtime/runtime.js';
 import { elapse } from '../../../../src/runtime/waiting.js';
-import { type DeclaredTask, type FlowContext, NonRetryable, task } from '../../../../src/worker/worker.js';
+import {
+  type AnyTasks,
+  type DeclaredTask,
+  NonRetryable,
+  type TaskContext,
+  task,
+} from '../../../../src/worker/worker.js';
 import type { Dice } from '../features.js';
 import type { Ledger } from '../ledger.js';
 import { type Books, type Trip, wholeRun } from './books.js';
 import type { Booking, Plan, TripApp, TripArguments } from './plans.js';
 
-type Context = FlowContext<TripArguments>;
+type Context = TaskContext<AnyTasks, unknown, TripArguments>;
 type Info = { readonly idempotencyKey: string; readonly signal: AbortSignal };
 
 export const tripProcessor = 'trip';
