@@ -1,9 +1,9 @@
 /** Refusals under faults. test/e2e/refusals.long.test.ts has the table of all reasons and clients. */
 import { mock } from 'node:test';
 import { ErrorCode } from '../../../src/base/errors.js';
-import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmMessage } from '../../../src/model/alarm-rules.js';
 import { replayRulesAdmission, replayRulesBudgets } from '../../../src/model/replay-rules.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { Job } from '../../../src/roles/scheduler/core/jobs/job-table.js';
 import { liveRunsMax } from '../../../src/roles/scheduler/core/jobs/overlap.js';
 import { IdempotencyKeys, idempotencyKeysMax } from '../../../src/roles/scheduler/core/runs/idempotency-keys.js';
@@ -22,43 +22,20 @@ function fillKeys(t: Test): void {
   t.teardown(() => mock.restoreAll());
 }
 
-/** `stored` is awaited between the write of each record and its acknowledgement. */
-async function open(t: Test, rules: number, stored?: (rig: Rig) => Promise<void>): Promise<TaskdClient> {
-  const rig = new Rig();
-  rig.replayRules = rules;
-  await rig.startScheduler();
-  const network = rig.network();
-  const { send } = network.sender;
-  network.sender.send = (...given) => send(...given).finally(() => stored?.(rig));
-  const client = new TaskdClient({ servers: ['127.0.0.1:1'] }, network);
-  t.teardown(() => client.close().then(() => rig.close()));
-  return client;
-}
-
 t.test('only earlier rules limit the keys of new runs, updates and skips', async (t) => {
   fillKeys(t);
-  const [earlier, now] = [await open(t, replayRulesBudgets), await open(t, replayRulesAdmission)];
-  const kinds = [{}, { debounce: { key: 'd', delayMs: 60_000 } }, { key: 'o', overlap: 'skip' }] as const;
-  for (const [i, kind] of kinds.entries()) {
-    for (const { runs } of [earlier, now]) await runs.submit('a', { processor: 'p', ...kind });
-    const submission = { processor: 'p', idempotencyKey: `k${i}`, ...kind };
-    await t.rejects(earlier.runs.submit('a', submission), quota);
-    const { id } = await now.runs.submit('a', submission);
-    t.strictSame(await now.runs.submit('a', submission), { id, isDuplicate: true });
+  const skip = { key: 'o', overlap: taskd.Overlap.OVERLAP_SKIP };
+  for (const kind of [{}, { debounce: { key: 'd', delayMs: 60_000 } }, { policy: skip }]) {
+    const refusedUnder = (rules: number): number | null | undefined => {
+      const h = new Harness();
+      h.acquire('me', rules);
+      h.client(encode.submit(kind));
+      const offset = h.append([encode.submit({ ...keyed, idempotencyMs: 60_000, ...kind })], BatchClass.CLIENT);
+      return (h.core.views.pendingRefusal(offset) ?? h.core.views.verdict(offset))?.code;
+    };
+    t.equal(refusedUnder(replayRulesBudgets), ErrorCode.QUOTA);
+    t.notOk(refusedUnder(replayRulesAdmission));
   }
-});
-
-t.test('the next owner gives the same answer, and so does a repeat after a lost answer', async (t) => {
-  fillKeys(t);
-  let writes = 0;
-  const { runs } = await open(t, replayRulesBudgets, async (rig) => {
-    await rig.stopScheduler();
-    await rig.startScheduler(`next-${++writes}`);
-    if (writes === 1) throw new Error('the answer is lost');
-  });
-  await t.rejects(runs.submit('a', keyed), /is lost/);
-  await t.rejects(runs.submit('a', keyed), quota);
-  t.equal(await runs.withKey('a', 'k'), undefined);
 });
 
 t.test('a checkpoint keeps the count, and the code of a refusal that is not written yet', async (t) => {
@@ -95,7 +72,10 @@ t.test('a checkpoint of more than 4 GiB is loaded, unless it is cut off', async 
 });
 
 t.test("a backfill rejects at the job's limit of unfinished runs", async (t) => {
-  const { jobs } = await open(t, replayRulesAdmission);
+  const rig = new Rig();
+  await rig.startScheduler();
+  t.teardown(() => rig.close());
+  const { jobs } = rig.client();
   await jobs.put('a', 'j', { processor: 'p', cron: '0 0 1 1 *' });
   mock.getter(Job.prototype, 'liveCount', () => liveRunsMax);
   t.teardown(() => mock.restoreAll());

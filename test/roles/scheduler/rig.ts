@@ -114,8 +114,6 @@ export class Rig {
   readonly #schedulers: Scheduler[] = [];
   scheduler: Scheduler | undefined;
   address: Address | undefined;
-  /** The newest replay rules that all schedulers of the cluster know. */
-  replayRules: number = replayRulesNewest;
   alarms: AlarmOptions | undefined;
   cleanerPace: CleanerPace | undefined;
   endedRunsMax: number | undefined;
@@ -129,7 +127,7 @@ export class Rig {
     this.address = await server.listen({ host: '127.0.0.1', port: 0 });
     this.scheduler = await Scheduler.start(this.runtime, server, identity, address, this.logs, {
       shards,
-      replayRules: async () => this.replayRules,
+      replayRules: async () => replayRulesNewest,
       fitness: { hostState: () => 'fit', answers: async () => true, own: undefined },
       alarms: this.alarms,
       cleanerPace: this.cleanerPace,
@@ -197,8 +195,8 @@ export class Rig {
       locate: async () => {
         const { message } = await this.#connections.to(this.address!).call(resolveApp, { app, create: true });
         const owner = message.owner as taskd.Endpoint;
-        const { appId, shard, rules } = message;
-        return { appId, shard, rules, jobsTopicId: message.jobsTopicId, owner: { host: owner.host, port: owner.port } };
+        const { appId, shard } = message;
+        return { appId, shard, jobsTopicId: message.jobsTopicId, owner: { host: owner.host, port: owner.port } };
       },
       dial: (owner) => dial(this.runtime, owner, { clientId: workerId, kind: 'worker' }),
       append: async (place, records) => {

@@ -15,7 +15,7 @@ t.test('under load, a paused worker starts nothing across its restart and a take
     const start = (workerId: keyof typeof starts) => {
       const work = () => {
         starts[workerId]++;
-        return stage.elapse(60);
+        return stage.elapse(80);
       };
       return stage.worker({ noop: () => {}, work }, { workerId, slots: 2 });
     };
