@@ -1,4 +1,5 @@
 import { TaskdClient } from '../../src/client/client.js';
+import { elapse } from '../../src/runtime/waiting.js';
 import type { Role } from '../../src/server/role-names.js';
 import { Worker } from '../../src/worker/worker.js';
 import { FolderCluster } from '../sim/folder-cluster.js';
@@ -32,7 +33,9 @@ const rows: [string, Role, (client: TaskdClient) => Promise<unknown>, RegExp][] 
 for (const [name, role, call, message] of rows) {
   t.test(`with only a ${role}, ${name} names the other role once in the log, and in its error`, async (t) => {
     const { cluster, client, told } = await open(role);
-    await t.rejects(cluster.finish(call(client)), { message });
+    // The simulator runs deferred work only at the end of an event, so make the call in one.
+    const calling = elapse(cluster.client.clock, 1).then(() => call(client));
+    await t.rejects(cluster.finish(calling), { message });
     t.match(told(), [message]);
     t.equal(told().length, 1);
   });

@@ -80,7 +80,7 @@ t.test('cluster health says what is left to do while the cluster grows', async (
   });
   const long = (id: number, isUp: boolean): Report =>
     report(id, 2, [], { brokers: [...report(id, 2).brokers!, added(4, true), added(5, isUp)], hasKeys: true });
-  const begun = await taskctl('health', five, long(1, false), report(2, 2), long(3, false));
+  const begun = await taskctl('health', five, long(1, false), report(2, 2, [], { hasKeys: true }), long(3, false));
   t.equal(begun.code, 0);
   t.same(begun.out.split('\n').slice(-5, -1), [
     'healthy: each of 3 brokers has all 7 partitions',
@@ -94,7 +94,7 @@ t.test('cluster health says what is left to do while the cluster grows', async (
 });
 
 t.test('cluster health names the brokers that lack the keys', async (t) => {
-  const reports = [report(1, 2, [], { hasKeys: true }), report(2, 2, [], { hasKeys: false }), report(3, 2)];
+  const reports = [1, 2, 3].map((id) => report(id, 2, [], { hasKeys: id !== 2 }));
   const { out } = await taskctl('health --json', three, ...reports);
   t.same(JSON.parse(out).problems, ["broker 2 lacks the cluster's keys; it gets them once all brokers are running"]);
 });
@@ -173,7 +173,7 @@ t.test('cluster health lists the full disk of a single broker once', async (t) =
   const { out } = await taskctl(
     'health --json',
     {},
-    { id: 1, brokers: [{ problem: 'its disk is almost full' }], server },
+    { id: 1, brokers: [{ problem: 'its disk is almost full', problemReason: { code: 'diskFull' } }], server },
   );
   t.same(JSON.parse(out).problems, ['server n: 3 MiB are left on its disk']);
 });
