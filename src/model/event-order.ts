@@ -6,7 +6,7 @@ import { taskd } from '../net/wire/generated/messages.js';
 
 const { STEP_KIND_SLEEP, STEP_KIND_WAIT } = taskd.StepKind;
 
-export interface OrderedWait {
+interface OrderedWait {
   readonly kind: taskd.StepKind;
   /** A wait for signals takes those with one of `names`, or else with `name`. */
   readonly name: string;
@@ -17,7 +17,7 @@ export interface OrderedWait {
   readonly sinceMs: number;
 }
 
-export interface OrderedSignal {
+interface OrderedSignal {
   readonly name: string;
   readonly appendMs: number;
 }
