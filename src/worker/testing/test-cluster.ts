@@ -49,6 +49,7 @@ export class TestCluster implements AttemptParts {
   #realWait: { readonly untilMs: number; readonly timer: Timer } | undefined;
   readonly #onRest: (() => void)[] = [];
   #reject: (error: unknown) => void = () => {};
+  #hasBegun = false;
   #isClosed = false;
 
   constructor(options: AttemptOptions) {
@@ -76,6 +77,8 @@ export class TestCluster implements AttemptParts {
       this.decide();
       if (cancel?.aborted) onCancel();
       cancel?.addEventListener('abort', onCancel, { once: true });
+      // Not deferred: a test's loop may never give that turn a chance, and would keep each of its shards in memory.
+      this.#hasBegun = true;
       this.#start();
       await drive?.(own[0]!);
       await this.#runToEnd();
@@ -210,7 +213,7 @@ export class TestCluster implements AttemptParts {
       const attempt = new TestAttempt(this, effect);
       this.#attempts.set(effect.token, attempt);
       // In a turn of its own, so that it doesn't inherit the async context of another run's code.
-      if (this.#unstarted.push(attempt) === 1) this.clock.defer(() => this.#start());
+      if (this.#unstarted.push(attempt) === 1 && this.#hasBegun) this.clock.defer(() => this.#start());
     } else if (effect.kind === 'cancel') {
       const stopped = this.#attempts.get(effect.token);
       stopped?.stop('cancelled');
