@@ -18,6 +18,7 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['AnyTasks', 'any'],
   ['Call', "(name: string, run: ChildRun) => Promise<T[P]['result']>"],
   ['DateLike', 'Date'],
+  ['IfBatch', '$2'],
   ['JobChangeFor', 'JobChange'],
   ['NoInfer', '$0'],
   ['OutputOf', "$0[$1]['output']"],
@@ -27,9 +28,11 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['StepValue', 'Json<$0>'],
   ['SubmissionFor', 'Submission'],
   ['TaskArguments', '[args: $0, options?: $1]'],
+  ['TaskRun', '(args: $0, context: TaskContext) => $1 | Promise<$1>'],
   ['TaskValue', 'Json<$0>'],
   ['Uint8Array', 'Uint8Array'],
   ['ValueOf', "$0[$1]['result']"],
+  ['WithoutSteps', '$0'],
   ['WorkFor', '$0'],
 ]);
 
@@ -61,4 +64,5 @@ export const definitions: ReadonlyMap<string, string> = new Map([
   ['TopicChange', 'Partial<TopicConfig> & { partitions?: number }'],
   ['WithCodec', ''],
   ['WorkerOptions.processors', 'Processors<T>'],
+  ['WorkerTask.isBatch', 'boolean'],
 ]);

@@ -13,7 +13,7 @@ import { checkName, jobRemedies } from '../model/job-definition.js';
 import type { StandardSchema } from '../model/standard-schema.js';
 import type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 import type { AnyTasks } from '../model/tasks.js';
-import type { BatchContext, BatchResults, TaskContext } from './processors/processor.js';
+import type { BatchResults, TaskContext, WithoutSteps } from './processors/processor.js';
 import { checkCode, naming, type TaskRunOptions } from './processors/task-code.js';
 
 /** `B` is the type of a task's option `batch`. */
@@ -25,7 +25,7 @@ type IfBatch<B, Then, Else> = B extends BatchSettings ? Then : Else;
  */
 type TaskRun<O, R, A, S, B, Item = O, Entry = R> = (
   args: IfBatch<B, Item[], O>,
-  context: NoInfer<IfBatch<B, BatchContext<TaskContext>[], TaskContext<AnyTasks, unknown, A, SignalOutputs<S>>>>,
+  context: NoInfer<IfBatch<B, WithoutSteps<TaskContext>[], TaskContext<AnyTasks, unknown, A, SignalOutputs<S>>>>,
 ) => IfBatch<B, BatchResults<Entry> | PromiseLike<BatchResults<Entry>>, R | PromiseLike<R>>;
 
 /**
@@ -107,7 +107,7 @@ const remedies = {
  *
  * The types are inferred from `schema` and `run`. Without `run`, append `.returns<Result>()`. Without both, write
  * `task<Arguments, Result>({ app, name })`, or `task<Arguments, Result, BatchSettings>({ app, name, batch })`. A task whose
- * `run` declares no type of arguments takes none.
+ * `run` declares no type of arguments takes none. With `batch`, the result is a `BatchTask`.
  */
 // With overloads, the compiler's message could not say which option is misspelled.
 export function task<

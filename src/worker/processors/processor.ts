@@ -273,13 +273,14 @@ export interface BatchProcessor<A = any, R = unknown, C = TaskContext> {
    * promise of either. If `run` throws, all runs of the batch fail with that error. A run that has failed before gets a
    * call of its own for its last attempt, so one bad item doesn't make dead letters of the others.
    *
-   * `contexts[i]` belongs to `items[i]`. Its `signal` concerns that run alone, so don't abort the whole call with it.
+   * `contexts[i]` belongs to `items[i]`. Its `signal` concerns that run alone, so don't abort the whole call with it. Its
+   * functions for steps can't be called.
    */
-  readonly run: (items: A[], contexts: BatchContext<C>[]) => BatchResults<R> | Promise<BatchResults<R>>;
+  readonly run: (items: A[], contexts: WithoutSteps<C>[]) => BatchResults<R> | Promise<BatchResults<R>>;
 }
 
 /** The context of a run in a batch, whose functions for steps can't be called. */
-export type BatchContext<C> = C & { readonly [F in StepFunction | 'setStatus' | 'restart']: never };
+export type WithoutSteps<C> = C & { readonly [F in StepFunction | 'setStatus' | 'restart']: never };
 
 export type BatchResults<R> = readonly (R | Error | Promise<R | Error>)[];
 
@@ -353,7 +354,7 @@ export type Declaring<P, K extends string = 'bytes' | 'batch' | 'schema' | keyof
  * signatures that can't be merged. Otherwise it would infer none for any `{ schema, run }` in a task map.
  */
 interface UninferredBatch<A, R, C> extends BatchProcessor<A, R, C> {
-  readonly run: BatchProcessor<A, R, C>['run'] & (<_>(items: A[], contexts: BatchContext<C>[]) => unknown);
+  readonly run: BatchProcessor<A, R, C>['run'] & (<_>(items: A[], contexts: WithoutSteps<C>[]) => unknown);
 }
 
 type Decoding<A, R, C> =
