@@ -21,17 +21,7 @@ const { Outcome, RecordType, RunState } = taskd;
 const checkAgainMs = 250;
 
 type State = Tables<
-  | 'runs'
-  | 'queues'
-  | 'specs'
-  | 'workers'
-  | 'detached'
-  | 'notes'
-  | 'journals'
-  | 'logClock'
-  | 'ageMs'
-  | 'hasSteps'
-  | 'stopFacts'
+  'runs' | 'queues' | 'specs' | 'workers' | 'detached' | 'notes' | 'journals' | 'logClock' | 'ageMs' | 'stopFacts'
 >;
 
 /** Ends the leases that no worker's report ends: those that expire, time out, or are handed back unstarted. */
@@ -214,9 +204,9 @@ export class LeaseEnds {
    * undone. A worker that takes steps reports any other attempt within `killGraceMs`, unless its event loop is blocked.
    */
   #mayBeInStep(row: number): boolean {
-    const { runs, journals, hasSteps } = this.#state;
+    const { runs, journals } = this.#state;
     const session = this.#owner.sessions.holderOf(row);
-    if (!hasSteps || !session?.info.takesSteps || !runs.isFirstCancel(row) || this.#isOverdue(row)) return false;
+    if (!session?.info.takesSteps || !runs.isFirstCancel(row) || this.#isOverdue(row)) return false;
     return this.#owner.starts.hasStarted(row) && (session.stall === undefined || journals.hasEntries(row));
   }
 
