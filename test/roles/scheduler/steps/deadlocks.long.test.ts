@@ -125,7 +125,9 @@ for (const [name, arrange] of Object.entries(deadlocks)) {
           t.equal(waitReason?.code, 'runDeadlock');
           t.ok(waitsFor.includes(raised[0]!.error), waitsFor);
         }
-        await runs.cancel(raised[0]!.run);
+        // A run that is undoing its work ends only with force.
+        const named = await runs.get(raised[0]!.run);
+        await runs.cancel(named.id, { force: named.state === 'CANCELLING' });
         await stage.elapse(15_000);
         t.same(await listed(stage), []);
         for (const id of ids) t.not((await runs.get(id)).waitReason?.code, 'runDeadlock');
