@@ -19,7 +19,8 @@ export function readXml(given: string, file: string): XmlElement {
   if (given.split('<', tagsMax + 2).length > tagsMax + 1) {
     throw new InputError(`${file} has more than ${tagsMax} tags, which is the limit: split it`);
   }
-  const text = repaired(given);
+  // A declaration must be the very first text, but a comment or a code fence may have stood before it.
+  const text = given.replace(/^\s*<\?xml\s[^<>]*>/, (start) => start.replace(/.+/g, ''));
   // Loaded here, so that other commands start without it.
   const xml: typeof Xml = createRequire(import.meta.url)('@rgrove/parse-xml');
   const refusal = (at: number, problem: string): Error =>
@@ -32,10 +33,7 @@ export function readXml(given: string, file: string): XmlElement {
     return {
       name: name.slice(name.indexOf(':') + 1),
       children: children.filter((node) => node instanceof xml.XmlElement).map((each) => elementOf(each, depth + 1)),
-      text: children
-        .map((node) => (node instanceof xml.XmlText ? node.text : ''))
-        .join('')
-        .replace(standIns, restored),
+      text: children.map((node) => (node instanceof xml.XmlText ? node.text : '')).join(''),
     };
   };
   try {
@@ -47,43 +45,9 @@ export function readXml(given: string, file: string): XmlElement {
   } catch (error) {
     if (error instanceof RangeError) throw tooDeep;
     if (!(error instanceof xml.XmlError)) throw error;
-    const at = unitsOf(text, error.pos);
-    throw refusal(at, problemOf(error.message.replace(/ \(line \d+, column \d+\)\n.*/s, ''), text, at));
+    const cause = error.message.replace(/ \(line \d+, column \d+\)\n.*/s, '').slice(0, 100);
+    throw refusal(unitsOf(text, error.pos), `this is not valid XML (${cause}): correct it`);
   }
-}
-
-/** The parts of a file that people often write against the rules, and CDATA, whose content is none of these. */
-const slips = /<!\[CDATA\[.*?(?:]]>|$)|<!--.*?(?:-->|$)|<\?xml\s[^<>]*>|<\w[^<>]*|]]>|&#(\d{1,8}|x[\da-f]{1,8});/gis;
-/** XML 1.0 forbids control characters and halves of surrogate pairs. Private characters stand in for them. */
-const forbidden = /[^\P{Cc}\t\n\r\x7f-\x9f]|\p{Cs}/gu;
-const standIns = /[\u{100000}-\u{10001f}\u{10d800}-\u{10dfff}]/gu;
-const standIn = (character: string): string => String.fromCodePoint(0x100000 + character.charCodeAt(0));
-const restored = (character: string): string => String.fromCharCode(character.codePointAt(0)! - 0x100000);
-
-/** Makes harmless mistakes well-formed, and keeps the line numbers. Comments and attributes are never read. */
-function repaired(text: string): string {
-  const repair = (part: string, reference: string | undefined): string => {
-    if (reference !== undefined) {
-      const code = Number(`0${reference}`);
-      return code <= 0xffff && String.fromCharCode(code).match(forbidden) ? standIn(String.fromCharCode(code)) : part;
-    }
-    if (/^<(?:\?|!--.*-->$)/s.test(part)) return `<!--${part.replace(/.+/g, '')}-->`;
-    return part === ']]>' ? ']]&gt;' : part.startsWith('<!') ? part : part.replaceAll('&', '_');
-  };
-  const whole = text.endsWith('\x1a') ? text.slice(0, -1) : text;
-  return whole.trimEnd().replace(slips, repair).replace(forbidden, standIn);
-}
-
-/** Adds a remedy to the parser's `cause`, which it found at the index `at`. */
-function problemOf(cause: string, text: string, at: number): string {
-  const closed = /^<\/([^\s<>]{1,80})\s*>/.exec(text.slice(at))?.[1];
-  if (closed !== undefined && /^(?:Missing end tag|Extra)/.test(cause))
-    return `</${closed}> closes no open element: correct it`;
-  if (cause.startsWith('Extra')) return 'an XML file needs exactly one root element: give each document its own file';
-  const isEntity = /reference(?! resolves)|entity/.test(cause);
-  if (isEntity && /<!DOCTYPE[^<>]{0,1000}\[/.test(text)) return noDoctype;
-  const remedy = text.slice(at).trim() === '' ? 'check that the file is complete' : 'correct it';
-  return `this is not valid XML (${cause.slice(0, 100)}): ${isEntity ? 'write & as &amp;' : remedy}`;
 }
 
 /** Returns the length in UTF-16 code units of the first `count` code points. */

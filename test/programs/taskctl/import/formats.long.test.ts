@@ -3,7 +3,6 @@ import { documentBytesMax, readExport } from '../../../../src/programs/taskctl/i
 import type { System } from '../../../../src/programs/taskctl/import/plan.js';
 import { readJobData } from '../../../../src/programs/taskctl/import/quartz-data.js';
 import { rowsMax } from '../../../../src/programs/taskctl/import/sql-dump.js';
-import { readXml } from '../../../../src/programs/taskctl/import/xml.js';
 import { InputError } from '../../../../src/text/input-error.js';
 import fc from '../../../support/seeded-check.js';
 import t from '../../../support/tap.js';
@@ -114,26 +113,17 @@ t.test('a file that cannot be read is refused with the cause', async (t) => {
     ['powerjob', xxl, /no table of jobs/],
     ['quartz', sample('quartz.sql').subarray(0, -4), /cut off/],
     ['quartz', '<!DOCTYPE a [<!ENTITY b "c">]><a/>', /DOCTYPE/],
-    ['quartz', '<a>\n<b></a>', /line 2: <\/a>/],
-    ['quartz', '<a>&</a>', /&amp;/],
-    ['quartz', '<!DOCTYPE a [<!ENTITY b SYSTEM "b.txt">]><a>&b;</a>', /line 1: a DOCTYPE/],
-    ['quartz', '\n<?xml version="1.0"?>\n<a>🙂🙂🙂\n<b></c></a>', /line 4: <\/c>/],
-    ['quartz', '<a>\n<b>', /line 2: .*check that the file is complete/],
-    ['quartz', '<a/>\n<a/>', /line 2: .*exactly one root/],
+    ['quartz', '<a>\n<b></a>', /f, line 2: this is not valid XML .Missing end tag for element b/],
+    ['quartz', '<a>&</a>', /line 1: .*Unterminated reference/],
+    ['quartz', '<!DOCTYPE a [<!ENTITY b SYSTEM "b.txt">]><a>&b;</a>', /line 1: .*entity isn't defined: &b;/],
+    ['quartz', '\n<?xml version="1.0"?>\n<a>🙂🙂🙂\n<b></c></a>', /line 4: .*element b/],
+    ['quartz', '<a>\n<b>', /line 2: .*Missing end tag/],
+    ['quartz', '<a/>\n<a/>', /line 2: .*Extra content/],
     ['quartz', '<a>'.repeat(101) + '</a>'.repeat(101), /more than 100 levels/],
     ['quartz', '<a/>'.repeat(1_000_001), /more than 1000000 tags/],
     ['quartz', '<a>'.repeat(100_000), /more than 100 levels/],
   ];
   for (const [system, data, message] of cases) t.throws(() => convert(system, data), message);
-});
-
-t.test('XML with harmless mistakes is read', async (t) => {
-  const cases: [string, string][] = [
-    ['<!------ run --force ------>\n<?xml version="1.0"?><a b="c & d">x<!-- -- -->y</a>\u00a0\x1a', 'xy'],
-    ['<?xml version="1.1"?><a>&#27;[0m\x1b &#xD83D;&#xDE00; &#65;</a>', '\x1b[0m\x1b 😀 A'],
-    ['<a>b[c[0]]>1<![CDATA[<!-- &#27; <d e="&"> -->]]></a>', 'b[c[0]]>1<!-- &#27; <d e="&"> -->'],
-  ];
-  for (const [xml, text] of cases) t.equal(readXml(xml, 'f').text, text, xml);
 });
 
 t.test('text that is not UTF-8 stops only its job', async (t) => {
