@@ -8,13 +8,13 @@ const utf8Mark = Buffer.from('\ufeff');
 
 /** Returns the text of a file, or of standard input if `path` is `-`. */
 export function readTextFile(path: string, bytesMax: number): string {
-  return decodeText(readFileBytes(path, bytesMax), nameOf(path));
+  return decodeText(readFileBytes(path, bytesMax), inputName(path));
 }
 
 /** Like `readTextFile`, without decoding. */
 export function readFileBytes(path: string, bytesMax: number): Buffer {
   const bytes = readUnlessLarger(path, bytesMax);
-  if (bytes === undefined) throw new InputError(`${nameOf(path)} is too large: the limit is ${bytesMax} bytes`);
+  if (bytes === undefined) throw new InputError(`${inputName(path)} is too large: the limit is ${bytesMax} bytes`);
   return bytes;
 }
 
@@ -26,14 +26,15 @@ export function readUnlessLarger(path: string, bytesMax: number): Buffer | undef
     return readUpTo(descriptor, bytesMax);
   } catch (error) {
     const { code } = error as { code?: string };
-    if (code === 'EISDIR') throw new InputError(`${nameOf(path)} is a folder: give the path of a file`);
-    throw new InputError(`${nameOf(path)} cannot be read (${code}): check that it exists and is readable`);
+    if (code === 'EISDIR') throw new InputError(`${inputName(path)} is a folder: give the path of a file`);
+    throw new InputError(`${inputName(path)} cannot be read (${code}): check that it exists and is readable`);
   } finally {
     if (descriptor !== 0) closeSync(descriptor);
   }
 }
 
-function nameOf(path: string): string {
+/** What messages call the file at `path`. */
+export function inputName(path: string): string {
   return path === '-' ? 'standard input' : path;
 }
 

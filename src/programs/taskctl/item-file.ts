@@ -3,12 +3,12 @@
 import { mapItemsMax } from '../../model/policy-rules.js';
 import { InputError } from '../../text/input-error.js';
 import { checkedJson } from '../../text/json.js';
-import { readTextFile } from '../../text/text-file.js';
+import { inputName, readTextFile } from '../../text/text-file.js';
 
 const bytesMax = 256 * 1024 * 1024;
 
 export function readItemFile(path: string): Uint8Array[] {
-  return parseItemFile(readTextFile(path, bytesMax), path === '-' ? 'standard input' : path);
+  return parseItemFile(readTextFile(path, bytesMax), inputName(path));
 }
 
 /** Returns the JSON text of each item. `text` is either one JSON array of items, or has one item on each line. */

@@ -18,7 +18,7 @@ import {
 } from '../../text/job-settings.js';
 import { jsonText, payloadValue, utf8Text } from '../../text/json.js';
 import { parseDigestText } from '../../text/quantities.js';
-import { readTextFile } from '../../text/text-file.js';
+import { inputName, readTextFile } from '../../text/text-file.js';
 import { parseChoice, parseSwitch } from '../../text/typed-text.js';
 import {
   anything,
@@ -167,7 +167,7 @@ interface JobSettings {
  * `InputError` with the line number.
  */
 export function readJobFile(path: string): JobFileEntry[] {
-  return parseJobFile(readTextFile(path, bytesMax), path === '-' ? 'standard input' : path);
+  return parseJobFile(readTextFile(path, bytesMax), inputName(path));
 }
 
 export function parseJobFile(text: string, path: string): JobFileEntry[] {

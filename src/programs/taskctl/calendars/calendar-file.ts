@@ -4,7 +4,7 @@ import { calendarDay, dayWords } from '../../../base/typed-dates.js';
 import { encodingOf } from '../../../text/encoding.js';
 import { InputError } from '../../../text/input-error.js';
 import { cut } from '../../../text/output.js';
-import { decodeText, readFileBytes } from '../../../text/text-file.js';
+import { decodeText, inputName, readFileBytes } from '../../../text/text-file.js';
 import { plainText } from '../../../text/typed-text.js';
 import { type CalendarFile, DayLists, type MakeUpDays } from './calendar-days.js';
 import { icsDays } from './ics-days.js';
@@ -22,7 +22,7 @@ const marks = [workdayMark, '补班'];
 export function readCalendarFiles(paths: readonly string[], nowMs: number, makeUpDays: MakeUpDays): CalendarFile {
   const lists = new DayLists();
   const files = [...new Set(paths)].map((path) => {
-    const name = path === '-' ? 'standard input' : path;
+    const name = inputName(path);
     const file = parseCalendarFile(readFileBytes(path, bytesMax), name, nowMs, makeUpDays);
     for (const day of file.days) lists.add('off', day, name);
     for (const day of file.workdays) lists.add('working', day, name);

@@ -9,7 +9,7 @@ import { changedJobColumns, jobJson, noteJobs } from '../../../text/job-views.js
 import { jsonText } from '../../../text/json.js';
 import type { Output } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
-import { readFileBytes } from '../../../text/text-file.js';
+import { inputName, readFileBytes } from '../../../text/text-file.js';
 import { parseChoice, parseZone } from '../../../text/typed-text.js';
 import { applyJobs, stillPaused } from '../apply-jobs.js';
 import { type CrontabFlags, CrontabImport } from '../crontab/crontab-import.js';
@@ -147,7 +147,7 @@ function readSource(system: System | 'crontab', paths: readonly string[], flags:
         `the files have more than ${dumpBytesMax} bytes, which is the limit: omit the tables of logs`,
       );
     }
-    return { name: path === '-' ? 'standard input' : path, bytes };
+    return { name: inputName(path), bytes };
   });
   const file = files.map(({ name }) => name).join(' + ');
   return { plan: planImport(system, files, { ...flags, file, nowMs }), place: `${file}, ` };

@@ -8,6 +8,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { StoppedFolder } from '../../../storage/log/data-folder.js';
 import { type Fault, goodBatches } from '../../../storage/log/examination.js';
 import { InputError } from '../../../text/input-error.js';
+import { utf8Text } from '../../../text/json.js';
 import type { Output, Sink } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
 import { plainText } from '../../../text/typed-text.js';
@@ -279,9 +280,5 @@ function recordLine(record: StoredRecord, timestampMs: number): string {
 /** Converts bytes to a JSON value: a string if they are valid UTF-8, otherwise `{ base64 }`. Undefined becomes null. */
 function text(bytes: Uint8Array | undefined): unknown {
   if (bytes === undefined) return null;
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return { base64: Buffer.from(bytes).toString('base64') };
-  }
+  return utf8Text(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 }

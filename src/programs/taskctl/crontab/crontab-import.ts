@@ -6,7 +6,7 @@ import type { Job } from '../../../model/job.js';
 import { encodingOf } from '../../../text/encoding.js';
 import { InputError } from '../../../text/input-error.js';
 import { shellWord } from '../../../text/shell-word.js';
-import { decodeText, readFileBytes } from '../../../text/text-file.js';
+import { decodeText, inputName, readFileBytes } from '../../../text/text-file.js';
 import { definitionOf } from '../apply-jobs.js';
 import type { Conversion, Draft } from '../import/draft.js';
 import { planConversion } from '../import/plan.js';
@@ -195,7 +195,7 @@ function defaultFolder(app: string, { isRoot, home }: Machine): string {
 }
 
 function readCrontab(path: string, { system, user }: CrontabFlags, machine: Machine): Crontab {
-  const name = path === '-' ? 'standard input' : path;
+  const name = inputName(path);
   if (path !== '-' && existsSync(path) && statSync(path).isDirectory()) {
     throw new InputError(`${path} is a folder: name its files, as in ${join(path, '*')}`);
   }
