@@ -36,7 +36,7 @@ function attemptRows(run: Run, attempts: Timeline['attempts'], steps: readonly R
   /** Since when the run was ready for its next attempt. Undefined if that isn't known. */
   let readyMs: number | undefined;
   let previousEndMs = createdMs;
-  /** Older schedulers give a suspended attempt the start of its last execution, so its steps can be older. */
+  /** A run that an old release has stored may give the start of an attempt's last execution, so its steps can be older. */
   const firstStart = (lastMs: number): number =>
     steps.reduce((ms, { startMs }) => (startMs >= previousEndMs ? Math.min(ms, startMs) : ms), lastMs);
   const queue = (endMs: number | undefined): void => {

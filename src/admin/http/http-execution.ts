@@ -16,7 +16,7 @@ import { StepPermits } from './step-permits.js';
 const changesMsMax = 5_000;
 /**
  * A dismissal is sent this late, because a worker may abort the run's other steps when it gets one. This is a guess, for
- * workers that don't say which steps they execute, such as the Python package 0.2.0. Any other is never dismissed.
+ * workers that don't say which steps they execute. Any other is never dismissed.
  */
 const dismissalDelayMs = 5_000;
 /** A dismissed execution is suspended at the latest this long before its attempt would time out. */
@@ -139,7 +139,7 @@ export class HttpExecution {
     this.permits.ended(name);
   }
 
-  /** Like `HttpSteps.add`. Resolves with the state of the step. */
+  /** Like `addTogether`, for one step. `number`: as in `waitName`. */
   async add(kind: StepRequest['kind'], step: NamedStep, number = 1): Promise<ToldStep> {
     return (await this.addTogether([{ kind, step, number }]))[0]!;
   }

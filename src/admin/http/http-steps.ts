@@ -222,12 +222,10 @@ export class HttpSteps {
     this.#asked.add(name);
   }
 
-  /** Stores a step, or opens a wait, unless an earlier execution has done so. `number`: as in `waitName`. */
-  add(kind: StepRequest['kind'], step: NamedStep, number: number): Promise<void> {
-    return this.addTogether([{ kind, step, number }]);
-  }
-
-  /** Like `add`. Waits that are stored together are closed in the order of their events. */
+  /**
+   * Stores steps, or opens waits, unless an earlier execution has done so. Waits that are stored together are closed in
+   * the order of their events.
+   */
   addTogether(requests: readonly StepRequest[]): Promise<void> {
     for (const { step } of requests) this.asked(step.name);
     return this.#mutex.run(async () => {

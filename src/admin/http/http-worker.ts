@@ -44,7 +44,6 @@ const tokensPerShard = 2 ** 42;
 const outputCodes: Partial<Record<ErrorCode, ErrorCode>> = {
   [ErrorCode.CONFLICT]: ErrorCode.NOT_FOUND,
   [ErrorCode.QUOTA]: ErrorCode.TOO_LARGE,
-  [ErrorCode.NOT_READY]: ErrorCode.UNSUPPORTED_VERSION,
 };
 
 /** Returns -1 for a token of the home shard. */

@@ -113,7 +113,6 @@ export class SessionSteps implements StepHost<Attempt> {
   readonly #payloads: PayloadStore;
   readonly #events: StepEvents;
   readonly #wakes: Wakes;
-  /** Undefined in a simulation. */
   readonly #suspended: SuspendedRuns;
   #queue: Sending[] = [];
   #isPlanned = false;

@@ -32,9 +32,9 @@ t.test('a failed try is stored once, with the key of the first try', async (t) =
   ];
   const steps = stepsOf(journal);
   t.has(await steps.load(), [{ retry: { tries: 1, isDue: true, idempotencyKey: 'first' } }]);
-  for (let i = 0; i < 2; i++) await steps.add('step', retry, 1);
+  for (let i = 0; i < 2; i++) await steps.addTogether([{ kind: 'step', step: retry, number: 1 }]);
   t.same(steps.tell('pay').retry, { tries: 2, isDue: false, idempotencyKey: 'first' });
-  await steps.add('step', result('pay'), 1);
+  await steps.addTogether([{ kind: 'step', step: result('pay'), number: 1 }]);
   t.same(journal.slice(2), [{ ...retry, idempotencyKey: 'first' }, result('pay')]);
 });
 
@@ -43,7 +43,7 @@ t.test('a worker knows the journal up to the first entry that it has missed', as
   const steps = stepsOf(journal);
   await steps.load();
   journal.push({ kind: STEP_KIND_RESULT, closes: 2 }, { kind: STEP_KIND_RESULT, closes: 1 });
-  await steps.add('step', result('c'), 1);
+  await steps.addTogether([{ kind: 'step', step: result('c'), number: 1 }]);
   t.same(
     ['c', 'b', 'a'].map((name) => steps.tell(name) && steps.known),
     [2, 3, 5],
@@ -81,15 +81,16 @@ t.test('without memory for waits, an execution stores none, but still its result
     return step!.kind === STEP_KIND_SLEEP ? { ids: [], length: 0, defersWaits: true } : { ids: [1], length: 1 };
   };
   const steps = new HttpSteps({ store } as never, { length: 0 } as never, () => {});
-  for (const name of ['a', 'b']) await steps.add('sleep', { kind: STEP_KIND_SLEEP, name, delayMs: 5 }, 1);
-  await steps.add('step', result('c'), 1);
+  for (const name of ['a', 'b'])
+    await steps.addTogether([{ kind: 'sleep', step: { kind: STEP_KIND_SLEEP, name, delayMs: 5 }, number: 1 }]);
+  await steps.addTogether([{ kind: 'step', step: result('c'), number: 1 }]);
   t.same(sent, ['a', 'c']);
   t.same([steps.find('a'), steps.find('c')?.step.state], [undefined, 'succeeded']);
 });
 
 t.test('a step without a lease gets NOT_FOUND, on which a worker gives its run up', async (t) => {
   const steps = stepsOf([], { code: ErrorCode.CONFLICT, message: 'no' });
-  await t.rejects(steps.add('step', result('a'), 1), { code: ErrorCode.NOT_FOUND });
+  await t.rejects(steps.addTogether([{ kind: 'step', step: result('a'), number: 1 }]), { code: ErrorCode.NOT_FOUND });
 });
 
 const opened = (name: string): Step => ({ kind: STEP_KIND_CALL, name });
@@ -136,7 +137,7 @@ t.test('without a trail, a replay redoes all failed children, unless the code ha
   ]);
   await steps.load();
   t.same(steps.toRedo({}).redoSteps, [1, 3]);
-  await steps.add('step', result('undo'), 1);
+  await steps.addTogether([{ kind: 'step', step: result('undo'), number: 1 }]);
   t.same(steps.toRedo({}).redoSteps, []);
 });
 

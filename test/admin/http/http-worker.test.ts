@@ -168,7 +168,6 @@ t.test('refused output has a code that invites no repeat', async (t) => {
   for (const [code, shown] of [
     [ErrorCode.CONFLICT, ErrorCode.NOT_FOUND],
     [ErrorCode.QUOTA, ErrorCode.TOO_LARGE],
-    [ErrorCode.NOT_READY, ErrorCode.UNSUPPORTED_VERSION],
   ]) {
     Object.assign(outputLink, { storeAt: async () => ({ refusal: { code, message: 'no' } }) });
     await t.rejects(worker.emit(10, 0, []), { code: shown });

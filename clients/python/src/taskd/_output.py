@@ -162,7 +162,7 @@ class Output:
             with self._changing:
                 self._room_bytes = 0
                 self._unstored.clear()
-            if isinstance(error, InvalidRequest) or error.code == "UNSUPPORTED_VERSION":
+            if isinstance(error, InvalidRequest):
                 self._refusal = error
                 self._mark(error)
             else:

@@ -135,7 +135,7 @@ class Payments:
         answer = await asyncio.shield(request)
         if not isinstance(answer, TaskdError):
             return answer
-        if isinstance(answer, NotFound | OutcomeUnknown | Unavailable) and answer.code != "UNSUPPORTED_VERSION":
+        if isinstance(answer, NotFound | OutcomeUnknown | Unavailable):
             if not self._lease.stopping.is_set():
                 self._lease.give_up(answer)
             raise Interrupted(str(answer))
