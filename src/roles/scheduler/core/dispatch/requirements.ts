@@ -6,7 +6,7 @@
  */
 
 import { replayRulesFloor } from '../../../../model/replay-rules.js';
-import type { Tables } from '../shard-state.js';
+import type { Journals } from '../steps/journals.js';
 
 /** Checkpoints have these fields as JSON. */
 export interface Requirements {
@@ -30,7 +30,7 @@ export interface Abilities {
 const none: Requirements = {};
 
 /** Replay calls this whenever a run becomes ready. */
-export function requirementsOf({ journals }: Tables<'journals'>, row: number): Requirements {
+export function requirementsOf({ journals }: { readonly journals: Journals }, row: number): Requirements {
   if (!journals.has(row)) return none;
   return {
     steps: journals.isResumed(row) ? 'resumed' : journals.hasEntries(row) ? 'stored' : undefined,
