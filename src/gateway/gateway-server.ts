@@ -1,7 +1,9 @@
 /** The HTTP server that executors take for XXL-JOB's admin. It checks the token and the limits before any call counts. */
+
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { addCount } from '../base/counts.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
 import { admitBody, createHttpServer } from '../runtime/node/http-server.js';
@@ -68,18 +70,11 @@ export class GatewayServer {
     this.#server.on('drop', (peer) => warnings.warn('too many connections', peer?.remoteAddress ?? ''));
     this.#server.on('connection', (socket) => {
       const peer = socket.remoteAddress ?? '';
-      socket.once('close', () => this.#count(peer, -1));
-      if (this.#count(peer, 1) <= hostConnectionsMax) return;
+      socket.once('close', () => addCount(this.#connections, peer, -1));
+      if (addCount(this.#connections, peer, 1) <= hostConnectionsMax) return;
       warnings.warn('too many connections', peer);
       socket.destroy();
     });
-  }
-
-  #count(peer: string, change: number): number {
-    const count = (this.#connections.get(peer) ?? 0) + change;
-    if (count === 0) this.#connections.delete(peer);
-    else this.#connections.set(peer, count);
-    return count;
   }
 
   /** Resolves with the bound address. On failure, rejects with the operating system's error. */

@@ -7,6 +7,7 @@
  */
 
 import type { MetricSet } from '../../../base/counters.js';
+import { addCount } from '../../../base/counts.js';
 import { digestAt, digestBytes, hexOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, Retry, TaskdError } from '../../../base/errors.js';
 import { loggedText } from '../../../base/logged-error.js';
@@ -294,9 +295,7 @@ export class ArtifactService {
       .finally(() => {
         this.#callBytes -= bytes;
         this.#callCount--;
-        const left = this.#calls.get(peer)! - 1;
-        if (left === 0) this.#calls.delete(peer);
-        else this.#calls.set(peer, left);
+        addCount(this.#calls, peer, -1);
       })
       .then(
         (message) => call.reply(message),

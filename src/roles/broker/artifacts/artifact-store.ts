@@ -15,6 +15,7 @@
  * Steps of a deletion: remove the artifact from its table, write the log record, delete the file.
  */
 
+import { addCount } from '../../../base/counts.js';
 import { digestAt, digestBytes, digestOf, digestsIn, formatDigest } from '../../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { inParallel } from '../../../base/in-parallel.js';
@@ -211,8 +212,8 @@ export class ArtifactStore {
       const bytes = fresh.reduce((sum, { size }) => sum + chargedBytes(size), 0);
       this.#admit(app, bytes, this.bucketFiles === undefined ? bytes : 0);
       this.#room.take(fresh.length);
-      this.#countWriting(app, bytes);
-      const files = await this.contents.write(fresh).finally(() => this.#countWriting(app, -bytes));
+      addCount(this.#writingBytes, app, bytes);
+      const files = await this.contents.write(fresh).finally(() => addCount(this.#writingBytes, app, -bytes));
       await this.#add(app, files, keepMs);
     }
     await this.log.written();
@@ -357,9 +358,9 @@ export class ArtifactStore {
     const remote = this.mirror ?? this.bucketFiles;
     if (remote !== undefined) {
       const bytes = files.reduce((sum, { size }) => sum + chargedBytes(size), 0);
-      this.#countWriting(app, bytes);
+      addCount(this.#writingBytes, app, bytes);
       try {
-        await remote.spread(files).finally(() => this.#countWriting(app, -bytes));
+        await remote.spread(files).finally(() => addCount(this.#writingBytes, app, -bytes));
       } catch (error) {
         this.files.settle(files);
         await this.#removeFiles(files);
@@ -387,12 +388,6 @@ export class ArtifactStore {
   #removeFiles(files: readonly ArtifactFile[]): Promise<void> {
     if (files.length > 0) this.mirror?.removed();
     return this.contents.remove(files);
-  }
-
-  #countWriting(app: string, bytes: number): void {
-    const sum = (this.#writingBytes.get(app) ?? 0) + bytes;
-    if (sum === 0) this.#writingBytes.delete(app);
-    else this.#writingBytes.set(app, sum);
   }
 
   /** Throws unless the app's quota has room for `charged` more bytes, and the disk for `diskBytes`. */

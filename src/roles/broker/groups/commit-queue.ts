@@ -3,6 +3,7 @@
  * during that write, or within `lingerMs` after it, are written together. If a member commits the same partition twice
  * in that time, only the later offset is written. Both calls are answered once that offset is durable.
  */
+import { addCount } from '../../../base/counts.js';
 import { partitionKey } from '../../../base/partition-key.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -109,7 +110,7 @@ export class CommitQueue {
       entry = { group, memberId, memberEpoch, offsets: new Map(), waiters: [], bytes: 0 };
       this.#entries.push(entry);
       this.#latest.set(memberKey, entry);
-      this.#pending.set(group, (this.#pending.get(group) ?? 0) + 1);
+      addCount(this.#pending, group, 1);
     }
     const keys: number[] = [];
     for (const offset of offsets) {
@@ -188,11 +189,7 @@ export class CommitQueue {
 
   #settled({ group, waiters }: Entry): void {
     for (const { keys } of waiters) this.#waiting -= keys.length;
-    const left = this.#pending.get(group)! - 1;
-    if (left === 0) {
-      this.#pending.delete(group);
-      this.#new.delete(group);
-    } else this.#pending.set(group, left);
+    if (addCount(this.#pending, group, -1) === 0) this.#new.delete(group);
   }
 }
 

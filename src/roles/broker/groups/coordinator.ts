@@ -19,6 +19,7 @@
  * when `tick` is called late, which means that this process was paused and could not receive heartbeats.
  */
 
+import { addCount } from '../../../base/counts.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { groupBeatMs } from '../../../base/limits.js';
 import { loggedText } from '../../../base/logged-error.js';
@@ -186,12 +187,12 @@ export class GroupCoordinator {
 
   /** Like `write`, for a record that might create `group`. During the write, `limitError` counts that group. */
   async writeNew(group: string, record: NewRecord): Promise<GroupVerdict> {
-    this.#countJoin(group, 1);
+    addCount(this.#joining, group, 1);
     try {
       const [verdict] = await this.write([record]);
       return verdict!;
     } finally {
-      this.#countJoin(group, -1);
+      addCount(this.#joining, group, -1);
     }
   }
 
@@ -207,15 +208,15 @@ export class GroupCoordinator {
     }
     const known = group?.members.get(request.memberId);
     if (known !== undefined) this.#sessions.get(known)?.seen(this.#runtime.clock.monotonicMs());
-    this.#countJoin(request.group, 1);
+    addCount(this.#joining, request.group, 1);
     this.write([this.#joinRecord(request, stream)]).then(
       ([verdict]) => {
-        this.#countJoin(request.group, -1);
+        addCount(this.#joining, request.group, -1);
         if (verdict!.refusal === undefined) this.#joined(request, stream);
         else stream.end(verdict!.refusal);
       },
       (error: unknown) => {
-        this.#countJoin(request.group, -1);
+        addCount(this.#joining, request.group, -1);
         stream.end(error);
       },
     );
@@ -324,12 +325,6 @@ export class GroupCoordinator {
     if (count >= groupMembersMax) return groupFull(request.group);
     if (request.group === schedulersGroup) return undefined;
     return this.#runtime.tableRoom?.refusal('group members', () => this.memberCount);
-  }
-
-  #countJoin(group: string, by: number): void {
-    const count = (this.#joining.get(group) ?? 0) + by;
-    if (count === 0) this.#joining.delete(group);
-    else this.#joining.set(group, count);
   }
 
   #joinRecord(request: taskd.JoinGroupRequest, { peer }: MemberStream): NewRecord {

@@ -5,6 +5,7 @@
  * ready queues (budget-turns.ts). A granted ask counts at once, and is answered when its PaymentMade has been read back.
  */
 
+import { addCount } from '../../../../base/counts.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { LabelList } from '../../../../model/labels.js';
@@ -167,7 +168,7 @@ export class PaymentDesk {
     this.#written.delete(written);
     if (!('ask' in written)) {
       const { caller, ends } = written;
-      if (ends !== undefined) this.#countEnding(ends, -1);
+      if (ends !== undefined) addCount(this.#ending, ends, -1);
       if (caller !== undefined) this.#answer(caller, tookEffect || ends !== undefined ? {} : leaseEnded);
       return;
     }
@@ -371,13 +372,7 @@ export class PaymentDesk {
     this.#decisions.add(RecordType.PAYMENT_CHANGED, taskd.PaymentChanged.encode(message).finish());
     const ends = paymentKey(payer, name);
     this.#written.add({ caller, ends });
-    this.#countEnding(ends, 1);
-  }
-
-  #countEnding(key: string, change: 1 | -1): void {
-    const count = (this.#ending.get(key) ?? 0) + change;
-    if (count === 0) this.#ending.delete(key);
-    else this.#ending.set(key, count);
+    addCount(this.#ending, ends, 1);
   }
 
   // Lanes.

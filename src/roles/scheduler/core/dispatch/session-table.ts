@@ -1,3 +1,4 @@
+import { addCount } from '../../../../base/counts.js';
 import { Heap } from '../../../../base/heap.js';
 import { SetMap } from '../../../../base/set-map.js';
 import { chunkRows } from '../runs/chunk-list.js';
@@ -141,8 +142,8 @@ export class SessionTable {
     session.isPaused = this.#isPaused(info);
     this.#byIndex[index] = session;
     this.#byId.set(info.sessionId, session);
-    addTo(this.#countByApp, info.appId, 1);
-    if (info.anyProcessor === true) addTo(this.#anyByApp, info.appId, 1);
+    addCount(this.#countByApp, info.appId, 1);
+    if (info.anyProcessor === true) addCount(this.#anyByApp, info.appId, 1);
     this.pools.attach(session);
     const key = `${info.appId}/${info.workerId}`;
     this.#byWorker.add(key, session);
@@ -166,8 +167,8 @@ export class SessionTable {
     session.isClosed = true;
     session.isClosedByWorker = isClosedByWorker;
     if (this.#byId.delete(session.info.sessionId)) {
-      addTo(this.#countByApp, session.info.appId, -1);
-      if (session.info.anyProcessor === true) addTo(this.#anyByApp, session.info.appId, -1);
+      addCount(this.#countByApp, session.info.appId, -1);
+      if (session.info.anyProcessor === true) addCount(this.#anyByApp, session.info.appId, -1);
     }
     this.#withdraw(session);
     const key = `${session.info.appId}/${session.info.workerId}`;
@@ -463,10 +464,4 @@ export class SessionTable {
       workers.release(session.worker);
     }
   }
-}
-
-function addTo(counts: Map<number, number>, appId: number, change: number): void {
-  const count = (counts.get(appId) ?? 0) + change;
-  if (count === 0) counts.delete(appId);
-  else counts.set(appId, count);
 }
