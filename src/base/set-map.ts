@@ -17,6 +17,10 @@ export class SetMap<K, V> {
     return this.#sets.get(key) ?? none;
   }
 
+  [Symbol.iterator](): Iterator<[K, ReadonlySet<V>]> {
+    return this.#sets.entries();
+  }
+
   add(key: K, value: V): void {
     this.#sets.set(key, (this.#sets.get(key) ?? new Set<V>()).add(value));
   }

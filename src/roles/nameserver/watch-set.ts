@@ -16,6 +16,7 @@
  * the whole list again if its last list was incomplete, or if a removal was withheld from it for lack of a tombstone.
  */
 
+import { SetMap } from '../../base/set-map.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { type Catalog, type ServedInstance, servedMessage } from './catalog.js';
 import type { OwnerPosition, RegistryViewState } from './core/view-state.js';
@@ -97,7 +98,7 @@ export class WatchSet {
    * Names of the protected services, by group. A service is protected when so many of its instances look unhealthy that
    * clients should use all of them anyway (see `updateProtection`).
    */
-  readonly #protected = new Map<string, Set<string>>();
+  readonly #protected = new SetMap<string, string>();
   readonly #sentVersions = new SentVersions();
   #wasComplete = false;
   #size = 0;
@@ -195,11 +196,8 @@ export class WatchSet {
 
   protectionChanged(namespace: string, group: string, service: string, isProtected: boolean): void {
     const key = serviceKey(namespace, group, '');
-    let services = this.#protected.get(key);
-    if (services === undefined) this.#protected.set(key, (services = new Set()));
-    if (isProtected) services.add(service);
-    else services.delete(service);
-    if (services.size === 0) this.#protected.delete(key);
+    if (isProtected) this.#protected.add(key, service);
+    else this.#protected.delete(key, service);
     for (const each of [serviceKey(namespace, group, service), key]) {
       for (const watcher of this.#watched.get(each)?.watchers ?? []) this.#scheduleState(watcher);
     }

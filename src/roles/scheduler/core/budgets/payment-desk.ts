@@ -8,6 +8,7 @@
 import { addCount } from '../../../../base/counts.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
+import { SetMap } from '../../../../base/set-map.js';
 import type { LabelList } from '../../../../model/labels.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
@@ -97,7 +98,7 @@ export class PaymentDesk {
   readonly #untold = new Set<Ask>();
   readonly #lanes = new Map<string, AskLane>();
   /** The asks that wait in a lane, by the tokens of their leases in this shard. */
-  readonly #byToken = new Map<number, Set<Ask>>();
+  readonly #byToken = new SetMap<number, Ask>();
   /** In the order of the log. */
   readonly #written = new Set<Written>();
   /** For each key, the number of records in `#written` that end its payment. */
@@ -208,7 +209,7 @@ export class PaymentDesk {
 
   /** For a leased run: the budget for which its batch or one of its steps waits. */
   waitReason(row: number): OwnReason | undefined {
-    const [ask] = this.#byToken.get(this.#state.runs.lease.get(row)) ?? [];
+    const [ask] = this.#byToken.get(this.#state.runs.lease.get(row));
     if (ask === undefined) return undefined;
     const { app, lane, labels, request } = ask;
     const charges = this.#chargesOf(ask);
@@ -236,7 +237,7 @@ export class PaymentDesk {
    */
   chargesBlocking(row: number): Charge[] | undefined {
     const token = this.#state.runs.lease.get(row);
-    const [ask] = this.#byToken.get(token) ?? [];
+    const [ask] = this.#byToken.get(token);
     if (ask === undefined) return undefined;
     const { isBatch, enclosing } = ask.request.message;
     const isBlocking = isBatch || (enclosing.length > 0 && this.#state.payments.of(token).length === 1);
@@ -335,9 +336,7 @@ export class PaymentDesk {
     ask.lane = this.#laneNamed(app, `${app.id}\n${names.join('\n')}`);
     ask.lane.asks.add(ask);
     this.#untold.add(ask);
-    for (const { shard, token } of request.payers) {
-      if (shard == null) this.#byToken.set(token, (this.#byToken.get(token) ?? new Set<Ask>()).add(ask));
-    }
+    for (const { shard, token } of request.payers) if (shard == null) this.#byToken.add(token, ask);
   }
 
   #correct(request: Request, payment: Payment | undefined): void {
@@ -453,10 +452,7 @@ export class PaymentDesk {
     this.#untold.delete(ask);
     if (ask.isTold) this.#countBatch(ask, -1);
     ask.isTold = false;
-    for (const { token } of ask.request.payers) {
-      const asks = this.#byToken.get(token);
-      if (asks?.delete(ask) && asks.size === 0) this.#byToken.delete(token);
-    }
+    for (const { token } of ask.request.payers) this.#byToken.delete(token, ask);
   }
 
   /** A batch that waits needs no slot, so its worker may get other runs. */

@@ -267,7 +267,7 @@ export class JobTable {
   /** Jobs that may have runs of an earlier version. The owner checks and removes them: see stranded-runs.ts. */
   readonly outdated: Set<Job> = new Set<Job>();
   /** Maps the name of an upstream job to the jobs that list it in `after`. */
-  readonly #downstream: Map<string, Set<Job>> = new Map<string, Set<Job>>();
+  readonly #downstream = new SetMap<string, Job>();
   /** Jobs whose downstream jobs must be woken, usually because a run has succeeded. The driver clears this set. */
   readonly succeeded: Set<Job> = new Set<Job>();
   /** Jobs with `after` for which the owner must check whether they can fire now. To *wake* a job is to add it here. */
@@ -354,9 +354,7 @@ export class JobTable {
     job.policy = jobPolicyOf(job.put);
     job.version = version;
     if (job.isInForce) this.#byKey.get(job.appId)?.add(keyName(job.put), job);
-    for (const { job: name } of job.policy.after) {
-      this.#downstream.set(name!, (this.#downstream.get(name!) ?? new Set<Job>()).add(job));
-    }
+    for (const { job: name } of job.policy.after) this.#downstream.add(name!, job);
   }
 
   /** Erases a job that is deleted, or is about to be. It keeps only the settings that its remaining runs need. */
@@ -382,13 +380,13 @@ export class JobTable {
 
   /** Wakes the jobs that run after a job with this name, in any app. Returns true if there are any. */
   wakeAfter(name: string): boolean {
-    for (const job of this.#downstream.get(name) ?? []) this.woken.add(job);
+    for (const job of this.#downstream.get(name)) this.woken.add(job);
     return this.#downstream.has(name);
   }
 
   /** Yields the jobs with `after`, each once for each name that it lists. */
   *downstream(): IterableIterator<Job> {
-    for (const jobs of this.#downstream.values()) yield* jobs;
+    for (const [, jobs] of this.#downstream) yield* jobs;
   }
 
   /** Call this when a run starts, or stops counting against the job's limits. A blocked job then tries its fire again. */
@@ -516,10 +514,7 @@ export class JobTable {
     this.woken.delete(job);
     this.blocked.delete(job);
     this.unblocked.delete(job);
-    for (const { job: name } of job.policy.after) {
-      const jobs = this.#downstream.get(name!);
-      if (jobs?.delete(job) && jobs.size === 0) this.#downstream.delete(name!);
-    }
+    for (const { job: name } of job.policy.after) this.#downstream.delete(name!, job);
   }
 
   #freeIfUnused(job: Job): void {

@@ -641,7 +641,7 @@ export class Views {
       earliestDueMs = Math.min(earliestDueMs, queue.waitingSinceMs(queue.earliestDueMs(this.#state.runs)));
     }
     const counts = Array.from(app?.counts ?? []);
-    for (const row of this.#state.compensations.ofApp(appId) ?? []) {
+    for (const row of this.#state.compensations.ofApp(appId)) {
       counts[this.#state.runs.state.get(row)]!--;
       counts[RunState.CANCELLING]!++;
     }
@@ -673,7 +673,7 @@ export class Views {
   #mayMatch({ appId, states }: RunFilter): boolean {
     const counts = this.#state.queues.apps.get(appId)?.counts;
     if (counts === undefined) return false;
-    if (states.includes(RunState.CANCELLING) && this.#state.compensations.ofApp(appId) !== undefined) return true;
+    if (states.includes(RunState.CANCELLING) && this.#state.compensations.ofApp(appId).size > 0) return true;
     // A RUNNING run may be shown as READY: see `#stateOf`.
     const has = (state: taskd.RunState): boolean =>
       state > RunState.CANCELLING || counts[state]! > 0 || (state === RunState.READY && has(RunState.RUNNING));

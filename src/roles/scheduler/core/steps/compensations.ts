@@ -7,6 +7,7 @@
  * The owner keeps that limit: see undo-limits.ts. For runs with marks, see undoing.ts.
  */
 
+import { SetMap } from '../../../../base/set-map.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import type { Observer } from '../observer.js';
 import { type RunTable, Trait } from '../runs/run-table.js';
@@ -24,7 +25,7 @@ interface CompensationState {
 export class Compensations {
   readonly #state: CompensationState;
   /** Their rows, by the app's id. */
-  readonly #byApp = new Map<number, Set<number>>();
+  readonly #byApp = new SetMap<number, number>();
 
   constructor(state: CompensationState) {
     this.#state = state;
@@ -34,8 +35,8 @@ export class Compensations {
     return this.#byApp.size === 0;
   }
 
-  /** The rows of the app's runs that compensate, or undefined if there are none. */
-  ofApp(appId: number): ReadonlySet<number> | undefined {
+  /** The rows of the app's runs that compensate. */
+  ofApp(appId: number): ReadonlySet<number> {
     return this.#byApp.get(appId);
   }
 
@@ -43,7 +44,7 @@ export class Compensations {
     const { runs, queues } = this.#state;
     const appId = queues.of(row).app.id;
     runs.setTrait(row, Trait.COMPENSATES);
-    this.#byApp.set(appId, (this.#byApp.get(appId) ?? new Set<number>()).add(row));
+    this.#byApp.add(appId, row);
   }
 
   /** Call this when a run that compensates gets a lease. The first one starts its time limit, or each if it has marks. */
@@ -57,12 +58,10 @@ export class Compensations {
   /** The run keeps its trait, so that the replay of a dead letter goes on compensating. */
   ended(row: number): void {
     const appId = this.#state.queues.of(row).app.id;
-    const rows = this.#byApp.get(appId)!;
-    rows.delete(row);
-    if (rows.size === 0) this.#byApp.delete(appId);
+    this.#byApp.delete(appId, row);
   }
 
   *rows(): Generator<number> {
-    for (const rows of this.#byApp.values()) yield* rows;
+    for (const [, rows] of this.#byApp) yield* rows;
   }
 }
