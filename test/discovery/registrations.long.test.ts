@@ -61,11 +61,11 @@ t.test('a program can close all its instances at once, even if it has just used 
   await world.clock.advance(100);
   for (const each of registrations) void each.update({ metadata: { phase: 'ready' } });
   await world.clock.advance(100);
-  t.equal(world.servers.get(1)!.instanceCount, 1_000);
+  t.equal(world.servers.get(1)!.core.instanceCount, 1_000);
   const closed = registrations.map((each) => each.close());
   await world.clock.advance(100);
   await Promise.all(closed);
-  t.equal(world.servers.get(1)!.instanceCount, 0);
+  t.equal(world.servers.get(1)!.core.instanceCount, 0);
 });
 
 t.test('an instance that is registered again outlives the deregistration of the earlier one', async (t) => {

@@ -18,13 +18,13 @@ t.test('a client can register an instance again only after it has closed the fir
   t.equal(refused.length, 1);
   await second.close();
   await world.clock.advance(20_000);
-  t.equal(world.servers.get(1)!.instanceCount, 1, 'the first registration stays');
+  t.equal(world.servers.get(1)!.core.instanceCount, 1, 'the first registration stays');
   const closed = first.close();
   const third = client.register(instance('a'));
   await world.clock.advance(20_000);
   await closed;
   await third.registered;
-  t.equal(world.servers.get(1)!.instanceCount, 1);
+  t.equal(world.servers.get(1)!.core.instanceCount, 1);
   t.equal(refused.length, 1);
   const closing = client.close();
   await world.clock.advance(5_000);

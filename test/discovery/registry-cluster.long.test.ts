@@ -107,7 +107,7 @@ class ClientWorld {
   }
 
   sessions(): number[] {
-    return this.net.nodes.map(({ names }) => names?.sessionCount ?? 0);
+    return this.net.nodes.map(({ names }) => names?.core.sessionCount ?? 0);
   }
 
   async restart(node: SimNode): Promise<void> {
@@ -149,10 +149,10 @@ t.test('if a name server is killed, its clients are registered at others within 
   const world = new ClientWorld(12);
   await world.start(18);
   const [one, two, three] = world.net.nodes;
-  t.not(one!.names!.sessionCount, 0);
+  t.not(one!.names!.core.sessionCount, 0);
   one!.kill();
   const killedMs = world.net.world.nowMs;
-  await world.net.until(() => two!.names!.sessionCount + three!.names!.sessionCount === 18);
+  await world.net.until(() => two!.names!.core.sessionCount + three!.names!.core.sessionCount === 18);
   t.ok(world.net.world.nowMs - killedMs <= 3_000, `${world.net.world.nowMs - killedMs} ms`);
   await world.settled();
   await world.net.elapse(30_000);
@@ -178,9 +178,9 @@ t.test("clients of an isolated name server move away once, and their lists don't
     world.net.world.network.block('n1', other, 60_000);
     world.net.world.network.block(other, 'n1', 60_000);
   }
-  await world.net.until(() => two!.names!.sessionCount + three!.names!.sessionCount === 18);
+  await world.net.until(() => two!.names!.core.sessionCount + three!.names!.core.sessionCount === 18);
   // The old sessions end late, because this looks like a mass disconnect.
-  await world.net.until(() => one!.names!.sessionCount === 0);
+  await world.net.until(() => one!.names!.core.sessionCount === 0);
   await world.net.elapse(70_000);
   await world.settled();
   t.same(world.wrong, []);
@@ -208,7 +208,7 @@ t.test('a name server that lacks recent changes removes nothing from the lists o
   const { names } = world.net.nodes[2]!;
   const before = names!.watcherCount;
   await world.net.until(() => names!.watcherCount >= before + 4);
-  t.not(names!.instanceCount, 13, 'the third name server does not know the instance yet');
+  t.not(names!.core.instanceCount, 13, 'the third name server does not know the instance yet');
   world.members.push(late);
   await world.net.elapse(80_000);
   await world.settled();
@@ -279,7 +279,7 @@ t.test('of two processes that register the same id at different name servers, on
   await net.elapse(60_000);
   t.equal(refused.length, 1);
   t.match(refused[0], /DUPLICATE_ID/);
-  for (const { names } of net.nodes) t.equal(names!.instanceCount, 1);
+  for (const { names } of net.nodes) t.equal(names!.core.instanceCount, 1);
 });
 
 t.test('a restarted process replaces its own instance, even with its clock set back', async (t) => {

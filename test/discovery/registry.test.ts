@@ -51,7 +51,7 @@ t.test('a registered instance appears in watches, `list` and `instances`', async
   await world.clock.advance(100);
   await closing;
   t.same(seen, [[], ['a'], ['a'], []], 'the listener is called only for real changes');
-  t.equal(world.servers.get(1)!.instanceCount, 0);
+  t.equal(world.servers.get(1)!.core.instanceCount, 0);
 });
 
 t.test("a second listener gets the known list, and a closed one isn't called any more", async (t) => {
@@ -129,11 +129,11 @@ t.test("a client leaves a name server that doesn't answer for two beats", async 
   const clients = ['a', 'b', 'c', 'd'].map((name) => world.client(name, ports));
   for (const [i, client] of clients.entries()) client.register(instance(`i${i}`));
   await world.clock.advance(2_000);
-  t.not(world.servers.get(1)!.instanceCount, 0);
-  t.not(world.servers.get(2)!.instanceCount, 0, 'clients use different name servers when they start');
+  t.not(world.servers.get(1)!.core.instanceCount, 0);
+  t.not(world.servers.get(2)!.core.instanceCount, 0, 'clients use different name servers when they start');
   world.net.silence(1);
   await world.clock.advance(11_000);
-  t.equal(world.servers.get(2)!.instanceCount, 4);
+  t.equal(world.servers.get(2)!.core.instanceCount, 4);
   t.ok(clients.every((client) => client.isConnected));
 });
 
@@ -150,9 +150,9 @@ t.test('a lost deregistration is detected at a beat and repeated', async (t) => 
   await world.clock.advance(3_000);
   await closing;
   world.net.link('a', 1).toServer = toServer;
-  t.equal(world.servers.get(1)!.instanceCount, 2, 'the instance stays, since its connection is alive');
+  t.equal(world.servers.get(1)!.core.instanceCount, 2, 'the instance stays, since its connection is alive');
   await world.clock.advance(12_000);
-  t.equal(world.servers.get(1)!.instanceCount, 1, 'the deregistration was sent again on the next connection');
+  t.equal(world.servers.get(1)!.core.instanceCount, 1, 'the deregistration was sent again on the next connection');
   const listing = client.list('shop');
   await world.clock.advance(100);
   t.same(ids(await listing), ['two']);
@@ -189,10 +189,10 @@ t.test('if a name server stops, its clients move to another one', async (t) => {
   const clients = ['a', 'b', 'c', 'd'].map((name) => world.client(name, ports));
   for (const [i, client] of clients.entries()) client.register(instance(`i${i}`));
   await world.clock.advance(2_000);
-  t.equal(world.servers.get(1)!.instanceCount + world.servers.get(2)!.instanceCount, 4);
+  t.equal(world.servers.get(1)!.core.instanceCount + world.servers.get(2)!.core.instanceCount, 4);
   world.stop(1);
   await world.clock.advance(10_000);
-  t.equal(world.servers.get(2)!.instanceCount, 4);
+  t.equal(world.servers.get(2)!.core.instanceCount, 4);
   t.ok(clients.every((client) => client.isConnected));
 });
 
@@ -264,7 +264,7 @@ t.test('of two live processes that register the same id, one gets DUPLICATE_ID',
     refused.map(({ codeName }) => codeName),
     ['DUPLICATE_ID'],
   );
-  t.equal(world.servers.get(1)!.instanceCount, 1);
+  t.equal(world.servers.get(1)!.core.instanceCount, 1);
 });
 
 t.test('invalid registrations are rejected with INVALID, and calls of a closed client with CANCELLED', async (t) => {
@@ -282,7 +282,7 @@ t.test('invalid registrations are rejected with INVALID, and calls of a closed c
   const outcomes = wrong.map((each) => client.register(each).registered.catch((error: unknown) => error));
   await world.clock.advance(5_000);
   for (const outcome of await Promise.all(outcomes)) t.ok(isTaskdError(outcome, ErrorCode.INVALID));
-  t.equal(world.servers.get(1)!.instanceCount, 0);
+  t.equal(world.servers.get(1)!.core.instanceCount, 0);
   await client.close();
   await t.rejects(client.register(instance('late')).registered, { code: ErrorCode.CANCELLED });
   t.throws(() => client.watch('shop', () => {}), { code: ErrorCode.CANCELLED });

@@ -182,15 +182,6 @@ export class NameServer {
     return this.#core;
   }
 
-  /** Number of instances that clients see. */
-  get instanceCount(): number {
-    return this.#core.instanceCount;
-  }
-
-  get sessionCount(): number {
-    return this.#core.sessionCount;
-  }
-
   get watcherCount(): number {
     return this.#watches.size;
   }

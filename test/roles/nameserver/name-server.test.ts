@@ -88,7 +88,7 @@ t.test('over real sockets, a client registers, watches, moves to another name se
   await until(watcher.registry, 'a', 'b');
   await a.close();
   await until(watcher.registry, 'b');
-  t.equal(two.names.instanceCount, 1);
+  t.equal(two.names.core.instanceCount, 1);
   const listed = await watcher.registry.list();
   t.match(listed, [{ instanceId: 'b', addresses: [address] }]);
   // The connection closes without a deregistration, so the instance is suspect.

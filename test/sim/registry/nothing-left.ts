@@ -32,7 +32,8 @@ export class NothingLeft {
   /** Call this after all clients are closed. */
   checkNodes(): void {
     for (const { name, nameServer, server } of this.#nodes) {
-      const { sessionCount, instanceCount, watcherCount } = nameServer!;
+      const { core, watcherCount } = nameServer!;
+      const { sessionCount, instanceCount } = core;
       if (sessionCount + instanceCount + watcherCount > 0) {
         this.#fail(`${name} has ${sessionCount} sessions, ${instanceCount} instances, ${watcherCount} watchers`);
       }

@@ -56,9 +56,9 @@ function followed(spec: RunSpec, { current, bits }: TaskEntry, removed: number):
 export function nextSpec(
   state: Tables<'runs' | 'queues' | 'specs' | 'tasks' | 'journals'>,
   row: number,
-  task: TaskEntry | undefined = taskOf(state, row),
 ): TakenSpec | undefined {
   const { runs, specs, journals } = state;
+  const task = taskOf(state, row);
   const next = task && followedSpec(specs.at(runs.spec.get(row)), task, runs.id.get(row));
   if (next === undefined || journals.isResumed(row)) return undefined;
   const attempt = runs.attempts.get(row) + 1;
