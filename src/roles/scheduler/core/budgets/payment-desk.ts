@@ -78,9 +78,7 @@ type Written =
   | { readonly ask: Ask; readonly charges: readonly Charge[]; readonly decidedAt: number }
   | { readonly caller: Caller | undefined; readonly ends: string | undefined };
 
-type State = Tables<
-  'runs' | 'queues' | 'logClock' | 'payments' | 'budgets' | 'throttles' | 'rules' | 'ownership' | 'nextOffset'
->;
+type State = Tables<'runs' | 'queues' | 'logClock' | 'payments' | 'budgets' | 'throttles' | 'ownership' | 'nextOffset'>;
 
 export class PaymentDesk {
   readonly #state: State;

@@ -31,7 +31,7 @@ interface OwnerParts {
   readonly payments: PaymentDesk;
 }
 
-type State = Tables<'runs' | 'budgets' | 'payments' | 'detached' | 'logClock' | 'rules'>;
+type State = Tables<'runs' | 'budgets' | 'payments' | 'detached' | 'logClock'>;
 
 export class StartNotes {
   readonly #state: State;

@@ -42,7 +42,6 @@ type State = Tables<
   | 'rules'
   | 'ownership'
   | 'firesHeldUntilMs'
-  | 'hasPolicies'
 >;
 
 /** Makes the owner's decisions about jobs: answers to proposals, fires, new plans, and revised runs. */

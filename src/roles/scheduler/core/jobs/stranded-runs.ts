@@ -8,7 +8,7 @@ import type { Job } from './job-table.js';
 const { RecordType, RunState } = taskd;
 const checkMs = 1_000;
 
-type State = Tables<'runs' | 'queues' | 'jobs' | 'specs' | 'tasks' | 'journals' | 'relations' | 'rules' | 'ownership'>;
+type State = Tables<'runs' | 'queues' | 'jobs' | 'specs' | 'tasks' | 'journals' | 'relations' | 'ownership'>;
 
 /**
  * Finds runs that are *stranded* by a change of their job: no worker can take them as they were created, but one could

@@ -21,7 +21,7 @@ const laterPlaces = [Place.BEHIND_VALUE, Place.BEHIND_KEY, Place.AT_GATE];
 
 export function orderSection(
   state: Tables<
-    'runs' | 'queues' | 'ended' | 'deadLetters' | 'journals' | 'gates' | 'lines' | 'relations' | 'rules' | 'appendMs'
+    'runs' | 'queues' | 'ended' | 'deadLetters' | 'journals' | 'gates' | 'lines' | 'relations' | 'appendMs'
   >,
   waiting: RunWaiting,
 ): FrozenSection<taskd.SavedOrder.$Properties> {

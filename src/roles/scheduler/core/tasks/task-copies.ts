@@ -18,7 +18,7 @@ interface Copy {
   pending: number;
 }
 
-type State = Tables<'tasks' | 'rules' | 'ownership'>;
+type State = Tables<'tasks' | 'ownership'>;
 
 export class TaskCopies {
   readonly #state: State;
