@@ -167,6 +167,11 @@ export function isTaskdError(error: unknown, ...codes: ErrorCode[]): error is Ta
   return error instanceof TaskdError && (codes.length === 0 || codes.includes(error.code));
 }
 
+/** Resolves with undefined if `work` rejects with NOT_FOUND. @internal */
+export function unlessNotFound<T>(work: Promise<T>): Promise<T | undefined> {
+  return work.catch((error: unknown) => (isTaskdError(error, ErrorCode.NOT_FOUND) ? undefined : Promise.reject(error)));
+}
+
 /**
  * True if a retry may succeed, perhaps later or on another node. The failed request may already have taken effect, so
  * use this only for requests that are safe to execute twice.

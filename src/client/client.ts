@@ -122,7 +122,7 @@ export type { AppEvent, AppEvents, AppEventsOptions } from './events/app-events.
 export { type RunEventsOptions, runEventsResponse, sendRunEvents } from './events/run-events.js';
 export type { RunEventsHttpResponse, RunEventsReply } from './events/web-responses.js';
 export type { Alarm, AlarmList, AlarmReceiver } from './jobs/alarms.js';
-export type { Paused, PauseOptions, PauseResult } from './jobs/app-pauses.js';
+export type { Paused, PausedWorker, PauseOptions, PauseResult, WorkerPauseResult } from './jobs/app-pauses.js';
 export type { Blocker, Percentiles, ProcessorList, ProcessorStats } from './jobs/app-processors.js';
 export type {
   AppPlacement,
@@ -174,7 +174,6 @@ export type { KeyedRun, ReplyOptions, SignalOptions, TaskSignalOptions } from '.
 export type { DeclaredSettings, TaskInfo, TaskListOptions, TaskWorker } from './jobs/task-list.js';
 export { RunFailed } from './jobs/task-runs.js';
 export type { SentSignal, SignalArguments } from './jobs/task-signals.js';
-export type { PausedWorker, WorkerPauseResult } from './jobs/worker-pauses.js';
 export type { AnyLogger } from './logger-option.js';
 export type { ProblemList } from './problems/problems.js';
 export type {

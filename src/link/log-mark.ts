@@ -50,7 +50,7 @@ export async function confirmMarks(
 
 /**
  * Returns the error for a stale id, such as an app id or a run id. Ids become stale when the broker's data folder is
- * replaced or restored from a backup. `Schedulers.using` handles this error by looking the app up again.
+ * replaced or restored from a backup. `Schedulers.current` handles this error by looking the app up again.
  */
 export function dataReplaced(cause?: unknown): TaskdError {
   const message =

@@ -1,5 +1,7 @@
 /** Decides which conditions cause an alarm, and who gets its messages. */
+
 import { BoundedMap } from '../base/bounded-map.js';
+import { matchesPattern } from '../base/name-pattern.js';
 import { dayMs } from '../base/typed-numbers.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { failingPercent } from './processor-figures.js';
@@ -184,21 +186,4 @@ export class AlarmRules {
     );
     return first?.receivers.length === 0 ? undefined : first;
   }
-}
-
-/** Each `*` in the pattern matches zero or more characters. */
-export function matchesPattern(name: string, pattern: string): boolean {
-  const parts = pattern.split('*');
-  if (parts.length === 1) return name === pattern;
-  const first = parts.shift()!;
-  const last = parts.pop()!;
-  const end = name.length - last.length;
-  if (!name.startsWith(first) || !name.endsWith(last) || end < first.length) return false;
-  let at = first.length;
-  for (const part of parts) {
-    const found = name.indexOf(part, at);
-    if (found === -1 || found + part.length > end) return false;
-    at = found + part.length;
-  }
-  return true;
 }

@@ -1,4 +1,5 @@
-import { type AlarmRule, AlarmRules, matchesPattern } from '../../src/model/alarm-rules.js';
+import { matchesPattern } from '../../src/base/name-pattern.js';
+import { type AlarmRule, AlarmRules } from '../../src/model/alarm-rules.js';
 import t from '../support/tap.js';
 
 const rule = (fields: Partial<AlarmRule>): AlarmRule => ({

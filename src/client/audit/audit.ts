@@ -1,4 +1,4 @@
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, TaskdError, unlessNotFound } from '../../base/errors.js';
 import { checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
@@ -136,11 +136,6 @@ export async function askAudit(
   request: taskd.IReadAuditRequest,
   deadline: Deadline = schedulers.queryDeadline(),
 ): Promise<taskd.ReadAuditResponse> {
-  let shard = anyShard;
-  try {
-    if (request.app) shard = (await schedulers.app(request.app, { deadline })).shard;
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-  }
-  return schedulers.ask(shard, readAudit, request, deadline);
+  const app = request.app ? await unlessNotFound(schedulers.app(request.app, { deadline })) : undefined;
+  return schedulers.ask(app?.shard ?? anyShard, readAudit, request, deadline);
 }

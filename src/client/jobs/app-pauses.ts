@@ -1,9 +1,11 @@
-/** Pauses and resumes apps, and waits until every shard and worker has acted on that. */
+/** Pauses and resumes apps, processors and workers, and waits until every shard and worker has acted on that. */
 
 import { checkOptions, nearestName } from '../../base/options.js';
-import type { Schedulers } from '../../link/schedulers.js';
+import { coversWorker, workerNameIn } from '../../base/worker-name.js';
+import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { checkName } from '../../model/job-definition.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { appStats } from '../../net/wire/methods.js';
 import type { Controls } from './controls.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -31,6 +33,20 @@ export interface PauseResult {
   readonly warning?: string;
 }
 
+/** A pause that `apps.pauseWorker` has set. */
+export interface PausedWorker {
+  /** The id or name that the call was given. No such worker need be connected. */
+  readonly workerId: string;
+  /** When the pause began, in milliseconds since 1970. */
+  readonly sinceMs: number;
+}
+
+/** What `apps.pauseWorker` and `apps.resumeWorker` return. */
+export interface WorkerPauseResult {
+  /** Set if the id looks mistyped, or changes when the worker restarts. The call has still taken effect. */
+  readonly warning?: string;
+}
+
 /** @internal */
 export class AppPauses {
   readonly #controls: Controls;
@@ -43,7 +59,7 @@ export class AppPauses {
     this.#log = log;
   }
 
-  async change(verb: 'pause' | 'resume', appName: string, options: PauseOptions): Promise<PauseResult> {
+  async ofApp(verb: 'pause' | 'resume', appName: string, options: PauseOptions): Promise<PauseResult> {
     checkOptions(options, `apps.${verb}`, { processor: true });
     const { processor } = options;
     if (processor !== undefined) checkName(processor, 'the processor');
@@ -61,6 +77,21 @@ export class AppPauses {
     const mistyped = resume && shown.paused === undefined ? '' : nameWarning(appName, processor, known);
     const warning = mistyped || (resume ? '' : holdWarning(answers));
     return warning === '' ? shown : { ...shown, warning };
+  }
+
+  async ofWorker(verb: 'pause' | 'resume', appName: string, workerId: string): Promise<WorkerPauseResult> {
+    checkName(workerId, 'the worker id');
+    const pause = verb === 'pause';
+    const what = `the ${verb} of a worker`;
+    return this.#schedulers.changeApp(appName, { verb: 'manage', create: pause }, async (app, deadline) => {
+      // Ask first: a worker that has just been paused opens a new session, and is not listed meanwhile.
+      const before = await this.#schedulers.ask(app.shard, appStats, appFields(app), deadline);
+      const value = taskd.WorkerPause.encode({ appId: app.appId, workerId, pause }).finish();
+      const stored = await this.#log.append(app, taskd.RecordType.WORKER_PAUSE, value, deadline);
+      await this.#controls.confirm(pause ? { workerId } : 'resume', what, app, stored, deadline);
+      const warning = (pause ? pauseWarning : resumeWarning)(workerId, before);
+      return warning === '' ? {} : { warning };
+    });
   }
 }
 
@@ -84,4 +115,24 @@ function nameWarning(app: string, processor: string | undefined, known: readonly
   const nearest = nearestName(processor, known);
   const remedy = nearest === undefined ? 'check the name' : `did you mean "${nearest}"?`;
   return `no worker, job or run of the app "${app}" has the processor "${processor}": ${remedy}`;
+}
+
+function pauseWarning(workerId: string, { workers }: taskd.AppStatsResponse): string {
+  const ids = workers.map((each) => each.workerId!);
+  const known = [...ids, ...ids.flatMap((id) => workerNameIn(id) ?? [])];
+  if (!known.includes(workerId)) return `no worker "${workerId}" is connected: ${remedy(workerId, known)}`;
+  const name = workerNameIn(workerId);
+  if (name === undefined) return '';
+  return `an HTTP or Python worker gets a new id when it restarts: to pause all workers with its name, pause "${name}"`;
+}
+
+function resumeWarning(workerId: string, { pausedWorkers }: taskd.AppStatsResponse): string {
+  const ids = pausedWorkers.map((each) => each.workerId!);
+  if (ids.length === 0 || ids.includes(workerId)) return '';
+  return `"${workerId}" was not paused, but other workers are: ${remedy(workerId, ids)}`;
+}
+
+function remedy(workerId: string, ids: readonly string[]): string {
+  const nearest = ids.find((id) => coversWorker(workerId, id)) ?? nearestName(workerId, ids);
+  return nearest === undefined ? 'check the id' : `did you mean "${nearest}"?`;
 }

@@ -1,4 +1,5 @@
 import { isTaskdError, shardUnavailable } from '../../base/errors.js';
+import { groupedBy } from '../../base/lists.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
 import {
@@ -166,12 +167,8 @@ export async function allProcessors(
 }
 
 function listOf(answers: readonly Answer[], missingShards: readonly number[]): ProcessorList {
-  const parts = new Map<string, View[]>();
   const views = answers.flatMap(({ processors, shard }) => processors.map((view) => Object.assign(view, { shard })));
-  for (const view of views as View[]) {
-    const key = `${view.app}\0${view.name}`;
-    parts.set(key, [...(parts.get(key) ?? []), view]);
-  }
+  const parts = groupedBy(views as View[], ({ app, name }) => `${app}\0${name}`);
   const processors = [...parts.keys()].sort().map((key) => merged(parts.get(key)!));
   return { processors, omitted: sumOf(answers.map(({ omitted }) => omitted)), missingShards };
 }

@@ -15,13 +15,20 @@ import { appSettings, appStats, listApps, splitApp, wipeBrokers, wipeShard } fro
 import type { AppEvents, AppEventsOptions } from '../events/app-events.js';
 import { EventIterator } from '../events/event-iterator.js';
 import type { EventSources } from '../events/shard-events.js';
-import { AppPauses, type Paused, type PauseOptions, type PauseResult, pausedIn } from './app-pauses.js';
+import {
+  AppPauses,
+  type Paused,
+  type PausedWorker,
+  type PauseOptions,
+  type PauseResult,
+  pausedIn,
+  type WorkerPauseResult,
+} from './app-pauses.js';
 import { allProcessors, type ProcessorList, processorsOf } from './app-processors.js';
 import type { Controls } from './controls.js';
 import type { Erased } from './run-eraser.js';
 import type { Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
-import { type PausedWorker, type WorkerPauseResult, WorkerPauses } from './worker-pauses.js';
 
 export type { Retention } from '../../model/generated/answers/outcomes.js';
 
@@ -187,7 +194,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   readonly #log: ShardLog;
   readonly #controls: Controls;
   readonly #pauses: AppPauses;
-  readonly #workerPauses: WorkerPauses;
   readonly #runs: Pick<Runs, 'erasing'>;
   #isUpgraded = false;
 
@@ -203,7 +209,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     this.#events = events;
     this.#controls = controls;
     this.#pauses = new AppPauses(controls, schedulers, log);
-    this.#workerPauses = new WorkerPauses(controls, schedulers, log);
     this.#log = log;
     this.#schedulers = schedulers;
   }
@@ -239,7 +244,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * If a worker starts no more runs, but hasn't confirmed the same for steps after 11 s, resolves with a `warning`.
    */
   pause(appName: string, options: PauseOptions<keyof T & string> = {}): Promise<PauseResult> {
-    return this.#pauses.change('pause', appName, options);
+    return this.#pauses.ofApp('pause', appName, options);
   }
 
   /**
@@ -247,7 +252,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * one's pause, and rejects with CONFLICT while the whole app is paused. Does nothing if there is no such pause.
    */
   resume(appName: string, options: PauseOptions<keyof T & string> = {}): Promise<PauseResult> {
-    return this.#pauses.change('resume', appName, options);
+    return this.#pauses.ofApp('resume', appName, options);
   }
 
   /**
@@ -259,7 +264,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * connected. Rejects with QUOTA if 1,000 workers of the app are paused.
    */
   pauseWorker(appName: string, workerId: string): Promise<WorkerPauseResult> {
-    return this.#workerPauses.change('pause', appName, workerId);
+    return this.#pauses.ofWorker('pause', appName, workerId);
   }
 
   /**
@@ -267,7 +272,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * if it is given the id of a worker whose name is paused.
    */
   resumeWorker(appName: string, workerId: string): Promise<WorkerPauseResult> {
-    return this.#workerPauses.change('resume', appName, workerId);
+    return this.#pauses.ofWorker('resume', appName, workerId);
   }
 
   /** Returns the limits on all runs of the app together, as `setLimits` has set them. */

@@ -1,4 +1,5 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { matchesPattern } from '../../base/name-pattern.js';
 import { checkBoolean, checkFunction, checkInteger } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
 import { needing } from '../../link/needed-right.js';
@@ -136,7 +137,7 @@ export class Bulk {
     const { name = '*', processor } = filter;
     const jobs = (await needing('manage', this.#jobs.list(app))).filter(
       (job) =>
-        matches(job.name, name) &&
+        matchesPattern(job.name, name) &&
         (processor ?? job.processor) === job.processor &&
         (action === 'remove' || job.paused === (action === 'resume')),
     );
@@ -362,18 +363,4 @@ function withoutNeutral({ app: _app, withErased: _erased, newerThan: _cursor, ..
 function selectsJobs(selector: RunSelector): boolean {
   const { job, labels, untilMs: _, ...others } = withoutNeutral(selector);
   return (job ?? labels) !== undefined && Object.keys(others).length === 0;
-}
-
-function matches(name: string, pattern: string): boolean {
-  const [first = '', ...others] = pattern.split('*');
-  const last = others.pop();
-  if (last === undefined) return name === first;
-  if (!name.startsWith(first)) return false;
-  let at = first.length;
-  for (const text of others) {
-    const found = name.indexOf(text, at);
-    if (found < 0) return false;
-    at = found + text.length;
-  }
-  return name.slice(at).endsWith(last);
 }

@@ -1,5 +1,7 @@
 /** Asks the shards for their groups of dead letters, and merges the answers. */
+
 import { invalid, mayRepeat } from '../../base/errors.js';
+import { groupedBy } from '../../base/lists.js';
 import { lacksRoute } from '../../base/no-route.js';
 import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
@@ -58,7 +60,7 @@ export interface Failures {
   readonly groups: readonly FailureGroup[];
   /** Number of dead letters that match the filter, in the shards that have answered. */
   readonly total: number;
-  /** With `withRetries`: the number of matching runs that wait for a retry. Absent if a scheduler is too old to tell. */
+  /** With `withRetries`: the number of matching runs that wait for a retry. */
   readonly retrying?: number;
   /** How many of all these are in no group yet, because the schedulers are still reading their errors. Ask again. */
   readonly unread: number;
@@ -113,11 +115,8 @@ export function mergeFailures(answers: ReadonlyMap<number, taskd.ListFailuresRes
     (groups as taskd.FailureGroup[]).map((group) => ({ shard, group })),
   );
   const hasRetries = answers.size > 0 && [...answers.values()].every(({ retrying }) => retrying != null);
-  const byGroup = new Map<string, typeof all>();
-  for (const piece of all.sort((a, b) => b.group.lastMs - a.group.lastMs)) {
-    const key = `${piece.group.id} ${piece.group.app}`;
-    byGroup.set(key, [...(byGroup.get(key) ?? []), piece]);
-  }
+  all.sort((a, b) => b.group.lastMs - a.group.lastMs);
+  const byGroup = groupedBy(all, ({ group }) => `${group.id} ${group.app}`);
   const groups = [...byGroup.values()].slice(0, groupsMax).map((pieces): FailureGroup => {
     const { shard, group } = pieces[0]!;
     const { app, job, processor, error, lastMs } = group;

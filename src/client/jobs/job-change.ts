@@ -8,12 +8,13 @@ import {
   checkNewProcessor,
   type Dialect,
   type JobDefinition,
+  jobNames,
   jobRemedies,
   type Retry,
   withFormat1,
 } from '../../model/job-definition.js';
 import { encodePayload, type Payload, type PayloadCodec } from '../../model/payload.js';
-import { type JobPolicy, jobPolicyNames, policyOf, type RunPolicy, runPolicyNames } from '../../model/policy.js';
+import { type JobPolicy, policyOf, type RunPolicy } from '../../model/policy.js';
 import { scheduleWarning } from '../../model/schedule-warning.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
@@ -70,23 +71,7 @@ export type TaskJobChange<A = unknown> = Omit<JobChange, 'processor' | 'argument
 
 type DefinitionChange = Omit<JobChange, 'paused' | 'expectedVersion'>;
 
-const definitionNames: OptionNames<DefinitionChange> = {
-  description: true,
-  owner: true,
-  externalId: true,
-  processor: true,
-  arguments: true,
-  argumentsArtifact: true,
-  cron: true,
-  dialect: true,
-  zone: true,
-  retry: true,
-  timeoutMs: true,
-  priority: true,
-  ...runPolicyNames,
-  ...jobPolicyNames,
-};
-const changeNames: OptionNames<JobChange> = { ...definitionNames, paused: true, expectedVersion: true };
+const changeNames: OptionNames<JobChange> = jobNames;
 
 /**
  * Splits a change into `paused`, `expectedVersion` and the remaining settings (`definition`). `definition` is undefined

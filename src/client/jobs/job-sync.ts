@@ -1,5 +1,5 @@
 /** `jobs.sync`: makes an app's jobs equal to those that a program declares. */
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError, unlessNotFound } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
@@ -58,18 +58,18 @@ export async function syncJobs(
     throw invalid("prune removes the jobs of one set: give its name too, such as set: 'web'");
   const records = [...definitions].map(([name, job]) => jobPut(0, name, { ...job, ...(set && { set }) }, target.codec));
   const read = async ({ name }: taskd.JobPut.$Properties): Promise<Job | undefined> => {
-    const job = await unlessMissing(target.get(name!));
+    const job = await unlessNotFound(target.get(name!));
     if (job?.set === undefined || job.set === set) return job;
     const remedy = `rename the task, or give set: '${job.set}', or move the job with jobs.update and its option set`;
     throw new TaskdError(ErrorCode.CONFLICT, `the job ${name} belongs to the set "${job.set}": ${remedy}`);
   };
   const readPruned = async (): Promise<Job[]> =>
-    ((prune && (await unlessMissing(target.list()))) || []).filter(
+    ((prune && (await unlessNotFound(target.list()))) || []).filter(
       (job) => job.set === set && !definitions.has(job.name),
     );
   const isLeft = (job: Job | undefined): job is Job =>
     job?.processor === job?.name && hasSchedule(job) && (job!.set === undefined || (job!.set === set && !prune));
-  const left = (await inTurns(unscheduled, (name) => unlessMissing(target.get(name))))
+  const left = (await inTurns(unscheduled, (name) => unlessNotFound(target.get(name))))
     .filter(isLeft)
     .map(({ name }) => name);
   const done =
@@ -117,7 +117,7 @@ async function syncSingly(
   const done: Done = { created: [], changed: [], unchanged: [], removed: [] };
   for (const [i, record] of records.entries()) done[await store(target, record, before[i], read)].push(record.name!);
   for (const { name } of await readPruned())
-    if (await unlessMissing(target.remove(name).then(() => true))) done.removed.push(name);
+    if (await unlessNotFound(target.remove(name).then(() => true))) done.removed.push(name);
   return done;
 }
 
@@ -172,9 +172,4 @@ function isSame(declared: taskd.JobPut.$Properties, job: Job): boolean {
 function comparable({ retry, ...record }: taskd.JobPut.$Properties): Uint8Array {
   const explicit = { attemptsMax: retry?.attemptsMax || attemptsDefault, delaysMs: retry?.delaysMs ?? [] };
   return taskd.JobPut.encode({ ...record, retry: explicit, paused: false, expectedVersion: null }).finish();
-}
-
-/** @internal */
-export function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
-  return work.catch((error: unknown) => (isTaskdError(error, ErrorCode.NOT_FOUND) ? undefined : Promise.reject(error)));
 }

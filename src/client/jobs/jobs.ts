@@ -1,5 +1,5 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError, unlessNotFound } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkInteger, countLimit, type DateLike, instantMs } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/options.js';
@@ -40,7 +40,7 @@ import {
 } from './job-change.js';
 import { restoringPut } from './job-restore.js';
 import { type JobPage, type JobSearch, searchPage } from './job-search.js';
-import { inTurns, type Synced, type SyncOptions, type SyncTarget, syncJobs, unlessMissing } from './job-sync.js';
+import { inTurns, type Synced, type SyncOptions, type SyncTarget, syncJobs } from './job-sync.js';
 import type { ShardLog } from './shard-log.js';
 import { type StartFields, startFields } from './start-fields.js';
 
@@ -252,7 +252,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const stored = { app, deadline, ...(await this.#log.append(app, taskd.RecordType.JOBS_PROPOSED, value, deadline)) };
     // Each of these calls waits for the answer to the whole record, and then for the workers that its job's limits concern.
     await inTurns([...puts, ...removals.slice(0, 1)], async ({ name }) => {
-      await unlessMissing(this.#decided(name!, stored));
+      await unlessNotFound(this.#decided(name!, stored));
       deadline.renew();
     });
     return true;
@@ -315,10 +315,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     checkName(name, 'the job');
     checkInteger(version ?? null, 'version', 1, Number.MAX_SAFE_INTEGER);
     return this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
-      const current = await this.#find(appName, name, deadline).catch((error: unknown) => {
-        if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-        return undefined;
-      });
+      const current = await unlessNotFound(this.#find(appName, name, deadline));
       const record = await restoringPut(this.#schedulers, { app: appName, name, version }, current, deadline);
       // An artifact that nothing refers to is deleted after a while.
       if (
@@ -571,11 +568,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    */
   async remove(appName: string, name: string): Promise<void> {
     const stored = await this.#change(appName, name, taskd.RecordType.JOB_DELETE, taskd.JobDelete);
-    try {
-      await this.#decided(name, stored);
-    } catch (error) {
-      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-    }
+    await unlessNotFound(this.#decided(name, stored));
   }
 
   /** Appends a pause, resume or delete record for the job. Rejects with NOT_FOUND if there is no such job. */

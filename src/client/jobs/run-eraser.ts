@@ -11,7 +11,7 @@
  */
 
 import { doubledMs } from '../../base/doubling.js';
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError, unlessNotFound } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { type App, appFields } from '../../link/schedulers.js';
@@ -152,9 +152,7 @@ export class RunEraser {
     const atWork = erased.filter((run) => isUnfinished(run) && run.hasBegun);
     const size = pageSize(this.#sources.schedulers, readsMax);
     const read = (id: string): Promise<Run | undefined> =>
-      new RunLookup(this.#sources, id)
-        .find(this.deadline)
-        .catch((error: unknown) => (isTaskdError(error, ErrorCode.NOT_FOUND) ? undefined : Promise.reject(error)));
+      unlessNotFound(new RunLookup(this.#sources, id).find(this.deadline));
     for (let from = 0; from < atWork.length; from += size) {
       this.deadline.renew();
       const runs = await Promise.all(atWork.slice(from, from + size).map(({ id }) => read(id)));
@@ -247,13 +245,9 @@ export class RunEraser {
    */
   async #originals({ replayOf }: Target, seen: ReadonlySet<string>): Promise<string[]> {
     const ids: string[] = [];
-    try {
-      for (let id = replayOf; id !== undefined && !seen.has(id); ) {
-        ids.push(id);
-        id = (await new RunLookup(this.#sources, id).find(this.deadline)).replayOf;
-      }
-    } catch (error) {
-      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+    for (let id = replayOf; id !== undefined && !seen.has(id); ) {
+      ids.push(id);
+      id = (await unlessNotFound(new RunLookup(this.#sources, id).find(this.deadline)))?.replayOf;
     }
     return ids;
   }

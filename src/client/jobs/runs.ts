@@ -1,5 +1,5 @@
 import { type AbortOptions, abortable, abortableIterator, checkSignal } from '../../base/abortable.js';
-import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, TaskdError, unlessNotFound } from '../../base/errors.js';
 import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
@@ -371,15 +371,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /** Returns the run that currently holds this idempotency key, or undefined if no run does or if it has expired. */
   async withKey(appName: string, idempotencyKey: string): Promise<Run | undefined> {
     checkedText(idempotencyKey, 'the idempotency key');
-    try {
-      return await this.#schedulers.queryApp(appName, async (app, deadline) => {
+    return unlessNotFound(
+      this.#schedulers.queryApp(appName, async (app, deadline) => {
         const { run } = await this.#schedulers.ask(app.shard, findRun, { ...appFields(app), idempotencyKey }, deadline);
         return this.#get(formatRunId(app.shard, run), deadline);
-      });
-    } catch (error) {
-      if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
-      throw error;
-    }
+      }),
+    );
   }
 
   /**

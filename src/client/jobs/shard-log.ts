@@ -1,36 +1,17 @@
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
-import { dataReplaced, type LogMark } from '../../link/log-mark.js';
+import { dataReplaced } from '../../link/log-mark.js';
+import type { Producer } from '../../link/producer/producer.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { authorHeaders } from '../../model/audit.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, awaitErasure } from '../../net/wire/methods.js';
 import { BatchClass } from '../../storage/batch/header.js';
-import type { NewRecord } from '../../storage/batch/record.js';
 
 const { RecordType } = taskd;
 
 /** The methods of `Producer` that `ShardLog` needs. A record is on disk when `send` resolves. */
-export interface RecordSender {
-  send(
-    topicId: number,
-    partition: number,
-    record: NewRecord,
-    batchClass: BatchClass,
-    sinceMs?: number,
-    mark?: LogMark,
-    findRun?: boolean,
-  ): Promise<Stored>;
-  sendEach(
-    topicId: number,
-    partition: number,
-    records: readonly NewRecord[],
-    batchClass: BatchClass,
-    mark?: LogMark,
-    sinceMs?: number,
-    findRuns?: boolean,
-  ): Promise<readonly (Stored | TaskdError)[]>;
-}
+export type RecordSender = Pick<Producer, 'send' | 'sendEach'>;
 
 /** The log of a shard. `mark` is set if the record names an app. */
 export type LogPlace = Pick<App, 'jobsTopicId' | 'shard' | 'mark'>;

@@ -1,4 +1,4 @@
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError, unlessNotFound } from '../../base/errors.js';
 import { isSameList } from '../../base/lists.js';
 import type { Deadline } from '../../link/deadline.js';
 import { letSend } from '../../link/producer/producer.js';
@@ -275,11 +275,7 @@ export class Submitter {
     count: number,
     deadline: Deadline,
   ): Promise<boolean> {
-    const answer = await this.#schedulers
-      .ask(shard, getRun, { shard, run, jobsTopicId }, deadline)
-      .catch((error: unknown) => {
-        if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-      });
+    const answer = await unlessNotFound(this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId }, deadline));
     if (!answer) return false;
     const total = answer.run?.links?.parts?.total;
     const digest = answer.run?.itemsDigest;

@@ -1,5 +1,5 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import { checkInteger } from '../../base/option-values.js';
+import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, shown } from '../../base/options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import type { TaskInfo } from '../../model/generated/answers/tasks.js';
@@ -60,8 +60,7 @@ export class Tasks {
     checkOptions(options, 'tasks.list', { after: true, limit: true, withoutSchemas: true });
     const { after = '', limit = Number.MAX_SAFE_INTEGER, withoutSchemas = false } = options;
     if (typeof after !== 'string') throw invalid(`after is ${shown(after)}: give the name of a task`);
-    if (typeof withoutSchemas !== 'boolean')
-      throw invalid(`withoutSchemas is ${shown(withoutSchemas)}: give true or false`);
+    checkBoolean(withoutSchemas, 'withoutSchemas');
     checkInteger(limit, 'limit', 1, Number.MAX_SAFE_INTEGER);
     const found: TaskInfo[] = [];
     for (let next: string | undefined = after; next !== undefined && found.length < limit; ) {

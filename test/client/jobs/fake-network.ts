@@ -38,7 +38,7 @@ export class FakeNetwork implements ClientNetwork {
   readonly sender: RecordSender = {
     send: (topicId: number, partition: number, record: NewRecord, batchClass: BatchClass) => {
       this.sent.push({ topicId, partition, record, batchClass });
-      return Promise.resolve({ offset: this.nextOffset++, appendTimestampMs: 5 });
+      return Promise.resolve({ partition, offset: this.nextOffset++, appendTimestampMs: 5 });
     },
     sendEach: (topicId, partition, records, batchClass) =>
       Promise.all(records.map((record) => this.sender.send(topicId, partition, record, batchClass))),

@@ -161,7 +161,7 @@ export class Rig {
       sender: {
         send: async (_topicId, shard, record, batchClass) => {
           const [offset] = await this.logs.jobs[shard]!.append([record], batchClass);
-          return { offset: offset!, appendTimestampMs: this.runtime.clock.wallMs() };
+          return { partition: shard, offset: offset!, appendTimestampMs: this.runtime.clock.wallMs() };
         },
         sendEach: () => Promise.reject(new Error('not used')),
       },
