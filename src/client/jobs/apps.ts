@@ -337,8 +337,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   remove(appName: string, options: RemoveAppOptions & { readonly erase: true }): Promise<Erased>;
   remove(appName: string, options?: RemoveAppOptions): Promise<void>;
   async remove(appName: string, options: RemoveAppOptions = {}): Promise<unknown> {
-    // As a callback of `map` or `forEach`, this method gets an index instead of options.
-    if (typeof options !== 'number') checkOptions(options, 'apps.remove', removeNames);
+    checkOptions(options, 'apps.remove', removeNames);
     const { erase = false } = options;
     checkBoolean(erase, 'erase');
     const what = erase ? 'the erasure of the app' : 'the deletion of the app';

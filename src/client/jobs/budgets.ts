@@ -74,8 +74,8 @@ export class Budgets {
    */
   async get(appName: string, name: string, options: BudgetValueOptions = {}): Promise<Budget> {
     checkName(name, 'the budget');
-    // biome-ignore lint/complexity/noArguments: see `selectedValue`
-    const budgetValue = selectedValue(options, arguments[3], 'budgets.get');
+    checkOptions(options, 'budgets.get', { for: true });
+    const budgetValue = checkedFor(options);
     const [budget] = await this.#ask(appName, name, budgetValue === undefined ? undefined : { budgetValue });
     if (budget === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no budget ${name}`);
     return budget;
@@ -110,8 +110,8 @@ export class Budgets {
    */
   async remove(appName: string, name: string, options: BudgetValueOptions = {}): Promise<void> {
     checkName(name, 'the budget');
-    // biome-ignore lint/complexity/noArguments: see `selectedValue`
-    const value = selectedValue(options, arguments[3], 'budgets.remove');
+    checkOptions(options, 'budgets.remove', { for: true });
+    const value = checkedFor(options);
     await this.#change(appName, { name, remove: true, ...(value !== undefined && { value }) });
   }
 
@@ -131,16 +131,6 @@ export class Budgets {
       await this.#controls.confirm({ budget: put.name }, what, app, stored, deadline);
     });
   }
-}
-
-/**
- * As a callback of `map` or `forEach`, a method gets an index instead of options, and `next` is the list. Any other number
- * is refused, because it may be meant as a value.
- */
-function selectedValue(options: BudgetValueOptions, next: unknown, call: string): string | undefined {
-  if (typeof options === 'number' && Array.isArray(next)) return undefined;
-  checkOptions(options, call, { for: true });
-  return checkedFor(options);
 }
 
 function budgetOf(view: taskd.BudgetView): Budget {

@@ -113,9 +113,7 @@ export class DeadLetters {
    */
   async replay(id: string, options: DeadReplayOptions = {}): Promise<{ readonly id: string }> {
     const { shard, run } = parseRunId(id);
-    // As a callback of `map` or `forEach`, this method gets an index instead of options.
-    if (typeof options !== 'number')
-      checkOptions(options, 'dead.replay', replayNames, { args: 'did you mean arguments?' });
+    checkOptions(options, 'dead.replay', replayNames, { args: 'did you mean arguments?' });
     const { fromStep: name } = options;
     const { codec, payloads } = this.#encoding;
     const given = startFields(options, codec);

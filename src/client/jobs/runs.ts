@@ -496,11 +496,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * a step's `undo`. For a flow that compensates in a `catch` instead, a second cancel does so too, unless it has
    * `force: false`. Two cancels at the same time count as one.
    */
-  cancel(id: string, options?: CancelOptions): Promise<Run>;
-  cancel(id: string): Promise<Run>;
-  async cancel(id: string, options: CancelOptions | number = {}): Promise<Run> {
-    // As a callback of `map`, the method gets an index.
-    if (typeof options === 'number') return this.cancelIn(id);
+  async cancel(id: string, options: CancelOptions = {}): Promise<Run> {
     checkOptions(options, 'runs.cancel', cancelNames);
     checkBoolean(options.force, 'force');
     return this.cancelIn(id, undefined, options.force);

@@ -101,7 +101,6 @@ t.test('a retention replaces both times, each from a minute to 10 years, and wai
 t.test('remove ends the split, deletes in the home shard last, and erases only on request', async (t) => {
   for (const [options, erase] of [
     [undefined, false],
-    [1 as never, false],
     [{ erase: false }, false],
     [{ erase: true }, true],
   ] as const) {

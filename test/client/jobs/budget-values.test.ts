@@ -101,12 +101,6 @@ t.test('the statistics name a throttled value', (t) =>
   }),
 );
 
-t.test('get still works as a callback of map', async (t) => {
-  const { budgets } = new ScriptedClient({ appSettings: () => ({ budgets: [{ name: 'plan', limits: { rate } }] }) });
-  const get = budgets.get.bind(budgets, 'a') as (name: string) => Promise<unknown>;
-  t.match(await Promise.all(['plan'].map(get)), [{ name: 'plan' }]);
-});
-
 t.test('bad options are refused by name, and nothing is sent', async (t) => {
   const client = new ScriptedClient();
   const { budgets } = client;

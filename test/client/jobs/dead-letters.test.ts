@@ -17,7 +17,7 @@ t.test('list takes a limit, a group of failures and a signal', async (t) => {
 
 t.test("a dead letter is replayed and purged in its own shard, not in the app's home shard", async (t) => {
   const client = new ScriptedClient({ getRun: () => letter, appSettings: () => ({}) });
-  t.same(await client.dead.replay('5:8', 0 as never), { id: '5:40' }, 'as a callback of map');
+  t.same(await client.dead.replay('5:8'), { id: '5:40' });
   await client.dead.purge('5:8');
   client.answer({ getRun: inTurn(letter, refusal(ErrorCode.NOT_FOUND)) });
   await t.rejects(client.dead.replay('5:8'), { code: ErrorCode.CONFLICT, message: 'already been replayed' });
