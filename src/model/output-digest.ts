@@ -3,7 +3,6 @@
  * branches may emit in any order. Its lower half depends only on the sizes of the values.
  */
 import { murmur2 } from '../base/murmur2.js';
-import { resultValue } from './payload.js';
 
 const half = 2 ** 26;
 
@@ -15,11 +14,7 @@ export function digestWith(digest: number, value: Uint8Array): number {
   return (digest + hashOf(value) * half + hashOf(size)) % half ** 2;
 }
 
-/**
- * A codec may encrypt, and give other bytes for the same value each time. So with a codec, only the sizes count. A worker
- * of release 0.3.0 doesn't say whether it has one. It counts as having none if its value `sample` is JSON.
- */
-export function digestsDiffer(a: number, b: number, hasCodec: boolean | null | undefined, sample: Uint8Array): boolean {
-  if (a % half !== b % half) return true;
-  return a !== b && !(hasCodec ?? (sample.length === 0 || resultValue(sample) === sample));
+/** A codec may encrypt, and give other bytes for the same value each time. So with a codec, only the sizes count. */
+export function digestsDiffer(a: number, b: number, hasCodec: boolean): boolean {
+  return hasCodec ? a % half !== b % half : a !== b;
 }

@@ -107,7 +107,7 @@ export class OutputLedger {
   }
 
   /** Decides which values are stored, and as what. Changes nothing. `from` must not be above `takenOf(token)`. */
-  plan({ run, token, from, values, hasCodec }: taskd.LeaseOutput, { mayCheck }: { mayCheck: boolean }): LedgerPlan {
+  plan({ run, token, from, values, hasCodec }: taskd.LeaseOutput): LedgerPlan {
     const { last, leases } = this;
     const taken = this.takenOf(token);
     const record = new taskd.RunOutput({
@@ -121,7 +121,7 @@ export class OutputLedger {
       steps: [],
     });
     // Values from before the check began would have no digest.
-    if (mayCheck && last.count === 0) record.check = OUTPUT_CHECK_ALL;
+    if (last.count === 0) record.check = OUTPUT_CHECK_ALL;
     if (last.token !== token) {
       record.leaseOutside = 0;
       record.leaseDigest &&= 0;
@@ -131,7 +131,7 @@ export class OutputLedger {
     let refusal: Refusal | undefined;
     for (const value of values.slice(taken - from)) {
       if (value.isNew) this.#passSuspension(record);
-      if (!value.step && record.leaseOutside < this.#outside) this.#skip(value, record, hasCodec);
+      if (!value.step && record.leaseOutside < this.#outside) this.#skip(value, record, hasCodec === true);
       else {
         // Each open passage may need an entry for its discard.
         const isFull = leases.length + open.size >= outputLeasesMax;
@@ -156,11 +156,11 @@ export class OutputLedger {
     if (isChecked(record)) record.leaseDigest = this.#digestAtSuspension;
   }
 
-  #skip({ value }: OutputValue, record: taskd.RunOutput, hasCodec: boolean | null | undefined): void {
+  #skip({ value }: OutputValue, record: taskd.RunOutput, hasCodec: boolean): void {
     record.leaseOutside++;
     if (!isChecked(record)) return;
     record.leaseDigest = digestWith(record.leaseDigest, value!);
-    if (record.leaseOutside === this.#outside && digestsDiffer(record.leaseDigest, this.#digest, hasCodec, value!))
+    if (record.leaseOutside === this.#outside && digestsDiffer(record.leaseDigest, this.#digest, hasCodec))
       record.check = OUTPUT_CHECK_FAILED;
   }
 

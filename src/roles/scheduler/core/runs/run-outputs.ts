@@ -91,9 +91,8 @@ export class RunOutputs {
       return { refusal: { code: ErrorCode.INVALID, message } };
     }
     const attempt = this.#runs.attempts.get(row) + 1;
-    const isTogether = this.#state.rules >= replayRulesTogether;
-    const { record, added, refusal } = ledger.plan(lease, { mayCheck: isTogether });
-    if (isTogether) record.epoch = this.#state.ownership.epoch;
+    const { record, added, refusal } = ledger.plan(lease);
+    record.epoch = this.#state.ownership.epoch;
     if (record.taken === taken) return { refusal };
     if (added.length === 0) return { record, refusal };
     return { part: { run, attempt, output: { token, index: record.index, values: added } }, record, refusal };

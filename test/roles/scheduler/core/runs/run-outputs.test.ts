@@ -11,6 +11,7 @@ import { TwinShard } from '../steps/twin-shard.js';
 
 /** A shard with its partition of taskd.run-logs. It goes through a checkpoint before each plan. */
 class EmittingShard extends TwinShard {
+  hasCodec = false;
   readonly parts: Uint8Array[] = [];
   planned: taskd.RunOutput | undefined;
 
@@ -20,7 +21,7 @@ class EmittingShard extends TwinShard {
       value: Buffer.from(text),
       step: text.split(':', 2)[1] ?? '',
     }));
-    const lease = taskd.LeaseOutput.create({ run, token, from, values });
+    const lease = taskd.LeaseOutput.create({ run, token, from, values, hasCodec: this.hasCodec });
     const restored = new ShardCore(this.nowMs, { planner: everyPlanner });
     restored.checkpoints.load(Buffer.concat(this.core.checkpoints.save()), this.nowMs);
     const plan = restored.outputs.plan(lease);
@@ -95,14 +96,15 @@ t.test('a discard between the stages of a store makes the worker send those valu
   t.same(shard.output(lease.run), ['x:fails', 'a:other', '!1', 'b:other', 'c:other']);
 });
 
-t.test('repeats are compared across stores, discards and checkpoints, for a worker of release 0.3.0', async (t) => {
-  for (const [kept, repeated, differs] of [
-    ['1', '1', false],
-    ['1', '2', true],
-    ['cipher', 'CIPHER', false],
-    ['cipher', 'longer cipher', true],
+t.test('repeats are compared across stores, discards and checkpoints', async (t) => {
+  for (const [hasCodec, kept, repeated, differs] of [
+    [false, '1', '1', false],
+    [false, '1', '2', true],
+    [true, 'cipher', 'CIPHER', false],
+    [true, 'cipher', 'longer cipher', true],
   ] as const) {
     const shard = new EmittingShard();
+    shard.hasCodec = hasCodec;
     let lease = shard.start();
     shard.begin(lease, 0, '0', kept)();
     shard.step(lease, 'one');
@@ -120,7 +122,9 @@ t.test('older replay rules store no digest, and their output is never compared',
   for (const token of [1, 2, 3]) {
     ledger.leased();
     const lease = new taskd.LeaseOutput({ token, values: [{ value: Buffer.from(`${token}`) }] });
-    ledger.stored(ledger.plan(lease, { mayCheck: token === 3 }).record);
+    const { record } = ledger.plan(lease);
+    const { check: _check, leaseDigest: _digest, ...ofOlderRules } = record;
+    ledger.stored(token === 1 ? new taskd.RunOutput(ofOlderRules) : record);
     ledger.suspended();
     t.notMatch(JSON.stringify(new taskd.SavedOutput(ledger.saved())), /digest|check/i);
   }
@@ -132,7 +136,7 @@ t.test('a value that came beside a step need not be repeated, but the later ones
   const execute = (token: number, text: string, origin: object): number => {
     ledger.leased();
     const lease = new taskd.LeaseOutput({ token, values: [{ value: Buffer.from(text), ...origin }] });
-    ledger.stored(ledger.plan(lease, { mayCheck: true }).record);
+    ledger.stored(ledger.plan(lease).record);
     ledger.stepStored({ name: 'keeps' });
     return warnings;
   };
