@@ -91,7 +91,7 @@ export interface NodeInfo {
 const healthAnswerMs = 3_000;
 
 /** The part of the topic directory that `TaskdClient` uses for runs and topic management. @internal */
-export type TopicSource = Pick<TopicDirectory, 'create' | 'ask' | 'forgetNamed'>;
+export type TopicSource = Pick<TopicDirectory, 'ask' | 'forgetNamed'>;
 
 /** Everything that a client needs from its environment. @internal */
 export interface ClientNetwork extends SchedulerNetwork {

@@ -94,13 +94,10 @@ class Walk {
   }
 
   fieldText(key: string): string | undefined {
-    let found: string | undefined;
-    for (this.#at++; this.#nextToken() !== closeBrace; ) {
-      const isWanted = JSON.parse(this.#valueText()) === key;
-      const text = this.#valueText();
-      if (isWanted) found = text;
-    }
-    return found;
+    const at = this.memberOffsets(0).get(key);
+    if (at === undefined) return undefined;
+    this.#at = at;
+    return this.#valueText();
   }
 
   memberOffsets(start: number): Map<number | string, number> {

@@ -180,10 +180,6 @@ export class WorkQueue<R> {
     return this.#bytes;
   }
 
-  get works(): ReadonlySet<PartitionWork<R>> {
-    return this.#works;
-  }
-
   open(topicId: number, partition: number, offset: number): PartitionWork<R> {
     const work = new PartitionWork<R>(topicId, partition, offset);
     this.#works.add(work);

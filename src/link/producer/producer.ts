@@ -412,7 +412,7 @@ export class Producer {
       return false;
     }
     state.usedId = this.#producerId;
-    state.queue.identify(this.#producerId, 0, this.#isFirstAlone);
+    state.queue.identify(this.#producerId, this.#isFirstAlone);
     return true;
   }
 

@@ -145,7 +145,6 @@ export class SendQueue<T> {
    */
   #resetting: TaskdError | undefined;
   #settledMs = 0;
-  #sealedBytes = 0;
   /**
    * When the broker last refused a batch for a low disk. It refuses a whole batch for one new run, so for a while, new runs
    * don't share their batches with other records, such as the cancels that free the space.
@@ -177,20 +176,15 @@ export class SendQueue<T> {
     return this.#open === undefined && this.#ready.length === 0 && this.#sent.length === 0;
   }
 
-  /** Bytes of all batches that have no outcome yet. */
-  get bytes(): number {
-    return this.#sealedBytes + (this.#open === undefined ? 0 : this.#builder!.length);
-  }
-
   /** Number of sealed batches without an outcome. The partition chooser prefers short queues. */
   get queued(): number {
     return this.#ready.length + this.#sent.length;
   }
 
-  identify(producerId: number, epoch: number, isFirstAlone = false): void {
+  identify(producerId: number, isFirstAlone = false): void {
     assert(this.#sent.length === 0, 'the producer id must not change while sent batches are pending');
     this.#producerId = producerId;
-    this.#epoch = epoch;
+    this.#epoch = 0;
     this.#isFirstAlone = isFirstAlone;
     this.#nextSequence = 0;
   }
@@ -385,7 +379,6 @@ export class SendQueue<T> {
     const fields = { baseTimestamp: open.wallMs, batchClass: open.batchClass };
     const bytes = this.#builder!.finish(fields, this.#options.compression);
     this.#open = undefined;
-    this.#sealedBytes += bytes.length;
     this.#ready.push({
       bytes,
       batchClass: open.batchClass,
@@ -416,7 +409,6 @@ export class SendQueue<T> {
 
   #finish(batch: QueuedBatch<T>): void {
     batch.state = 'done';
-    this.#sealedBytes -= batch.bytes.length;
     if (this.#urgent.length > 0) this.#urgent = this.#urgent.filter((each) => each !== batch);
   }
 

@@ -80,7 +80,6 @@ export class FakeNetwork implements ClientNetwork {
   }
 
   readonly topics: TopicSource = {
-    create: () => Promise.reject(new Error('not used')),
     forgetNamed: () => {},
     ask: async (method, request) => (await this.callerTo(first).call(method, request)).message,
   };

@@ -13,7 +13,7 @@ const error = (code: ErrorCode, retry: Retry = Retry.NEVER) => new TaskdError(co
 
 function newQueue(): SendQueue<string> {
   const queue = new SendQueue<string>(new SeededRandom(1), options);
-  queue.identify(9, 0);
+  queue.identify(9);
   return queue;
 }
 
@@ -49,7 +49,7 @@ t.test('the first record is sent immediately, and later ones wait for an answer 
 
 t.test('on Kafka, the second batch of an epoch waits until the first is acknowledged', (t) => {
   const queue = new SendQueue<string>(new SeededRandom(1), options);
-  queue.identify(9, 0, true);
+  queue.identify(9, true);
   put(queue, 'a', 0);
   const first = queue.next(0)!;
   put(queue, 'b', 1);
@@ -259,7 +259,6 @@ t.test('a batch that was never sent fails with an error that means "not stored"'
   t.equal(queue.dueMs(), 10_000);
   t.match(queue.expire(10_000), [{ error: { code: ErrorCode.DEADLINE } }]);
   t.ok(queue.isEmpty);
-  t.equal(queue.bytes, 0);
   t.end();
 });
 
@@ -307,7 +306,7 @@ t.test('unreliable network: acknowledged batches are stored once and in order, r
   fc.assert(
     fc.property(fc.integer(), fc.array(fc.nat(99), { minLength: 50, maxLength: 300 }), (seed, dice) => {
       const queue = new SendQueue<string>(new SeededRandom(seed), { ...options, deliveryTimeoutMs: 300 });
-      queue.identify(9, 0);
+      queue.identify(9);
       const broker = new Broker();
       const outcome = new Map<string, string>();
       /** A request on its way. `batch` is undefined once the answer is no longer awaited. */
@@ -358,7 +357,7 @@ t.test('unreliable network: acknowledged batches are stored once and in order, r
         pump();
         for (const message of wire.splice(0)) answer(message, true);
       }
-      if (!queue.isEmpty || queue.bytes !== 0 || outcome.size !== name) return false;
+      if (!queue.isEmpty || outcome.size !== name) return false;
       const times = new Map<string, number>();
       for (const who of broker.log) times.set(who, (times.get(who) ?? 0) + 1);
       for (const [who, how] of outcome) {
@@ -375,7 +374,7 @@ t.test('unreliable network: acknowledged batches are stored once and in order, r
 
 t.test("an acknowledged batch's memory is reused, unless the batch was sent twice", (t) => {
   const queue = new SendQueue<string>(new SeededRandom(1), { ...options, batchBytes: 100_000 });
-  queue.identify(9, 0);
+  queue.identify(9);
   const value = Buffer.alloc(90_000, 1);
   const send = (nowMs: number): QueuedBatch<string> => {
     queue.add({ value }, BatchClass.CLIENT, 'x', nowMs, 1_000);

@@ -168,7 +168,6 @@ export class Rig {
       schedulers: () => Promise.resolve([this.address!]),
       callerTo: (address) => connections.to(address),
       topics: {
-        create: () => Promise.reject(new Error('not used')),
         ask: () => Promise.reject(new Error('not used')),
         forgetNamed: () => {},
       },
