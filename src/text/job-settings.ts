@@ -19,9 +19,8 @@ import { shownInstant } from './shown-instants.js';
 import {
   fileResidue,
   parseChoice,
-  parseCronText,
+  parseFilledText,
   parseSwitch,
-  parseZone,
   plainText,
   splitList,
   undamaged,
@@ -314,8 +313,8 @@ const forms: Readonly<Record<NamedSetting['kind'], (setting: Required<NamedSetti
   costs: () => costs,
   // These texts may be empty.
   about: () => ({ placeholder: '<text>', isFreeText: true, parse: (text) => text, parseFlag: undamaged }),
-  cron: () => ({ placeholder: '<expression>', parse: parseCronText }),
-  zone: () => ({ placeholder: '<name>', parse: parseZone }),
+  cron: () => ({ placeholder: '<expression>', parse: parseFilledText }),
+  zone: () => ({ placeholder: '<name>', parse: parseFilledText }),
   start: () => instant,
   end: () => instant,
   jobs: () => references,

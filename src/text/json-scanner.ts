@@ -1,24 +1,17 @@
 /** Checks JSON and finds its values without building them. Parsed, 64 MiB of `[{},{},…]` would take gigabytes. */
+
 import { setImmediate } from 'node:timers/promises';
-
-/** Work that yields where it may be paused. */
-export type Scan<T = void> = Generator<void, T, void>;
-
-export function atOnce<T>(scan: Scan<T>): T {
-  let step = scan.next();
-  while (!step.done) step = scan.next();
-  return step.value;
-}
+import type { Sliced } from '../base/sliced.js';
 
 /** Lets the event loop run at each pause. A scheduler in this process would lose its shards if it stood still. */
-export async function inSlices<T>(scan: Scan<T>): Promise<T> {
+export async function inSlices<T>(scan: Sliced<T>): Promise<T> {
   let step = scan.next();
   for (; !step.done; step = scan.next()) await setImmediate();
   return step.value;
 }
 
 /** Finds out whether `bytes` are one JSON value. Doesn't check UTF-8, or anything after a value that is too deep. */
-export function* scanJson(bytes: Buffer, depthMax?: number): Scan<'valid' | 'invalid' | 'too deep'> {
+export function* scanJson(bytes: Buffer, depthMax?: number): Sliced<'valid' | 'invalid' | 'too deep'> {
   try {
     const scanner = new JsonScanner(bytes, depthMax);
     yield* scanner.skipValue();
@@ -65,7 +58,7 @@ export class JsonScanner {
     return code;
   }
 
-  *skipValue(): Scan {
+  *skipValue(): Sliced {
     const open: number[] = [];
     while (!this.#skipSlice(open)) {
       yield;
@@ -102,7 +95,7 @@ export class JsonScanner {
   }
 
   /** Moves past the next value. If it is an array or an object, `visit` must move past each of its members. */
-  *eachMember(visit: (key: string | number) => Scan): Scan {
+  *eachMember(visit: (key: string | number) => Sliced): Sliced {
     const code = this.peek();
     if (code !== openBrace && code !== openBracket) yield* this.skipValue();
     else {

@@ -6,10 +6,12 @@
 
 import { isUtf8 } from 'node:buffer';
 import { parse } from 'lossless-json';
+import { asBuffer } from '../base/bytes.js';
+import { atOnce } from '../base/sliced.js';
 import { payloadBytesMax } from '../model/artifact-limits.js';
 import { InputError } from './input-error.js';
 import { tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
-import { atOnce, scanJson } from './json-scanner.js';
+import { scanJson } from './json-scanner.js';
 import { spelledPieces, UnparsedJson } from './json-writer.js';
 import { parsePath } from './paths.js';
 import { readTextFile } from './text-file.js';
@@ -67,11 +69,7 @@ function parseOrExplain(text: string): unknown {
  * Decodes UTF-8 and keeps all characters, including a byte-order mark. Returns undefined if the bytes are not UTF-8.
  */
 export function utf8Text(bytes: Uint8Array): string | undefined {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return undefined;
-  }
+  return isUtf8(bytes) ? asBuffer(bytes).toString() : undefined;
 }
 
 /**

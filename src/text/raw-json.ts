@@ -1,8 +1,9 @@
 /** Passes JSON on without parsing it. A JavaScript object would move keys such as "2" to its front. */
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
+import { atOnce } from '../base/sliced.js';
 import { jsonText, losslessValue, parsedBytesMax, payloadValue, utf8Text } from './json.js';
-import { atOnce, scanJson } from './json-scanner.js';
+import { scanJson } from './json-scanner.js';
 
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;

@@ -37,17 +37,11 @@ export function fileResidue(text: string): string {
   return text.startsWith('\ufeff') ? 'begins with a byte-order mark, perhaps from the start of a file: remove it' : '';
 }
 
-export function parseCronText(text: string): string {
-  return filled(plainText(text));
-}
-
-export function parseZone(text: string): string {
-  return filled(plainText(text));
-}
-
-function filled(text: string): string {
-  if (text === '') throw new InputError(emptyProblem);
-  return text;
+/** Like `plainText`, for a value that must not be empty, such as a cron expression or a time zone. */
+export function parseFilledText(text: string): string {
+  const plain = plainText(text);
+  if (plain === '') throw new InputError(emptyProblem);
+  return plain;
 }
 
 const on: ReadonlySet<string> = new Set(['on', 'true', 'yes', '1']);

@@ -1,4 +1,5 @@
-import { atOnce, scanJson } from '../../src/text/json-scanner.js';
+import { atOnce } from '../../src/base/sliced.js';
+import { scanJson } from '../../src/text/json-scanner.js';
 import { jsonChunks, RawJson, rawPayload } from '../../src/text/raw-json.js';
 import t from '../support/tap.js';
 

@@ -1,13 +1,13 @@
 import { homedir } from 'node:os';
 import { parsePath } from '../../src/text/paths.js';
-import { orNone, parseChoice, parseCronText, parseSwitch, parseZone, undamaged } from '../../src/text/typed-text.js';
+import { orNone, parseChoice, parseFilledText, parseSwitch, undamaged } from '../../src/text/typed-text.js';
 import t from '../support/tap.js';
 
 t.test('values are read from copied text, and damaged text is refused', async (t) => {
-  t.equal(parseZone('Asia/Shanghai '), 'Asia/Shanghai');
-  t.equal(parseCronText('\u00a0０ 8\u3000＊ * 1–5 '), '0 8 * * 1-5');
-  t.equal(parseCronText("'0 8 * * *'"), '0 8 * * *');
-  t.throws(() => parseCronText(' '), /a variable is unset/);
+  t.equal(parseFilledText('Asia/Shanghai '), 'Asia/Shanghai');
+  t.equal(parseFilledText('\u00a0０ 8\u3000＊ * 1–5 '), '0 8 * * 1-5');
+  t.equal(parseFilledText("'0 8 * * *'"), '0 8 * * *');
+  t.throws(() => parseFilledText(' '), /a variable is unset/);
   t.equal(parseSwitch('YES'), true);
   t.equal(parseSwitch('off'), false);
   t.throws(() => parseSwitch('perhaps'), /on or off/);

@@ -1,7 +1,8 @@
 import { isSafeNumber, LosslessNumber, parse } from 'lossless-json';
+import type { Sliced } from '../../base/sliced.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { jsonText, losslessValue } from '../../text/json.js';
-import { JsonScanner, type Scan } from '../../text/json-scanner.js';
+import { JsonScanner } from '../../text/json-scanner.js';
 import { RawJson } from '../../text/raw-json.js';
 import { HttpProblem } from './problems.js';
 
@@ -24,7 +25,7 @@ const isNesting = (path: readonly Key[], key: Key): boolean =>
  * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `RawJson`, unless they are
  * null. `what` names the text in the error message.
  */
-export function* parseJsonBody(json: Buffer | string, what: string): Scan<unknown> {
+export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unknown> {
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
   try {
     const { settings, payloads } = yield* split(bytes, what);
@@ -41,7 +42,7 @@ export function* parseJsonBody(json: Buffer | string, what: string): Scan<unknow
 }
 
 /** Counts the values that `parseJsonBody` would build, without building them. A payload is one value. */
-export function* countValues(bytes: Buffer, what: string): Scan<number> {
+export function* countValues(bytes: Buffer, what: string): Sliced<number> {
   try {
     return yield* findPayloads(bytes, what, () => {});
   } catch (error) {
@@ -70,7 +71,7 @@ export function tooLarge(
 function* split(
   bytes: Buffer,
   what: string,
-): Scan<{ settings: string; payloads: { path: Key[]; payload: RawJson }[] }> {
+): Sliced<{ settings: string; payloads: { path: Key[]; payload: RawJson }[] }> {
   const payloads: { path: Key[]; payload: RawJson }[] = [];
   let settings = '';
   let copied = 0;
@@ -87,7 +88,7 @@ function* findPayloads(
   bytes: Buffer,
   what: string,
   found: (path: Key[], start: number, end: number) => void,
-): Scan<number> {
+): Sliced<number> {
   const scanner = new JsonScanner(bytes);
   let settingsLength = 0;
   let passed = 0;
@@ -95,7 +96,7 @@ function* findPayloads(
     if (settingsLength + scanner.at - passed <= settingsBytesMax) return;
     throw tooLarge(`${what}, without its arguments and results,`, settingsBytesMax, 'send less in one request');
   };
-  const cut = function* (path: Key[]): Scan {
+  const cut = function* (path: Key[]): Sliced {
     const { at: start, members } = scanner;
     yield* scanner.skipValue();
     if (scanner.at - start > payloadBytesMax) throw tooLarge(`the field ${path.join('.')}`, payloadBytesMax);
@@ -109,16 +110,16 @@ function* findPayloads(
     if (name === '__proto__')
       throw new HttpProblem(400, 'INVALID', `a ${kind} is named __proto__: choose another name`);
   };
-  const skipLabel = (name: Key): Scan => {
+  const skipLabel = (name: Key): Sliced => {
     checkName(name, 'label');
     return scanner.skipValue();
   };
-  const visitJob = (name: Key): Scan => {
+  const visitJob = (name: Key): Sliced => {
     checkName(name, 'job');
     checkSize();
     return visit(['jobs', name]);
   };
-  const visit = (path: Key[]): Scan =>
+  const visit = (path: Key[]): Sliced =>
     scanner.eachMember((key) => {
       const isNull = scanner.peek() === 'n'.charCodeAt(0);
       const isItem = (path.length === 1 || path.length === 3) && typeof key === 'number';

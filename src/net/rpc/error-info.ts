@@ -1,4 +1,4 @@
-import { toHex } from '../../base/bytes.js';
+import { hexOf } from '../../base/digest.js';
 import { ErrorCode, type LostRange, Retry, TaskdError } from '../../base/errors.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
@@ -25,7 +25,7 @@ export function taskdErrorInfo(error: TaskdError): taskd.ErrorInfo.$Properties {
  */
 export function toErrorInfo(error: unknown, runtime: Runtime, where: string): taskd.ErrorInfo.$Properties {
   if (error instanceof TaskdError) return taskdErrorInfo(error);
-  const id = toHex(runtime.random.bytes(errorIdBytes));
+  const id = hexOf(runtime.random.bytes(errorIdBytes));
   const stack = error instanceof Error ? error.stack : String(error);
   runtime.logger.error({ errorId: id, where, stack }, 'a handler failed');
   return {

@@ -12,7 +12,7 @@
  */
 
 import { type Bit, onlyValidFlip } from '../../base/bit-flip.js';
-import { toHex } from '../../base/bytes.js';
+import { hexOf } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { groupsTopic } from '../../model/group-partition.js';
 import { newerData, ownRelease, releaseFor, unmarkedRelease } from '../../model/releases.js';
@@ -137,7 +137,7 @@ export class FolderRepair {
 
   /** The file `generation` has the cluster's id too, and the shards have the replay rules. */
   async #planMeta(): Promise<void> {
-    const diskId = toHex(this.#journal.diskId);
+    const diskId = hexOf(this.#journal.diskId);
     const accepted = await readPins({ files: this.#files }, `${this.#folder}/${generationName}`);
     const known = typeof accepted === 'object' ? accepted.pins[0]?.clusterId : undefined;
     const clusterId = known ?? `recovered-${diskId}`;

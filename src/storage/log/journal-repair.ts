@@ -1,7 +1,8 @@
 /** Reads what is left of a data folder's `meta` and state journal, and writes them again, for a repair. */
 
 import { type Bit, onlyValidFlip } from '../../base/bit-flip.js';
-import { sameBytes, toHex } from '../../base/bytes.js';
+import { sameBytes } from '../../base/bytes.js';
+import { hexOf } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { newerData, ownRelease } from '../../model/releases.js';
 import type { Files } from '../../runtime/files.js';
@@ -65,7 +66,7 @@ export async function findJournal(files: Files, folder: string, meta: Meta | und
   const own = records.findLast((record) => record.kind === 'start')?.diskId;
   const diskId = meta === undefined ? (own ?? new Uint8Array(diskIdBytes)) : Buffer.from(meta.diskId, 'hex');
   if (own !== undefined && !sameBytes(own, diskId)) {
-    const what = `the state journal in ${folder} belongs to the disk ${toHex(own)}, but "meta" to ${toHex(diskId)}`;
+    const what = `the state journal in ${folder} belongs to the disk ${hexOf(own)}, but "meta" to ${hexOf(diskId)}`;
     throw new TaskdError(ErrorCode.INVALID, `${what}; put back the files of one folder only`);
   }
   const reading = contents.some(({ length }) => length === 0) ? 'a file is lost' : readJournal(contents, diskId);

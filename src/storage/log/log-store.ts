@@ -1,4 +1,4 @@
-import { toHex } from '../../base/bytes.js';
+import { hexOf } from '../../base/digest.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { segmentBytesMax } from '../../base/limits.js';
 import { loggedText } from '../../base/logged-error.js';
@@ -100,7 +100,7 @@ export class LogStore {
     options: LogStoreOptions,
   ) {
     this.clusterId = clusterId;
-    this.diskId = toHex(diskId);
+    this.diskId = hexOf(diskId);
     this.#needs = needs;
     this.#release = options.release ?? ownRelease;
     this.#runtime = runtime;

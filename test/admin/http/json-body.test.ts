@@ -1,5 +1,5 @@
 import { parseJsonBody } from '../../../src/admin/http/json-body.js';
-import { atOnce } from '../../../src/text/json-scanner.js';
+import { atOnce } from '../../../src/base/sliced.js';
 import { jsonChunks } from '../../../src/text/raw-json.js';
 import t from '../../support/tap.js';
 

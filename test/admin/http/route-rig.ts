@@ -4,7 +4,7 @@ import { checked, problemOf } from '../../../src/admin/http/problems.js';
 import type { ApiCall } from '../../../src/admin/http/route.js';
 import { RouteTable, routes } from '../../../src/admin/http/routes.js';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
-import { atOnce } from '../../../src/text/json-scanner.js';
+import { atOnce } from '../../../src/base/sliced.js';
 import { jsonChunks } from '../../../src/text/raw-json.js';
 import type { Values } from '../../support/options/row.js';
 import t from '../../support/tap.js';

@@ -10,7 +10,7 @@ import { jsonText } from '../../../text/json.js';
 import type { Output } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
 import { inputName, readFileBytes } from '../../../text/text-file.js';
-import { parseChoice, parseZone } from '../../../text/typed-text.js';
+import { parseChoice, parseFilledText } from '../../../text/typed-text.js';
 import { applyJobs, stillPaused } from '../apply-jobs.js';
 import { type CrontabFlags, CrontabImport } from '../crontab/crontab-import.js';
 import { parseUser, thisMachine } from '../crontab/machine.js';
@@ -194,7 +194,7 @@ function parseApp(text: string): string {
 }
 
 export const parseKnownZone: (text: string) => string = asFlag((text) => {
-  const zone = parseZone(text);
+  const zone = parseFilledText(text);
   checkZone(zone);
   return zone;
 });

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
+import { atOnce } from '../../../base/sliced.js';
 import { pageSize } from '../../../runtime/paging.js';
-import { atOnce } from '../../../text/json-scanner.js';
 import { parsePath } from '../../../text/paths.js';
 import { counted } from '../../../text/quantities.js';
 import { readTextFile } from '../../../text/text-file.js';
