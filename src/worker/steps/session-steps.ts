@@ -90,6 +90,8 @@ interface Lease {
   /** The latest read. */
   read: Read | undefined;
   payments?: AttemptPayments;
+  /** When the latest entry that was read was stored. */
+  lastEntryMs?: number | undefined;
 }
 
 /** A read can't be withdrawn. Without `settle`, it at least doesn't keep its execution in memory. */
@@ -246,7 +248,7 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   #suspend(
-    { attempt, read }: Lease,
+    { attempt, read, lastEntryMs }: Lease,
     { known, isReady }: { known: number; isReady: boolean },
     awaited?: PayingStep,
   ): void {
@@ -255,7 +257,9 @@ export class SessionSteps implements StepHost<Attempt> {
     const hasCodeHere = attempt.flow.execution !== undefined || attempt.isHosted;
     if (!hasCodeHere || isReady || attempt.report?.outcome !== taskd.Outcome.OUTCOME_SUSPENDED) return;
     if (read !== undefined) read.settle = undefined;
-    this.#suspended.add(attempt);
+    // An execution that gets no further doesn't renew the time. Otherwise each stop would wake the run for the next one.
+    const isRepeated = lastEntryMs !== undefined && known <= (attempt.flow.start.seenEntries ?? -1);
+    this.#suspended.add(attempt, isRepeated ? Math.max(0, this.clock.wallMs() - lastEntryMs) : 0);
   }
 
   /** Suspends the lingering attempts without asking their executions, because the worker stops. */
@@ -437,6 +441,7 @@ export class SessionSteps implements StepHost<Attempt> {
         step.value = await this.#persist(lease, () => this.#payloads.load(digest, step.app || undefined));
       }
       if (entries.length > 0) this.#stopLingering(lease.attempt);
+      lease.lastEntryMs = entries.at(-1)?.appendMs ?? lease.lastEntryMs;
       lease.known = Math.max(lease.known, from + entries.length);
       if (from < lease.length && entries.length === 0) this.#stalled(lease);
       return { entries, length };

@@ -23,9 +23,10 @@ export class SuspendedRuns {
     return this.#entries.size === 0;
   }
 
-  add(attempt: Attempt): void {
+  /** The run counts as having left `ageMs` ago. */
+  add(attempt: Attempt, ageMs: number): void {
     const entries = this.#entries;
-    entries.set(attempt.run, { lease: suspendedOf(attempt), sinceMs: this.#clock.monotonicMs() });
+    entries.set(attempt.run, { lease: suspendedOf(attempt), sinceMs: this.#clock.monotonicMs() - ageMs });
     if (entries.size < 2 * keptMin) return;
     for (const run of entries.keys()) if (entries.size > keptMin) entries.delete(run);
   }

@@ -2,6 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { MetricSet } from '../../../src/base/counters.js';
 import { NonRetryable } from '../../../src/worker/attempts/run-error.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
+import { poll } from '../../support/poll.js';
 import t from '../../support/tap.js';
 import { Rig } from './rig.js';
 
@@ -75,7 +76,9 @@ t.test('a suspended flow needs no worker until its signal comes', async (t) => {
   await worker.start();
   const { id } = await client.runs.submit('shop', { processor: 'p' });
   await suspended;
-  await worker.drain();
+  await poll(() => demand()[0] === 0);
+  // Unlike a drain, this wakes no run.
+  await worker.stop();
   t.same(demand(), [0]);
   await client.runs.signal(id, 'paid');
   t.same(demand(), [1]);

@@ -195,7 +195,7 @@ t.test(
         const second = new Promise((resolve) => (queued = () => resolve(step('second', () => 2))));
         const begin = isBound ? AsyncResource.bind(queued) : () => first.then(queued);
         const first: Promise<unknown> = step('first', () => void begin());
-      return Promise.all([first, second]);
+        return Promise.all([first, second]);
       });
       t.same([value, journal.warnings], [[undefined, 2], []]);
     }

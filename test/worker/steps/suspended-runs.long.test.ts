@@ -56,3 +56,18 @@ t.test('each of several deploys wakes the run, which shows no error', (t) =>
     t.equal((await client.runs.get(id)).error, '');
   }),
 );
+
+t.test('a flow that only waits is woken for at most 10 minutes, so that workers can scale to zero', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    let executions = 0;
+    const p = (_: unknown, { waitFor }: ProcessorContext) => ++executions && waitFor('approved');
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    for (let start = 0; start < 5; start++) {
+      const present = await worker({ p });
+      await elapse(6 * 60_000);
+      await present.drain();
+    }
+    t.equal(executions, 2);
+    t.match(await client.runs.get(id), { state: 'SCHEDULED' });
+  }),
+);

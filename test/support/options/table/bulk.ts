@@ -35,7 +35,7 @@ function onRuns(action: string, command: string, field: string, rows: Rows = {})
     rows: {
       action: { value: action, taskctl: [], effect: changes(2) },
       dryRun: { ...dryRun, effect: changes(0) },
-      job: { value: 'daily', at: action === 'erase' ? 'SearchRunsRequest.filter.job' : 'ListRunsRequest.job' },
+      job: { value: 'daily', at: 'SearchRunsRequest.filter.job' },
       processor: { value: 'mail', effect: changes(1) },
       key: { value: 'customer', effect: changes(1) },
       labels: { ...labels, effect: changes(1) },

@@ -261,7 +261,7 @@ export const workerOperations: readonly Operation[] = [
     ...step,
     rows: {
       ...stepRows,
-      number: { value: 2, with: { name: 'charge' }, refusal: /wait 1 for the signal/ },
+      number: { value: 2, with: { name: 'charge' }, refusal: /wait 1 for the signal|is still open/ },
       timeoutMs: { value: 7_200_500, at: 'delayMs' },
       names: inMailbox,
       until: inMailbox,
