@@ -105,7 +105,7 @@ export class Shop {
     this.isOpen = false;
     for (const [number, id] of (await Promise.all(this.#flows)).entries()) {
       const { state, value } = await this.again(() => this.client.runs.result(id));
-      assert.deepEqual([id, state, value], [id, 'SUCCEEDED', [number, { value: number }, number]]);
+      assert.deepEqual([id, state, value], [id, 'SUCCEEDED', [number, number, number]]);
     }
     const { lostTotal, failedAttemptsTotal } = await this.again(() => this.client.apps.stats('shop'));
     if (lostTotal + failedAttemptsTotal > 0) this.harms.push('an attempt was lost or has failed');
@@ -142,7 +142,7 @@ export class Shop {
         });
       const packed = await step('pack');
       await context.sleep('rest', 700);
-      return [packed, await context.waitFor('paid'), await step('send')];
+      return [packed, (await context.waitFor('paid'))?.value, await step('send')];
     };
     const options = { servers: this.#servers, app: 'shop', slots: 8, workerId: process.hostName, runtime };
     await new Worker({ ...options, processors: { flow } }).start();
