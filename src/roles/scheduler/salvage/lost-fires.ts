@@ -17,7 +17,7 @@ export interface PastRun {
   readonly inputs: readonly taskd.Input[];
 }
 
-type State = Tables<'queues' | 'jobs' | 'logClock' | 'budgets' | 'hasPolicies'>;
+type State = Tables<'queues' | 'jobs' | 'logClock' | 'budgets' | 'rules' | 'hasPolicies'>;
 
 export class LostFires {
   readonly #state: State;

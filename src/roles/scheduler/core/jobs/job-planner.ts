@@ -5,6 +5,7 @@ import { dialectNames, mergedMax } from '../../../../model/job.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
+import { floorRelease } from '../../../../model/releases.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -53,7 +54,7 @@ export interface Fire {
 
 const refuse = (code: number, message: string): Plan => ({ accepted: false, code, message });
 
-type State = Tables<'queues' | 'logClock' | 'budgets'>;
+type State = Tables<'queues' | 'logClock' | 'budgets' | 'rules'>;
 
 /**
  * Accepts or refuses proposals, and computes the fires of jobs. Replay must not use this class, because the results
@@ -222,6 +223,13 @@ export class JobPlanner {
     }
     if (put.isPausedCopied && put.paused !== job.paused)
       return refuse(ErrorCode.CONFLICT, 'the job was paused or resumed in the meantime: read it again');
+    // An update reads the job and puts it again, so its client drops the settings that it doesn't know.
+    const isTooOld = put.knowsRules > 0 && put.knowsRules < floorRelease.rules;
+    if (isTooOld && put.expectedVersion && this.#state.rules > floorRelease.rules)
+      return refuse(
+        ErrorCode.INVALID,
+        `this client is older than ${floorRelease.name}, and could drop settings: upgrade it`,
+      );
     const problem = putProblem(put) || aboutProblem(put) || newNames(job, put) || this.#policyProblem(job, put);
     if (problem !== '') return refuse(ErrorCode.INVALID, problem);
     const plan = hasDialects ? this.#firstOf(job, put, wallMs) : this.#firstByOldRules(job, put, wallMs);

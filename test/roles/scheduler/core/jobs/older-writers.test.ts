@@ -1,8 +1,8 @@
 /** Old records of calendars, whose writers did not know working days. */
-import { replayRulesCentre } from '../../../../../src/model/replay-rules.js';
+import { replayRulesCentre, replayRulesFloor, replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import t from '../../../../support/tap.js';
-import { appId, Harness } from '../harness.js';
+import { appId, encode, Harness } from '../harness.js';
 
 function withRules(rules: number): Harness {
   const h = new Harness();
@@ -26,4 +26,15 @@ t.test("an older client's put keeps a calendar's working days, unless it makes t
 t.test('older rules ignore working days', async (t) => {
   const h = withRules(replayRulesCentre - 1);
   t.same(putCalendar(h, { days: [101], workdays: [102] }, true), { days: [101], workdays: [] });
+});
+
+t.test('an update by a library before the floor is refused, because it would drop newer settings', async (t) => {
+  const h = withRules(replayRulesNewest);
+  const cron = { cron: 'every 1000', dialect: taskd.CronDialect.CRON_DIALECT_CRON };
+  h.client(encode.put({ ...cron, jobPolicy: { onlyWorkdays: true } }));
+  const { version } = h.core.views.job(appId, 'j')!;
+  h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesFloor - 1 }));
+  t.match(h.core.views.job(appId, 'j'), { version, refusal: /older than 0.5.0/ });
+  h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesFloor }));
+  t.not(h.core.views.job(appId, 'j')!.version, version);
 });
