@@ -61,7 +61,9 @@ export function decodeText(bytes: Uint8Array, name: string): string {
 }
 
 export function notText(name: string): InputError {
-  return new InputError(`${name} is not text in UTF-8, or in UTF-16 with a byte-order mark: save it as UTF-8 text`);
+  return new InputError(
+    `${name} is not text in UTF-8, or in UTF-16 with a byte-order mark: unpack it, or save it as UTF-8 text`,
+  );
 }
 
 function firstInvalidLine(bytes: Uint8Array): number {

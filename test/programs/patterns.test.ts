@@ -98,7 +98,17 @@ t.test('an exclusion may be a list, or the name of a folder', async (t) => {
 
 t.test('a regular expression in another dialect is refused', async (t) => {
   t.match('Ü2030-', parseRegExp('^\\p{Lu}\\d{4}-'));
-  for (const text of ['^[[:digit:]]{4}-', '\\A\\d+\\z', '\\h', '^\\[[^]]*\\]', '^a{,2}b', '(', '/a/']) {
+  for (const text of [
+    '^[[:digit:]]{4}-',
+    '\\A\\d+\\z',
+    '\\h',
+    '^\\[[^]]*\\]',
+    '^a{,2}b',
+    '^[0-9]\\{4\\}-',
+    '^[:digit:]',
+    '(',
+    '/a/',
+  ]) {
     t.throws(() => parseRegExp(text), { name: 'InputError' }, text);
   }
 });

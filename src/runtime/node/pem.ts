@@ -27,14 +27,15 @@ export async function readPem(path: string): Promise<PemFile> {
 }
 
 /**
- * Splits a file before each `-----BEGIN`. PEM is ASCII, so dropping all other bytes reads UTF-8 and UTF-16 alike. The
- * client library uses this, and may not import the package behind `text/encoding.ts`.
+ * Splits a file before each `-----BEGIN`, without indents and comments. PEM is ASCII, so dropping all other bytes reads UTF-8
+ * and UTF-16 alike. The client library uses this, and may not import the package behind `text/encoding.ts`.
  */
 export function pemBlocks(bytes: Buffer): string[] {
   const text = bytes
     .toString('latin1')
     .replace(/[^\t-~]/g, '')
-    .replace(/\r\n?/g, '\n');
+    .replace(/\r\n?/g, '\n')
+    .replace(/^[ \t]*(#.*\n?)?/gm, '');
   return text.split(/(?=-----BEGIN )/).filter((part) => part.startsWith('-----BEGIN '));
 }
 
