@@ -261,8 +261,11 @@ for (const schedulers of [1, 2]) {
           ],
           ...[jobs.list('a'), jobs.get('a', 'j'), budgets.get('a', 'b')],
         ];
+        // With two schedulers, a read's time may end while it goes from one to the other.
         const outcome = ({ message }: Error) =>
-          /can't (read its logs|reach its broker)/.test(message) ? 'not ready' : message;
+          /can't (read its logs|reach its broker)|no answer in time.*not owned here/.test(message)
+            ? 'not ready'
+            : message;
         seen = await Promise.all(reads.map((read) => read.then(() => 'answered', outcome)));
       });
       await cluster.pass(50_000);
