@@ -16,6 +16,7 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['AnyProcessor', processors.replace(' | BatchProcessor', '')],
   ['AnySignals', 'any'],
   ['AnyTasks', 'any'],
+  ['ArgsIfBatch', '$2'],
   ['Call', "(name: string, run: ChildRun) => Promise<T[P]['result']>"],
   ['DateLike', 'Date'],
   ['IfBatch', '$2'],
@@ -32,6 +33,7 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['TaskValue', 'Json<$0>'],
   ['Uint8Array', 'Uint8Array'],
   ['ValueOf', "$0[$1]['result']"],
+  ['WithHints', '$0'],
   ['WithoutSteps', '$0'],
   ['WorkFor', '$0'],
 ]);

@@ -20,13 +20,34 @@ import { checkCode, naming, type TaskRunOptions } from './processors/task-code.j
 type IfBatch<B, Then, Else> = B extends BatchSettings ? Then : Else;
 
 /**
- * The type of a task's `run`. The compiler infers from both sides of an `IfBatch`. So a batch has its own type parameters
- * for an item and its result: otherwise a task that takes one list would seem to take single items.
+ * `IfBatch` for a parameter of a function. If the given parameter has a conditional type too, such as `z.output<S>` in a
+ * generic function, the compiler pairs the parts of the two types, and infers nonsense. `NoInfer` keeps that from `B`. The
+ * inner `IfBatch` lowers its priority, so that `schema` and `WithHints` decide.
  */
+type ArgsIfBatch<B, Then, Else> = NoInfer<B> extends BatchSettings ? IfBatch<B, Then, never> : IfBatch<B, never, Else>;
+
+/** The type of a task's `run`. */
 type TaskRun<O, R, A, S, B, Item = O, Entry = R> = (
-  args: IfBatch<B, Item[], O>,
+  args: ArgsIfBatch<B, Item[], O>,
   context: NoInfer<IfBatch<B, WithoutSteps<TaskContext>[], TaskContext<AnyTasks, unknown, A, SignalOutputs<S>>>>,
-) => IfBatch<B, BatchResults<Entry> | PromiseLike<BatchResults<Entry>>, R | PromiseLike<R>>;
+) => NoInfer<IfBatch<B, BatchResults<Entry> | PromiseLike<BatchResults<Entry>>, R | PromiseLike<R>>>;
+
+/** The functions among the options, with no conditional type. `One` is the type of one run's arguments. */
+type Hint<One, Result, Args = One> = TaskSettings<One, never> & {
+  readonly run?: (args: Args, context: never) => Result | PromiseLike<Result>;
+};
+
+/**
+ * Always the same as `Options`, but the compiler also infers from the branch that is never taken. `& NoInfer<B>` lowers
+ * the priority of that to the one of `ArgsIfBatch` in `(args: Mail, context) => …`, so that both count.
+ *
+ * The compiler infers for both kinds of task at once. So a batch has its own type parameters for an item and its result:
+ * otherwise a task that takes one list would seem to take single items.
+ */
+type WithHints<Options, O, R, B, Item, Entry> = Options &
+  (B extends unknown
+    ? unknown
+    : Hint<O & NoInfer<B>, R> & Hint<Item & NoInfer<B>, BatchResults<Entry>, (Item & NoInfer<B>)[]>);
 
 /**
  * The options of `task`. `O` is the type of the arguments that `run` gets, `R` that of its result, and `A` the type that is
@@ -34,7 +55,7 @@ type TaskRun<O, R, A, S, B, Item = O, Entry = R> = (
  * and `R`.
  */
 export interface TaskOptions<O = unknown, R = unknown, A = O, S = AnySignals, B = undefined, Item = O, Entry = R>
-  extends TaskSettings<IfBatch<B, Item, O>, A>,
+  extends TaskSettings<ArgsIfBatch<B, Item, O>, A>,
     TaskRunOptions {
   /** The app that the task's runs belong to. */
   readonly app: string;
@@ -44,14 +65,15 @@ export interface TaskOptions<O = unknown, R = unknown, A = O, S = AnySignals, B 
    * Checks the arguments at the submit, and again in the worker. Both check the arguments as they arrive, so a `Date` is a
    * string. `run` gets the schema's output.
    */
-  readonly schema?: StandardSchema<A, IfBatch<B, Item, O>>;
+  readonly schema?: IfBatch<B, StandardSchema<A, Item>, StandardSchema<A, O>>;
   /**
    * A schema for the value of each signal, by its name. `client.signal`, `client.ask` and `waitFor` refuse other names.
    * Values are checked when they are sent, and again in the worker. `waitFor` gives the schema's output.
    */
-  readonly signals?: S;
+  readonly signals?: IfBatch<B, never, S>;
   /** Makes `run` get several runs in one call, as in a `BatchProcessor`: how many at most, and how long the worker waits for them. */
-  readonly batch?: B;
+  // With a plain `B`, any name in it would pass. `Readonly` makes `B` a known type, also in a generic function.
+  readonly batch?: IfBatch<B, BatchSettings, Readonly<B>>;
   /**
    * Handles a run, like a `JsonProcessor`. With `batch`, it gets lists, and returns one entry for each item. Leave it out to
    * attach it in the worker, with `withRun`.
@@ -119,7 +141,7 @@ export function task<
   A = IfBatch<B, Item, O>,
   S extends SignalSchemas = AnySignals,
 >(
-  options: TaskOptions<O, R, A, S, B, Item, Entry>,
+  options: WithHints<TaskOptions<O, R, A, S, B, Item, Entry>, O, R, B, Item, Entry>,
 ): IfBatch<B, BatchTask<A, Exclude<Entry, Error>, Item>, WorkerTask<A, R, O, S>>;
 export function task(options: Pick<TaskOptions, 'app' | 'name'>): DeclaredTask {
   checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);

@@ -19,6 +19,7 @@ const cases = [
     'prioriti',
     'priority',
   ],
+  ['task({ app, name, batch: { size: 9, waitMs: 9, use: { db: 1 } } })', 'use', 'uses'],
   ["task({ app, name, file: import.meta.url, runin: 'thread', run: () => 1 })", 'runin', 'runIn'],
   ['task({ app, name }).withRun(() => 1, { slotts: 1 })', 'slotts', 'slots'],
   ['new Worker({ tasks: [task({ app, name, run: () => 1 })], prefech: 1 })', 'prefech', 'prefetch'],

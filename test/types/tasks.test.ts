@@ -104,6 +104,15 @@ export async function asProcessors(
   return sum;
 }
 
+export async function withSharedKey(client: TaskdClient): Promise<void> {
+  const [app, name, key] = ['mail', 'x', (args: { tenant: string }) => args.tenant];
+  const needsMore = task({ app, name, key, run: (args: { tenant: string; to: string }, { log }) => log(args.to) });
+  const needsLess = task({ app, name, key, run: (_: unknown, { attempt }: TaskContext) => attempt });
+  await client.run(needsMore, { tenant: 'own', to: 'ops' });
+  // @ts-expect-error the key needs a tenant
+  await client.run(needsLess, {});
+}
+
 export async function withLists(client: TaskdClient): Promise<unknown> {
   const [app, name, batch] = ['mail', 'x', { size: 9, waitMs: 0 }];
   const ofList = task({ app, name, key: (ids) => ids.join(), run: (ids: number[]) => ids.map(String) });
@@ -120,6 +129,10 @@ export async function withLists(client: TaskdClient): Promise<unknown> {
   task({ app, name, batch, run: (ids: number[]) => ids.length });
   // @ts-expect-error a batch has no steps
   task({ app, name, batch, run: (ids: number[], contexts) => ids.map((_, i) => contexts[i]!.sleep('a', 1)) });
+  // @ts-expect-error a batch has no signals
+  task({ app, name, batch, signals: { stop: z.null() } });
+  // @ts-expect-error this is an option of the task
+  task({ app, name, batch: { size: 9, waitMs: 0, concurrency: 2 } });
   return texts;
 }
 
