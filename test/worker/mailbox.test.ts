@@ -36,10 +36,12 @@ t.test('the kit goes through restarts, and shows the mailbox', async (t) => {
   t.strictSame(replied.replies, [{ signal: 1, name: 'add', value: 7 }]);
 });
 
-t.test('the message of a single name is plain data', async (t) => {
+t.test('the message of a single name spreads to its value alone', async (t) => {
   await run(
     async ({ waitFor, createdMs }) => {
-      t.strictSame(await waitFor('add'), { name: 'add', value: 1, sentMs: createdMs + 5 });
+      const message = await waitFor('add');
+      t.strictSame({ ...message }, { value: 1 });
+      t.strictSame([message.name, message.sentMs - createdMs], ['add', 5]);
       t.strictSame((await waitFor(['add'])).value, Buffer.from('2'), 'bytes stay bytes');
     },
     {

@@ -18,10 +18,12 @@ export function messageOf({ attempt, codec }: Shared, ask: Ask, signal: Step): S
   }
   const message = (value: unknown): SignalMessage => {
     const reply = (answer?: unknown) => attempt.flow.ask('reply', ask.name, answer, ask.slot!.firstId) as Promise<void>;
-    // Without `reply` among its fields, a message is plain data, which a flow can return or store.
-    return Object.defineProperty({ name, value, sentMs: signal.sentMs ?? 0 }, 'reply', {
-      value: reply,
-    }) as SignalMessage;
+    const sentMs = signal.sentMs ?? 0;
+    if (typeof signals !== 'string') return { name, value, sentMs, reply };
+    // So that returning or spreading the message adds only its value, and overwrites no `name` of the user's.
+    const hidden = (value: unknown): PropertyDescriptor => ({ value, writable: true, configurable: true });
+    const others = { name: hidden(name), sentMs: hidden(sentMs), reply: hidden(reply) };
+    return Object.defineProperties({ value }, others) as SignalMessage;
   };
   const value = decoded(name, signal, codec);
   const schema = attempt.task && signalSchema(attempt.task, name);

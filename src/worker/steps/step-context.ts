@@ -103,7 +103,7 @@ interface NoTimeLimit {
   readonly until?: undefined;
 }
 
-/** A signal, as `waitFor` gives it. `reply` is not enumerable, so a flow can return or store the message. */
+/** A signal, as `waitFor` gives it. After a wait for one name, only `value` is enumerable. */
 // biome-ignore lint/suspicious/noExplicitAny: the value is what the sender sent; the processor says what it expects
 export interface SignalMessage<V = any, N extends string = string> {
   /** The signal's name. */
