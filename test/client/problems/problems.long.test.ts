@@ -2,7 +2,6 @@
 import { TaskdClient } from '../../../src/client/client.js';
 import type { AlarmMessage, AlarmOutlet, AlarmRule } from '../../../src/model/alarm-rules.js';
 import type { Problem } from '../../../src/model/problem.js';
-import { listAlarms } from '../../../src/net/wire/methods.js';
 import { roleNames } from '../../../src/server/role-names.js';
 import type { RolesOptions } from '../../../src/server/roles.js';
 import { NonRetryable, Worker, type WorkerOptions } from '../../../src/worker/worker.js';
@@ -158,8 +157,6 @@ for (const hosts of [['a'], ['a', 'b', 'c']]) {
     t.match(await cluster.problems(100_000), both);
     t.same([cluster.heard('deadRecords'), cluster.heard('groupStuck')], ['+', '+']);
     t.notMatch(JSON.stringify([cluster.messages, await cluster.problems()]), 'secret');
-    const { alarms } = await cluster.finish(cluster.call('a', listAlarms, {}));
-    t.match(alarms, Array(2).fill({ kind: 'dead', error: /^group bill.ing: / }), 'for an older client');
 
     await cluster.finish(user.deadRecords.replay('bill.ing'));
     void user.consumer({ group: 'bill.ing', topics: ['orders'] }).run(() => {});

@@ -60,6 +60,7 @@ t.test('a peer that breaks the rules gets an error, and other clients are not af
     { workerId: 'x'.repeat(200) },
     { announces: false },
     { readsArtifacts: false },
+    { defaults: [Uint8Array.of(10, 1, 112)] },
     { capacity: 0 },
     { capacity: 5_000 },
     { processors: new Array(1_001).fill('p') },

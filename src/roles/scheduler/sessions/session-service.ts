@@ -350,6 +350,10 @@ function attachProblem(request: taskd.AttachRequest): string | undefined {
   if (!request.announces || !request.readsArtifacts) {
     return 'a worker must announce its starts and read artifacts: update its library, or follow docs/internals/protocol.md';
   }
+  // Its runs would silently get the default attempts and timeout.
+  if (request.defaults.length > 0 && request.tasks.length === 0) {
+    return 'a worker must declare its settings as "tasks", not as "defaults": update its library to 0.5.0 or later';
+  }
   if (request.adopter !== 0 && request.incarnation !== 0) return 'an adopter must have the incarnation 0';
   if (capacity < 1 || capacity > capacityMax) return `the capacity is ${capacity}; 1 to ${capacityMax} are allowed`;
   if (processors.length > processorsMax) {
