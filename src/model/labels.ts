@@ -60,12 +60,20 @@ export function addedLabelsProblem(inherited: LabelList, own: LabelList, source:
   return `${count}; at most ${labelsMax} are allowed: give it fewer of its own`;
 }
 
-/** Returns the labels of a child: its caller's without marks, overridden by its own. Throws INVALID if too many. @internal */
-export function childLabels(inherited: LabelList, own: LabelList): taskd.Label.$Properties[] {
-  const all = mergedLabels(inherited, own).filter((label) => !isMark(label));
-  if (all.length <= labelsMax) return all;
-  const count = `the child would have ${all.length} labels with the ${inherited.length} of its caller`;
-  throw invalid(`${count}; at most ${labelsMax} are allowed: give it fewer of its own`);
+/** Adds its caller's labels, without marks, to a child. Its own win. Throws INVALID if there are too many. @internal */
+export function withCallerLabels(
+  child: taskd.RunSubmit.$Properties,
+  inherited: LabelList,
+): taskd.RunSubmit.$Properties {
+  if (inherited.length === 0) return child;
+  const own = child.policy?.labels ?? [];
+  const labels = mergedLabels(inherited, own).filter((label) => !isMark(label));
+  if (labels.length > labelsMax) {
+    const count = `the child would have ${labels.length} labels with the ${inherited.length} of its caller`;
+    throw invalid(`${count}; at most ${labelsMax} are allowed: give it fewer of its own`);
+  }
+  const passedLabels = inherited.flatMap(({ name }) => (labelValue(own, name!) === undefined ? name! : []));
+  return { ...child, policy: { ...child.policy, labels }, retry: { ...child.retry, passedLabels } };
 }
 
 /** True if a policy says nothing about when and where its run executes. @internal */

@@ -39,11 +39,16 @@ export interface Ending
 /** Returns an ending for each play. It may keep files in `folder`. */
 export type Host = (plays: readonly Play[], folder: string) => Promise<Ending[]>;
 
-export async function checkStories(t: Test, name: HostName, host: Host): Promise<void> {
+export async function checkStories(
+  t: Test,
+  name: HostName,
+  host: Host,
+  told: readonly Story[] = stories,
+): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-stories-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const chosen = new RegExp(process.env['STORIES'] ?? '');
-  const plays = stories
+  const plays = told
     .filter((story) => chosen.test(story.name) && canExpress(name, story))
     .map((story, index): Play => {
       const notes = join(folder, `${index}.jsonl`);

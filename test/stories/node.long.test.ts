@@ -3,12 +3,15 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import t from '../support/tap.js';
 import { checkStories } from './check.js';
+import { nodeKit } from './hosts/node-kit.js';
 import { served } from './hosts/served.js';
 
 const worker = fileURLToPath(new URL('./hosts/node-worker.js', import.meta.url));
 const node = (...argv: string[]) => served('native', [process.execPath, ...argv]);
 
 t.jobs = 4;
+
+t.test('Node.js kit', (t) => checkStories(t, 'Node.js kit', nodeKit));
 
 t.test('Node.js inline', (t) => checkStories(t, 'Node.js inline', node(worker, 'inline')));
 

@@ -7,7 +7,10 @@ import { nodeKit } from './hosts/node-kit.js';
 import { needs } from './needs.js';
 import { stories } from './table.js';
 
-t.test('Node.js kit', (t) => checkStories(t, 'Node.js kit', nodeKit));
+// An undoing waits 10 real seconds for a step that the code no longer reaches. node.long.test.ts plays those stories too.
+const quick = stories.filter((story) => !needs['code that no longer reaches an undo']!.isIn(story));
+
+t.test('Node.js kit', (t) => checkStories(t, 'Node.js kit', nodeKit, quick));
 
 t.test('the stories are plain data with names of their own, and many run on all hosts', async (t) => {
   t.strictSame(JSON.parse(JSON.stringify(stories)), stories);

@@ -1,4 +1,5 @@
 /** What `runProcessor` adds to the stories: the checks of `retries`, `budgets` and `drive`, ids, and large values. */
+import { once } from 'node:events';
 import { ErrorCode } from '../../src/base/errors.js';
 import { RetryAfter, runProcessor, type TestRun, Throttled } from '../../src/worker/testing.js';
 import { type TaskContext, task } from '../../src/worker/worker.js';
@@ -149,4 +150,37 @@ t.test('the last attempt ends as timed out, whether the option or the scheduler 
     t.equal(run.state, 'TIMED_OUT');
   };
   t.match(await runProcessor(hangs, 0, { timeoutMs: 1, attemptsMax: 2, drive }), { outcome: 'timed-out', attempt: 2 });
+});
+
+t.test('an advance that drive has not awaited ends before the run goes on', async (t) => {
+  const sleeps = (_: unknown, { sleep }: TaskContext) => sleep('night', 8 * hour);
+  for (const times of [[8], [1, 8], [1]]) {
+    const drive = (run: TestRun): void => {
+      for (const hours of times) void run.advance(hours * hour);
+    };
+    t.match(await runProcessor(sleeps, 0, { drive }), { outcome: 'succeeded' });
+  }
+});
+
+t.test('advance and replay are refused once drive has returned', async (t) => {
+  let kept: TestRun;
+  await runProcessor(() => Promise.reject(new Error('down')), 0, { attemptsMax: 1, drive: (run) => (kept = run) });
+  await t.rejects(kept!.replay(), {
+    code: ErrorCode.INVALID,
+    message: /^run.replay was called after drive had returned/,
+  });
+  await t.rejects(kept!.advance(1), { code: ErrorCode.INVALID, message: /^run.advance was called after drive/ });
+});
+
+t.test("a killed attempt leaves no timer that keeps the test's process alive", async (t) => {
+  const timers = (): number => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
+  const before = timers();
+  let run: TestRun;
+  let tries = 0;
+  const work = (): unknown => (++tries === 1 ? run.killWorker() : tries);
+  // The processor throws while the step's result is being stored.
+  const flow = (_: unknown, { step, signal }: TaskContext) =>
+    Promise.race([step('work', work), once(signal, 'abort').then(() => signal.throwIfAborted())]);
+  t.match(await runProcessor(flow, 0, { drive: (given) => (run = given) }), { value: 2 });
+  t.ok(timers() <= before);
 });

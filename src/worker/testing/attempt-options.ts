@@ -50,12 +50,13 @@ export interface AttemptOptions extends Related, StepDefaults {
   /**
    * What `call` runs, by the name of the child's processor. A task, a function or a `{ schema, run }` is the processor. It gets
    * one attempt, unless `retries` is set, and can use steps too. A `{ batch, run }` is called for each child separately. Any
-   * other value is the child's result. Of a call's settings, only the app, delay, retry, time limits, key, labels and `uses` count.
+   * other value is the child's result. With `retries`, a task also gives its settings to a call that has only its name.
    */
   readonly children?: Readonly<Record<string, TestChild | object | string | number | boolean | null | undefined>>;
   /**
    * Goes on after a failure or a throttle, as a real run does, until the run has ended. The delays pass at once. Children
-   * get all their attempts too. Default: false, so the first failure or throttle is the outcome.
+   * get all their attempts too. Only with this option do `concurrency`, `rate`, `share`, `ordered`, `priority` and a child's
+   * `overlap` count. Default: false, so the first failure or throttle is the outcome.
    */
   readonly retries?: boolean;
   /**
@@ -112,6 +113,9 @@ const attemptOptions: OptionNames<AttemptOptions> = {
 };
 
 const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
+
+/** False if the first failure ends a run. @internal */
+export const hasRetries = ({ retries, drive }: AttemptOptions): boolean => retries ?? drive !== undefined;
 
 /** Throws INVALID. @internal */
 export function checkAttemptOptions(options: AttemptOptions): void {

@@ -7,12 +7,14 @@ import { type ErrorCode, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { replayRulesNewest } from '../../model/replay-rules.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import type { SessionInfo } from '../../roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect, Effect } from '../../roles/scheduler/core/effects.js';
 import { planJob } from '../../roles/scheduler/core/jobs/job-planner.js';
 import type { RunSnapshot } from '../../roles/scheduler/core/queries/snapshots.js';
 import { argumentsOf } from '../../roles/scheduler/core/runs/arguments-cache.js';
 import { ShardCore } from '../../roles/scheduler/core/shard-core.js';
 import type { Entry } from '../../roles/scheduler/core/steps/journal.js';
+import { offeredTasks } from '../../roles/scheduler/core/tasks/offered-tasks.js';
 import { runOutcome } from '../../roles/scheduler/queries/run-view.js';
 import { shownEntry } from '../../roles/scheduler/steps/step-entries.js';
 import { BatchClass } from '../../storage/batch/header.js';
@@ -32,6 +34,12 @@ const plainRecord = {
   ...{ targetTopicId: 0, targetPartition: 0, origin: 0 },
 } as const;
 
+/** What the worker says that it executes. */
+interface Offer extends Required<Pick<SessionInfo, 'batches'>> {
+  readonly processors: string[];
+  readonly tasks: taskd.TaskDeclaration.$Properties[];
+}
+
 export class MemoryShard {
   readonly core: ShardCore;
   nowMs: number;
@@ -43,21 +51,23 @@ export class MemoryShard {
   /** Effects can call a processor's code, which may append again. So they wait here until the core has nothing to decide. */
   readonly #effects: Effect[] = [];
 
-  constructor(nowMs: number, processors: readonly string[], perform: (effect: Effect) => void) {
+  constructor(nowMs: number, offer: Offer, perform: (effect: Effect) => void) {
     this.nowMs = nowMs;
     this.#perform = perform;
     this.core = new ShardCore(nowMs, { planner: planJob });
     this.#append([this.core.acquire('test', '', 0, new Uint8Array(16), replayRulesNewest)], BatchClass.OWNER);
     this.core.skips.enable();
     this.core.skips.keepLeases();
-    this.#attach(processors);
+    this.#attach(offer);
   }
 
-  #attach(processors: readonly string[]): void {
+  #attach({ processors, batches, tasks }: Offer): void {
     const { core } = this;
     const worker = { sessionId, appId: testAppId, workerId: 'test', incarnation: 1, weight: 0, processors, capacity };
     core.attach({
       ...worker,
+      batches,
+      tasks: offeredTasks(new taskd.AttachRequest({ appId: testAppId, processors, tasks }), core.tasks),
       takesSteps: true,
       takesMarks: true,
       libraryRules: replayRulesNewest,
@@ -65,6 +75,8 @@ export class MemoryShard {
     core.claim(sessionId, { incarnation: 1, running: [], unreported: [], acknowledgedOffset: undefined }, monoMs);
     core.ping(sessionId, monoMs, monoMs);
     core.caughtUp(core.nextOffset, monoMs, monoMs);
+    // The tasks must be current before the first run is created.
+    if (tasks.length > 0) this.write(core.decide(this.nowMs, monoMs));
   }
 
   // ---- appending
@@ -88,6 +100,11 @@ export class MemoryShard {
     const [result, resultArtifact] = this.pack(report.result);
     this.write(this.core.report(sessionId, [{ ...report, result, resultArtifact }]));
     this.decide();
+  }
+
+  /** Answers the effect `prepare`. Call `decide` afterwards. */
+  prepared(answer: taskd.PreparationAnswer.$Properties): void {
+    this.core.prepared(sessionId, [new taskd.PreparationAnswer(answer)]);
   }
 
   pay(requests: taskd.PaymentRequests.$Properties): void {
@@ -153,7 +170,7 @@ export class MemoryShard {
     return this.#log[offset];
   }
 
-  argumentsOf({ argumentsAt }: DispatchEffect): Uint8Array {
+  argumentsOf({ argumentsAt }: Pick<DispatchEffect, 'argumentsAt'>): Uint8Array {
     const found = argumentsOf(this.#log[argumentsAt]!);
     return this.#unpack(found.arguments, found.argumentsArtifact);
   }

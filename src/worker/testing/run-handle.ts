@@ -35,6 +35,7 @@ export function testRunOf(cluster: TestCluster, first: number): TestRun {
     },
     async advance(ms) {
       checkInteger(ms ?? null, 'the time of advance', 0, Number.MAX_SAFE_INTEGER);
+      cluster.checkDriven('advance');
       await cluster.advance(ms);
     },
     async signal(name, value, options = {}) {
@@ -54,6 +55,7 @@ export function testRunOf(cluster: TestCluster, first: number): TestRun {
     },
     async replay(options = {}) {
       checkOptions(options, 'run.replay', { fromStep: true, arguments: true });
+      cluster.checkDriven('replay');
       const run = deadLetter();
       const [bytes, argumentsArtifact] = shard.pack(startFields(options, runs.codec).arguments);
       const fromStep = options.fromStep === undefined ? null : firstEntryId(id(), shard.entries(run), options.fromStep);

@@ -104,7 +104,7 @@ export async function runProcessor(
 
 async function itemOfTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<TestItem> {
   const work = await submissionOf(task, args, { labels: given.labels }, given.codec ?? testJson);
-  runSubmit(0, work, undefined, given.codec);
+  const ofTask = runSubmit(0, work, undefined, given.codec);
   const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
   const options = {
     app: task.app,
@@ -116,7 +116,7 @@ async function itemOfTask(task: DeclaredTask, args: unknown, given: AttemptOptio
     ...given,
     labels,
   };
-  return { args: work.arguments, options, uses: work.uses, delaysMs: work.retry?.delaysMs };
+  return { args: work.arguments, options, ofTask };
 }
 
 function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
@@ -131,8 +131,9 @@ function runBatch(
   options: AttemptOptions,
 ): Promise<AttemptOutcome<unknown>[]> {
   if (options.drive !== undefined) throw invalid('drive acts on one run, so it is not for a batch: leave it out');
+  const cluster = new TestCluster({ ...options, signals: [] }, code.batch);
   const batch = { uses: checkedUses(code.batch!.uses ?? {}) };
-  return new TestCluster({ ...options, signals: [] }).finish(items.map((item) => ({ ...item, code, batch })));
+  return cluster.finish(items.map((item) => ({ ...item, code, batch })));
 }
 
 async function runAttempt(code: TaskCode, item: TestItem): Promise<AttemptOutcome<unknown>> {

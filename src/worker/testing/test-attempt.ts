@@ -1,4 +1,5 @@
 /** Executes one lease of a unit test. It does what `AttemptRunner` and `SessionSteps` do in a worker, but waits less. */
+import { ErrorCode } from '../../base/errors.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../roles/scheduler/core/effects.js';
@@ -20,6 +21,11 @@ import type { Ending, TestedRun } from './tested-run.js';
 const stopGraceMs = 1_000;
 /** After this many suspensions, waits end within the execution. Otherwise a long loop of waits takes quadratic time. */
 const suspensionsMax = 100;
+/** Without an answer, the execution would keep a timer, and so the test's process, alive. */
+const leaseLost: StoreAnswer = {
+  ...{ indexes: [], ids: [], length: 0 },
+  refusal: { code: ErrorCode.CONFLICT, message: 'the attempt has lost its lease' },
+};
 
 export interface AttemptParts extends TestParts {
   /** The real clock. */
@@ -164,7 +170,7 @@ export class TestAttempt {
     this.isLingering = false;
     return new Promise((resolve) => {
       try {
-        if (this.#isOpen) resolve(this.journal.store(steps));
+        resolve(this.#isOpen ? this.journal.store(steps) : leaseLost);
       } catch (error) {
         this.#parts.fail(error);
       }

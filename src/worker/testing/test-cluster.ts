@@ -7,23 +7,30 @@
  * win a race against a step that hangs.
  */
 import { invalid } from '../../base/errors.js';
+import { silentLogger } from '../../base/logger.js';
+import { Mutex } from '../../base/mutex.js';
+import type { BatchSettings } from '../../model/batches.js';
+import { type DeclaredTask, isTask } from '../../model/declared-task.js';
 import { isFinal } from '../../model/run.js';
+import { declarationOf } from '../../model/task-declaration.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { DispatchEffect, Effect } from '../../roles/scheduler/core/effects.js';
+import type { DispatchEffect, Effect, PrepareEffect } from '../../roles/scheduler/core/effects.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { type Report, throttleOf } from '../attempts/report.js';
 import { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import { PaymentChannel } from '../payments/payment-channel.js';
-import type { AttemptOptions } from './attempt-options.js';
+import type { Prepare } from '../preparer.js';
+import { preparingWith } from '../processors/computed-settings.js';
+import { type AttemptOptions, hasRetries } from './attempt-options.js';
 import type { AttemptOutcome } from './attempt-outcome.js';
 import { MemoryRelay } from './memory-relay.js';
 import { MemoryShard, testAppId } from './memory-shard.js';
 import { endlessWaits, outcomeOf } from './run-ends.js';
 import { type AttemptParts, TestAttempt } from './test-attempt.js';
 import { recordedBatchPayment } from './test-payments.js';
-import { TestRuns } from './test-runs.js';
+import { TestRuns, withTestedSettings } from './test-runs.js';
 import { TestSignals } from './test-signals.js';
 import { type Ending, ownProcessor, type TestWork } from './tested-run.js';
 
@@ -41,6 +48,11 @@ export class TestCluster implements AttemptParts {
   readonly channel: PaymentChannel;
   readonly #options: AttemptOptions;
   readonly #relay: MemoryRelay;
+  readonly #prepare: Prepare;
+  #preparing = 0;
+  /** Held by each call of `advance`. */
+  readonly #advances = new Mutex();
+  #isDriven = true;
   /** By token. */
   readonly #attempts = new Map<number, TestAttempt>();
   #unstarted: TestAttempt[] = [];
@@ -52,12 +64,22 @@ export class TestCluster implements AttemptParts {
   #hasBegun = false;
   #isClosed = false;
 
-  constructor(options: AttemptOptions) {
+  /** `batch` is that of the processor under test. */
+  constructor(options: AttemptOptions, batch?: BatchSettings) {
     this.#options = options;
     const processors = [...new Set([ownProcessor, ...Object.keys(options.children ?? {})])];
-    this.shard = new MemoryShard(this.clock.wallMs(), processors, (effect) => this.#perform(effect));
+    const declared = declaredTasks(options);
+    const declarations = declared.map(declarationOf);
+    const tasks = declarations.map(
+      (each) => new taskd.TaskDeclaration({ ...withTestedSettings(each, true), schema: '' }),
+    );
+    const batches = batch ? [{ ...batch, processor: ownProcessor }] : [];
+    this.shard = new MemoryShard(this.clock.wallMs(), { processors, batches, tasks }, (effect) =>
+      this.#perform(effect),
+    );
     this.#relay = new MemoryRelay(this.clock, this.shard, () => this.decide());
-    this.runs = new TestRuns(this.shard, options);
+    this.runs = new TestRuns(this.shard, options, declarations);
+    this.#prepare = preparingWith(this.clock, silentLogger, declared, this.runs.codec);
     this.signals = new TestSignals(this.shard, this.runs, this.clock, options.signals ?? []);
     const send = (_: unknown, requests: taskd.PaymentRequests.$Properties): void => this.#pay(requests);
     const session = { connection: { send }, location: { shard: this.runs.shardNumber }, logTarget: 'memory' };
@@ -81,6 +103,8 @@ export class TestCluster implements AttemptParts {
       this.#hasBegun = true;
       this.#start();
       await drive?.(own[0]!);
+      this.#isDriven = false;
+      await this.#advances.idle();
       await this.#runToEnd();
       return own.map((run) => outcomeOf(this, this.runs.latest(run)));
     };
@@ -96,6 +120,12 @@ export class TestCluster implements AttemptParts {
       this.#unstarted = [];
       for (const attempt of this.#attempts.values()) attempt.abandon();
     }
+  }
+
+  /** Throws INVALID once the test has let go of the run. */
+  checkDriven(method: string): void {
+    if (this.#isDriven && !this.#isClosed) return;
+    throw invalid(`run.${method} was called after drive had returned: await it inside drive`);
   }
 
   fail(error: unknown): void {
@@ -119,10 +149,12 @@ export class TestCluster implements AttemptParts {
 
   // ---- time
 
-  async advance(ms: number): Promise<void> {
-    const untilMs = this.shard.nowMs + ms;
-    for (await this.#rest(); this.shard.nowMs < untilMs; await this.#rest())
-      this.#skipTo(Math.min(this.#nextMs, untilMs));
+  advance(ms: number): Promise<void> {
+    return this.#advances.run(async () => {
+      const untilMs = this.shard.nowMs + ms;
+      for (await this.#rest(); this.shard.nowMs < untilMs; await this.#rest())
+        this.#skipTo(Math.min(this.#nextMs, untilMs));
+    });
   }
 
   async #runToEnd(): Promise<void> {
@@ -146,7 +178,7 @@ export class TestCluster implements AttemptParts {
 
   get #isAtRest(): boolean {
     for (const { isLingering } of this.#attempts.values()) if (!isLingering) return false;
-    return !this.#relay.isBusy;
+    return !this.#relay.isBusy && this.#preparing === 0;
   }
 
   /** Never resolves once the test's call has settled. */
@@ -219,8 +251,19 @@ export class TestCluster implements AttemptParts {
       stopped?.stop('cancelled');
       if (effect.isFinal) stopped?.attempt.flow.cancelFinally();
     } else if (effect.kind === 'hold') void this.#attempts.get(effect.token)?.attempt.flow.hold();
+    else if (effect.kind === 'prepare') this.#answer(effect).catch((error: unknown) => this.fail(error));
     else if (effect.kind === 'payment') this.channel.received([new taskd.PaymentAnswer(effect.answer)]);
     else if (effect.kind === 'warning') this.runs.of(effect.run).work.options.onLog?.(effect.text);
+  }
+
+  async #answer(effect: PrepareEffect): Promise<void> {
+    this.#preparing++;
+    const asked = { ...effect, arguments: this.shard.argumentsOf(effect) };
+    const prepared = await this.#prepare(asked, new AbortController().signal);
+    this.#preparing--;
+    this.runs.provide(prepared.uses ?? []);
+    this.shard.prepared({ ...prepared, number: effect.number });
+    this.decide();
   }
 
   #passDiscards(): void {
@@ -238,16 +281,18 @@ export class TestCluster implements AttemptParts {
 
   #start(): void {
     const attempts = this.#unstarted.splice(0);
-    const batches = new Map<TestWork['batch'], TestAttempt[]>();
+    const batches = new Map<unknown, TestAttempt[]>();
     for (const each of attempts) {
       const { batch } = each.tested.work;
       if (batch === undefined) each.start();
+      else if (each.lease.alone) batches.set(each, [each]);
       else batches.set(batch, [...(batches.get(batch) ?? []), each]);
     }
-    for (const [settings, members] of batches) {
+    for (const members of batches.values()) {
+      const { uses } = members[0]!.tested.work.batch!;
       const batch = new LeaseBatch<HeldLease>();
       const records = members.map(({ tested }) => tested.payments);
-      if (settings!.uses.length > 0) batch.payment = recordedBatchPayment(settings!.uses, records);
+      if (uses.length > 0) batch.payment = recordedBatchPayment(uses, records);
       for (const { attempt } of members) (attempt.batch = batch).leases.add(attempt);
       for (const member of members) member.start();
     }
@@ -280,6 +325,12 @@ export class TestCluster implements AttemptParts {
     this.shard.pay({ shard: this.runs.shardNumber, requests: requests! });
     this.decide();
   }
+}
+
+/** The children whose settings the scheduler gives to a call that lacks them. */
+function declaredTasks(options: AttemptOptions): DeclaredTask[] {
+  const children = hasRetries(options) ? Object.entries(options.children ?? {}) : [];
+  return children.flatMap(([name, child]) => (isTask(child) && child.name === name ? [child] : []));
 }
 
 /**

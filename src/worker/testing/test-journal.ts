@@ -64,7 +64,9 @@ export class TestJournal {
   /** Throws INVALID if the test lacks the processor of a child. */
   store(given: readonly Step[]): StoreAnswer {
     const { shard, runs } = this.#parts;
-    const children = given.map((step) => step.child && TestedRun.childOf(this.#tested, step));
+    const children = given.map(
+      (step) => step.child && TestedRun.childOf(this.#tested, step, runs.timeoutOf(step.child)),
+    );
     const request = { ...this.#lease, sequence: this.#sequence, steps: given.map((step) => this.#packed(step)) };
     const lease = taskd.LeaseSteps.decode(taskd.LeaseSteps.encode(request).finish());
     const checked = shard.core.checkSteps(testAppId, lease);

@@ -2,7 +2,7 @@ import type { RunState } from '../../model/answers/run-state.js';
 
 /**
  * The run of a `runProcessor`, or one of its children, as the option `drive` gets it. After a replay, it stands for the new
- * run. The methods reject where those of a client do.
+ * run. The methods reject where those of a client do. `advance` and `replay` also reject once `drive` has returned.
  */
 export interface TestRun {
   /** The run's id. */
@@ -11,7 +11,7 @@ export interface TestRun {
   readonly state: RunState;
   /**
    * Moves the virtual clock. At each moment at which something is due, it waits until no processor executes. So
-   * `advance(0)` resolves when the run and its children wait or have ended.
+   * `advance(0)` resolves when the run and its children wait or have ended. Calls that overlap take turns.
    */
   advance(ms: number): Promise<void>;
   /**

@@ -1,12 +1,13 @@
 /** The runs of one unit test, by their offsets in the log. */
 import { budgetsMax, costMax } from '../../model/budget-rules.js';
 import { checkedBudgetPut } from '../../model/budgets.js';
-import { childLabels } from '../../model/labels.js';
+import { withCallerLabels } from '../../model/labels.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
+import { Bit, isOwn } from '../../model/setting-origins.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Step, Uses } from '../steps/journal-link.js';
-import type { AttemptOptions } from './attempt-options.js';
+import { type AttemptOptions, hasRetries } from './attempt-options.js';
 import { type MemoryShard, testAppId } from './memory-shard.js';
 import type { TestBudgets } from './test-payments.js';
 import { TestedRun, type TestWork, testJson } from './tested-run.js';
@@ -14,6 +15,23 @@ import { TestedRun, type TestWork, testJson } from './tested-run.js';
 const { RecordType } = taskd;
 
 const ample: taskd.BudgetLimits.$Properties = { rate: { count: costMax, perMs: 1 } };
+
+/**
+ * Removes the settings that the scheduler must not know in a test:
+ * - the timeout, which follows the real clock, so that only the worker's side enforces it;
+ * - those that choose workers or split a run;
+ * - without `retries`, those that let runs hold up or stop each other.
+ */
+export function withTestedSettings<W extends Pick<taskd.RunSubmit.$Properties, 'policy' | 'priority'>>(
+  work: W,
+  retries: boolean,
+): W {
+  const given = new taskd.RunPolicy(work.policy ?? {});
+  const { key, labels, uses, startWithinMs, finishWithinMs, concurrency, rate, share, ordered, overlap } = given;
+  const limits = retries && { concurrency, rate, share, ordered, overlap };
+  const policy = { key, labels, uses, startWithinMs, finishWithinMs, ...limits };
+  return { ...work, policy, timeoutMs: 0, priority: retries ? work.priority : 0 };
+}
 
 export class TestRuns implements TestBudgets {
   readonly codec: PayloadCodec;
@@ -25,18 +43,22 @@ export class TestRuns implements TestBudgets {
   /** True once a run has `finishWithinMs`. */
   hasDeadline = false;
   readonly #shard: MemoryShard;
+  readonly #declarations: readonly taskd.TaskDeclaration.$Properties[];
   readonly #firstId: { readonly shard: number; readonly run: number };
   readonly #byOffset = new Map<number, TestedRun>();
   readonly #replays = new Map<number, number>();
   readonly #budgets = new Set<string>();
 
-  constructor(shard: MemoryShard, { codec = testJson, runId = '0:1', retries, drive, budgets }: AttemptOptions) {
+  constructor(shard: MemoryShard, options: AttemptOptions, declarations: readonly taskd.TaskDeclaration.$Properties[]) {
+    const { codec = testJson, runId = '0:1', budgets } = options;
+    this.#declarations = declarations;
     this.#shard = shard;
     this.#firstId = parseRunId(runId);
     this.codec = codec;
-    this.retries = retries ?? drive !== undefined;
+    this.retries = hasRetries(options);
     this.areListed = budgets !== undefined;
     for (const [name, limits] of Object.entries(budgets ?? {})) this.#putBudget({ name, ...checkedBudgetPut(limits) });
+    for (const { policy } of declarations) this.#expect(policy);
   }
 
   // ---- ids
@@ -77,21 +99,25 @@ export class TestRuns implements TestBudgets {
   /** Creates the budgets of a submission, and moves large arguments to an artifact. */
   prepared(submit: taskd.RunSubmit.$Properties): taskd.RunSubmit.$Properties {
     const [bytes, argumentsArtifact] = this.#shard.pack(submit.arguments);
-    this.provide(submit.policy?.uses ?? []);
-    if (submit.policy?.finishWithinMs) this.hasDeadline = true;
-    return { ...submit, arguments: bytes, argumentsArtifact };
+    this.#expect(submit.policy);
+    return { ...withTestedSettings(submit, this.retries), arguments: bytes, argumentsArtifact };
   }
 
-  /** The child of a call, without the settings that need other workers or other runs, and without its timeout. */
+  #expect(policy: taskd.RunPolicy.$Properties | null | undefined): void {
+    this.provide(policy?.uses ?? []);
+    if (policy?.finishWithinMs) this.hasDeadline = true;
+  }
+
   childSubmit(caller: number, { child }: Step): taskd.RunSubmit.$Properties {
-    const { processor, arguments: bytes, runAtMs, delayMs, traceparent, retry, policy } = new taskd.RunSubmit(child!);
-    const { key, labels, uses, finishWithinMs } = new taskd.RunPolicy(policy ?? {});
-    const { attemptsMax, delaysMs } = new taskd.RetryPolicy(retry ?? {});
-    return this.prepared({
-      ...{ appId: testAppId, processor, arguments: bytes, traceparent, retry: { attemptsMax, delaysMs } },
-      ...{ runAtMs: runAtMs ?? null, delayMs: delayMs ?? null },
-      policy: { key, uses, finishWithinMs, labels: childLabels(this.#shard.core.labelsOf(caller), labels) },
-    });
+    return this.prepared(withCallerLabels({ ...child, appId: testAppId }, this.#shard.core.labelsOf(caller)));
+  }
+
+  /** The timeout of a child's attempts. The scheduler doesn't know it, so it can't take it from the child's task. */
+  timeoutOf({ processor, timeoutMs, retry }: taskd.RunSubmit.$Properties): number {
+    const declared = this.#declarations.find(({ name }) => name === processor);
+    return isOwn(new taskd.RetryPolicy(retry ?? {}), Bit.timeoutMs, false)
+      ? 0
+      : timeoutMs || (declared?.timeoutMs ?? 0);
   }
 
   add(offset: number, run: TestedRun): void {

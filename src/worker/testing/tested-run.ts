@@ -5,7 +5,7 @@ import { isTask } from '../../model/declared-task.js';
 import { runSubmit } from '../../model/job-definition.js';
 import { encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
-import { type Costs, catalogue, periodMsMax } from '../../model/setting-catalogue.js';
+import { catalogue, periodMsMax } from '../../model/setting-catalogue.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import type { Attempt } from '../attempts/attempt.js';
@@ -15,7 +15,7 @@ import type { Processor } from '../processors/processor.js';
 import { stepDefaultsOf } from '../processors/step-defaults.js';
 import { codeOf, type TaskCode } from '../processors/task-code.js';
 import type { Step, Uses } from '../steps/journal-link.js';
-import type { AttemptOptions } from './attempt-options.js';
+import { type AttemptOptions, hasRetries } from './attempt-options.js';
 import { testAppId } from './memory-shard.js';
 import { PaymentRecord } from './test-payments.js';
 
@@ -29,12 +29,12 @@ export const ownProcessor = 'runProcessor';
 const restartsMax = 10_000;
 const throttlesMax = 1_000;
 
-/** A run that `runProcessor` submits. Only a task has `uses` and `delaysMs`. */
+/** A run that `runProcessor` submits. */
 export interface TestItem {
   readonly args: unknown;
   readonly options: AttemptOptions;
-  readonly uses?: Costs | undefined;
-  readonly delaysMs?: readonly number[] | undefined;
+  /** For a task: what a client would submit. */
+  readonly ofTask?: taskd.RunSubmit.$Properties;
 }
 
 export interface TestWork extends TestItem {
@@ -73,9 +73,9 @@ export class TestedRun {
   }
 
   /** Throws INVALID if `options.children` lacks the call's processor. */
-  static childOf(caller: TestedRun, call: Step): TestedRun {
+  static childOf(caller: TestedRun, call: Step, timeoutMs: number): TestedRun {
     const { children = {}, codec, middleware = [], app = 'test' } = caller.work.options;
-    const { processor: name, timeoutMs } = call.child as taskd.RunSubmit;
+    const { processor: name } = call.child as taskd.RunSubmit;
     if (!Object.hasOwn(children, name)) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
@@ -108,16 +108,26 @@ export class TestedRun {
       );
   }
 
-  /** The timeout is left out: it follows the real clock, so only the worker's side enforces it. */
+  /** Each submission gets a run that is due at once, whatever the task's `delayMs`, `debounce` and `overlap`. */
   submission(args: unknown): taskd.RunSubmit.$Properties {
-    const { options, uses, delaysMs } = this.work;
-    const { labels = {}, finishWithinMs, attemptsMax = attemptsDefault, codec = testJson } = options;
+    const { options, batch, ofTask = {} } = this.work;
+    const { labels = {}, finishWithinMs, attempt = 1, attemptsMax = attemptsDefault, codec = testJson } = options;
+    // The scheduler must know which attempt of an item is the last. Any other run may restart, and then needs all attempts.
+    const attemptsLeft = Math.max(1, batch ? attemptsMax - attempt + 1 : attemptsMax);
     const submit = runSubmit(testAppId, {
-      ...{ processor: ownProcessor, labels, ...(uses && { uses }) },
+      ...{ processor: ownProcessor, labels },
       ...(this.key !== undefined && { idempotencyKey: this.key, idempotencyMs: 0 }),
-      retry: { attemptsMax: Math.min(attemptsMax, catalogue.attemptsMax.max!), ...(delaysMs && { delaysMs }) },
+      retry: { attemptsMax: Math.min(attemptsLeft, catalogue.attemptsMax.max!) },
       ...(finishWithinMs && { finishWithinMs: Math.min(finishWithinMs, periodMsMax) }),
     });
-    return { ...submit, arguments: encodePayload(args, 'the arguments', codec) };
+    const own = new taskd.RunPolicy(submit.policy ?? {});
+    const policy = { ...ofTask.policy, labels: own.labels, finishWithinMs: own.finishWithinMs, overlap: null };
+    // Keys take turns, which would change the order of a batch's items.
+    if (!hasRetries(options)) policy.key = '';
+    return {
+      ...{ ...submit, policy, priority: ofTask.priority ?? 0 },
+      retry: { ...submit.retry, delaysMs: ofTask.retry?.delaysMs ?? [] },
+      arguments: encodePayload(args, 'the arguments', codec),
+    };
   }
 }

@@ -9,7 +9,7 @@
  */
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
-import { childLabels, labelValue } from '../../../model/labels.js';
+import { withCallerLabels } from '../../../model/labels.js';
 import { MemoryLevel } from '../../../model/state-growth.js';
 import { beginsWait } from '../../../model/step-kinds.js';
 import type { Principal } from '../../../net/rpc/access.js';
@@ -241,14 +241,7 @@ function prepareCalls(
       if (step.app !== '') principal?.demand('submit', step.app);
       const appId = step.app === '' ? ownAppId : apps.directory.find(step.app)?.appId;
       if (appId === undefined) throw problems?.get(step.app);
-      step.child = { ...checkedSubmit(step.child ?? {}), appId };
-      const inherited = core.labelsOf(run);
-      if (inherited.length > 0) {
-        const own = step.child.policy?.labels ?? [];
-        step.child.policy = { ...step.child.policy, labels: childLabels(inherited, own) };
-        const passedLabels = inherited.flatMap(({ name }) => (labelValue(own, name!) === undefined ? name! : []));
-        step.child.retry = { ...step.child.retry, passedLabels };
-      }
+      step.child = withCallerLabels({ ...checkedSubmit(step.child ?? {}), appId }, core.labelsOf(run));
       step.childShard = apps.childShard(run, step);
     } catch (error) {
       if (!isTaskdError(error)) throw error;
