@@ -44,3 +44,16 @@ t.test('each misspelled option gets one error, with its name and the right one',
     cases.map(([, wrong, right]) => new RegExp(`there is no option ${wrong}: did you mean ${right}`)),
   );
 });
+
+t.test('the error of runProcessor names the wrong argument or option, of a task or a function', async (t) => {
+  const { folder, remove } = makeProject();
+  t.teardown(remove);
+  const calls = ['task({ app, name, schema, run: () => 1 })', '(args: { n: number }) => args.n'].flatMap((tested) => [
+    `runProcessor(${tested}, { m: 1 });`,
+    `runProcessor(${tested}, { n: 1 }, { atempt: 2 });`,
+  ]);
+  const lines = ["import { runProcessor } from 'taskd/testing';", ...head, ...calls];
+  writeFileSync(join(folder, 'wrong.mts'), lines.join('\n'));
+  const named = typeCheck(folder, ['wrong.mts']).match(/\w+(?=' does not exist)/g);
+  t.same(named, ['m', 'atempt', 'm', 'atempt']);
+});

@@ -63,10 +63,6 @@ export function runProcessor<A, R, O>(
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<R>>[]>;
 export function runProcessor<A, R>(
-  task: DeclaredTask<A, R>,
-  ...rest: TaskArguments<A, AttemptOptions>
-): Promise<AttemptOutcome<ResultValue<R>>>;
-export function runProcessor<A, R>(
   processor: BatchProcessor<A, R>,
   items: readonly NoInfer<A>[],
   options?: AttemptOptions,
@@ -81,6 +77,11 @@ export function runProcessor<A, R, O = unknown>(
   args?: NoInfer<A> | Uint8Array,
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
+// The compiler reports only why the last overload fails. So it takes processors too, and blames what follows them.
+export function runProcessor<A, R, O = unknown>(
+  task: DeclaredTask<A, R> | AnyProcessor<A, R, O>,
+  ...rest: TaskArguments<A, AttemptOptions>
+): Promise<AttemptOutcome<ResultValue<R>>>;
 export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
   processor: AnyProcessor<any, unknown, any> | DeclaredTask,
