@@ -58,7 +58,8 @@ await t.test('three brokers keep every job and run of a folder of the first rele
   }
 
   running = await Promise.all([1, 2].map((i) => start(i, roleNames)));
-  const client = new TaskdClient({ servers: `127.0.0.1:${ports[1]}`, logger: silentLogger });
+  // The broker that is down delays the upgrade.
+  const client = new TaskdClient({ servers: `127.0.0.1:${ports[1]}`, logger: silentLogger }).workDuringUpgrade();
   const runs = await Promise.all(before.runs.map(({ run }) => client.runs.get(`0:${run}`)));
   const jobs = await Promise.all([...new Set(runs.map(({ app }) => app))].map((app) => client.jobs.list(app)));
   await client.close();

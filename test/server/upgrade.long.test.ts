@@ -180,6 +180,19 @@ await t.test('a broker refuses a scheduler below the floor', async (t) => {
   t.match(cluster.refusals[1], /the scheduler server1 acts as a release before 0.5.0/);
 });
 
+await t.test(
+  'a new cluster of three needs no upgrade, also if a broker is down when the first scheduler starts',
+  async (t) => {
+    const cluster = new Cluster();
+    for (const i of [0, 1, 2]) cluster.start(i, newest, { ...replicated, roles: ['nameserver', 'broker'] });
+    await cluster.pass(upgradeMs);
+    cluster.stop(2);
+    for (const i of [0, 1]) cluster.start(i, newest, replicated);
+    await cluster.pass(upgradeMs);
+    t.equal(cluster.shardRules(0), newest.rules);
+  },
+);
+
 await t.test('a new cluster of three has the newest rules at once', async (t) => {
   const cluster = new Cluster();
   for (const i of [0, 1, 2]) cluster.start(i, newest, replicated);

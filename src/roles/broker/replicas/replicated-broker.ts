@@ -10,7 +10,7 @@ import type { MetricSet } from '../../../base/counters.js';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import type { HealthProblem } from '../../../model/health-problem.js';
 import type { HostState } from '../../../model/host-state.js';
-import { floorRelease } from '../../../model/releases.js';
+import { floorRelease, ownRelease, type Release } from '../../../model/releases.js';
 import type { ClientIdentity } from '../../../net/rpc/connection.js';
 import type { Connections } from '../../../net/rpc/connections.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -327,7 +327,10 @@ export class ReplicatedBroker {
     if (plan.kind !== 'join') {
       const wantedId = await this.#options.admission?.preview(this.#store?.clusterId);
       this.#assertRunning();
-      const store = await this.#openStore(wantedId);
+      // A new cluster needs no upgrade if all its brokers know this one's rules.
+      const { release = ownRelease, newNeeds = release } = this.#options;
+      const isKnown = this.#peers.links.every(({ replayRules }) => replayRules >= newNeeds.rules);
+      const store = await this.#openStore(wantedId, isKnown ? newNeeds : floorRelease);
       // Before the founding, so that no leader can serve the data without the new timeline.
       await beginTimeline(this.#runtime, store, dataFolder);
       const { clusterId } = store;
@@ -389,8 +392,8 @@ export class ReplicatedBroker {
     }
   }
 
-  async #openStore(clusterId: string | undefined): Promise<LogStore> {
-    this.#store ??= await openStore(this.#runtime, { ...this.#options, newNeeds: floorRelease }, clusterId);
+  async #openStore(clusterId: string | undefined, newNeeds: Release = floorRelease): Promise<LogStore> {
+    this.#store ??= await openStore(this.#runtime, { ...this.#options, newNeeds }, clusterId);
     return this.#store;
   }
 
