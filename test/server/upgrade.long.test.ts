@@ -5,6 +5,7 @@ import { floorRelease, ownRelease, parseRelease, type Release, releaseFor } from
 import { Connections } from '../../src/net/rpc/connections.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { raiseRules } from '../../src/net/wire/methods.js';
+import { coldMs } from '../../src/roles/nameserver/core/readiness.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { readFile, replaceFile } from '../../src/runtime/whole-file.js';
@@ -188,7 +189,8 @@ await t.test(
     await cluster.pass(upgradeMs);
     cluster.stop(2);
     for (const i of [0, 1]) cluster.start(i, newest, replicated);
-    await cluster.pass(upgradeMs);
+    // Both name servers have restarted, and wait for the third before they answer.
+    await cluster.pass(coldMs + upgradeMs);
     t.equal(cluster.shardRules(0), newest.rules);
   },
 );
