@@ -1,0 +1,75 @@
+/**
+ * A payload is a *body*, and a *trailer* if the body alone doesn't say what value it stands for. The trailer has the
+ * value's types, written in JSON's four white space characters. So every JSON parser sees only the body, and the types
+ * follow the payload into jobs, artifacts and the history. docs/internals/payloads.md has the format.
+ */
+import { asEncoded, payloadOf } from './encoded.js';
+
+/** The types of a payload whose value is bytes. */
+export const bytesTypes = '"bytes"';
+
+export interface PayloadParts {
+  readonly body: Uint8Array;
+  /** JSON text. Empty without a trailer. */
+  readonly types: string;
+}
+
+const digits = Buffer.from(' \t\n\r');
+const spelled = (byte: number): number[] => [6, 4, 2, 0].map((shift) => digits[(byte >> shift) & 3]!);
+/** The four characters for each byte, as one little-endian number. */
+const spellings = Int32Array.from({ length: 256 }, (_, byte) => Buffer.from(spelled(byte)).readInt32LE());
+/** The digit of each character. Any other character makes its byte negative. */
+const digitValues = Int32Array.from({ length: 256 }, (_, code) => digits.indexOf(code));
+
+/** A trailer ends with the size of the types in four bytes, and this mark. */
+const mark = 'type';
+const endBytes = 4 * (4 + mark.length);
+const spelledMark = Buffer.from([...Buffer.from(mark)].flatMap(spelled));
+
+/** Returns a new payload. `types` is JSON text, or empty for none. */
+export function joinPayload(body: Uint8Array | string, types: string): Buffer {
+  if (types === '') return Buffer.from(body);
+  const plain = Buffer.from(`${types}size${mark}`);
+  plain.writeUInt32BE(plain.length - endBytes / 4, plain.length - endBytes / 4);
+  const bodyBytes = Buffer.byteLength(body);
+  const payload = Buffer.allocUnsafe(bodyBytes + 4 * plain.length);
+  if (typeof body === 'string') payload.write(body);
+  else payload.set(body);
+  const view = new DataView(payload.buffer, payload.byteOffset + bodyBytes);
+  for (let i = 0; i < plain.length; i++) view.setInt32(4 * i, spellings[plain[i]!]!, true);
+  return payload;
+}
+
+export function hasTrailer(payload: Uint8Array): boolean {
+  const at = payload.length - spelledMark.length;
+  if (payload.length < endBytes) return false;
+  for (let i = spelledMark.length - 1; i >= 0; i--) if (payload[at + i] !== spelledMark[i]) return false;
+  return true;
+}
+
+/** The body is a view of the payload. Bytes that only end like a trailer are all body. */
+export function splitPayload(given: Uint8Array): PayloadParts {
+  const payload = payloadOf(given) ?? given;
+  if (!hasTrailer(payload)) return { body: payload, types: '' };
+  const end = payload.length - endBytes;
+  const size = unspelled(payload, end, 4)?.readUInt32BE() ?? 0;
+  const types = size > 0 && 4 * size <= end ? unspelled(payload, end - 4 * size, size) : undefined;
+  if (types === undefined) return { body: payload, types: '' };
+  return { body: payload.subarray(0, end - 4 * size), types: types.toString() };
+}
+
+function unspelled(payload: Uint8Array, start: number, size: number): Buffer | undefined {
+  const bytes = Buffer.allocUnsafe(size);
+  for (let i = 0, at = start; i < size; i++, at += 4) {
+    const high = (digitValues[payload[at]!]! << 6) | (digitValues[payload[at + 1]!]! << 4);
+    const byte = high | (digitValues[payload[at + 2]!]! << 2) | digitValues[payload[at + 3]!]!;
+    if (byte < 0) return undefined;
+    bytes[i] = byte;
+  }
+  return bytes;
+}
+
+/** Returns the body, as users see it in `run.arguments`. If they pass it back to taskd, it stands for the whole payload. */
+export function shownPayload(payload: Uint8Array): Uint8Array {
+  return hasTrailer(payload) ? asEncoded(splitPayload(payload).body, payload) : asEncoded(payload);
+}
