@@ -13,6 +13,7 @@ const waitFor = '(names: string | string[], options?: WaitOptions) => Promise<Si
 
 /** These types get no section, even if they are exported. Each use of one is replaced. */
 export const replacements: ReadonlyMap<string, string> = new Map([
+  ['AnyClasses', 'any'],
   ['AnyProcessor', processors.replace(' | BatchProcessor', '')],
   ['AnySignals', 'any'],
   ['AnyTasks', 'any'],
@@ -20,6 +21,7 @@ export const replacements: ReadonlyMap<string, string> = new Map([
   ['Call', "(name: string, run: ChildRun) => Promise<T[P]['result']>"],
   ['DateLike', 'Date'],
   ['IfBatch', '$2'],
+  ['InstancesOf', 'L'],
   ['JobChangeFor', 'JobChange'],
   ['NoInfer', '$0'],
   ['OutputOf', "$0[$1]['output']"],

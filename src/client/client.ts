@@ -315,11 +315,11 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task, with the task's settings. Resolves like `runs.submit`, once the submission is on disk. Rejects
    * with INVALID if the arguments don't match the task's schema, and nothing is stored then.
    */
-  submit<A, R>(
-    task: DeclaredTask<A, R>,
+  submit<A, R, L = never>(
+    task: DeclaredTask<A, R, unknown, L>,
     ...rest: TaskArguments<A, TaskSubmitOptions>
-  ): Promise<SubmittedTask<TaskValue<R, T>>> {
-    return this.#tasks.submit(task, rest[0], rest[1]) as Promise<SubmittedTask<TaskValue<R, T>>>;
+  ): Promise<SubmittedTask<TaskValue<R, T, L>>> {
+    return this.#tasks.submit(task, rest[0], rest[1]) as Promise<SubmittedTask<TaskValue<R, T, L>>>;
   }
 
   /**
@@ -328,24 +328,24 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * `submit` and `runs.result`. It waits through all retries: to stop earlier, give a `signal`, which doesn't cancel the
    * run. In a task or processor, use `context.call` instead.
    */
-  run<A, R>(
-    task: DeclaredTask<A, R>,
+  run<A, R, L = never>(
+    task: DeclaredTask<A, R, unknown, L>,
     ...rest: TaskArguments<A, TaskSubmitOptions & AbortOptions>
-  ): Promise<TaskValue<R, T>> {
-    return this.#tasks.run(task, rest[0], rest[1]) as Promise<TaskValue<R, T>>;
+  ): Promise<TaskValue<R, T, L>> {
+    return this.#tasks.run(task, rest[0], rest[1]) as Promise<TaskValue<R, T, L>>;
   }
 
   /**
    * Submits a run of a task for each entry of `list`, like `runs.submitMany`. An entry that doesn't match the task's schema
    * is rejected alone. The options apply to each run.
    */
-  submitMany<A, R>(
-    task: DeclaredTask<A, R>,
+  submitMany<A, R, L = never>(
+    task: DeclaredTask<A, R, unknown, L>,
     list: readonly NoInfer<A>[],
     options?: TaskSubmitOptions & AbortOptions,
-  ): Promise<PromiseSettledResult<SubmittedTask<TaskValue<R, T>>>[]> {
+  ): Promise<PromiseSettledResult<SubmittedTask<TaskValue<R, T, L>>>[]> {
     return this.#tasks.submitMany(task, list, options) as Promise<
-      PromiseSettledResult<SubmittedTask<TaskValue<R, T>>>[]
+      PromiseSettledResult<SubmittedTask<TaskValue<R, T, L>>>[]
     >;
   }
 
@@ -357,20 +357,20 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Rejects with INVALID if the task has no key, if its `signals` lack the name, or if the value or the arguments don't match
    * their schema. Nothing is stored then. Otherwise it rejects like `runs.signal`.
    */
-  signal<A, R, S, N extends keyof S & string>(
-    task: DeclaredTask<A, R, S>,
+  signal<A, R, S, N extends keyof S & string, L = never>(
+    task: DeclaredTask<A, R, S, L>,
     args: NoInfer<A>,
     name: N,
     value: NoInfer<S[N]>,
     options?: TaskSignalOptions,
-  ): Promise<SentSignal<TaskValue<R, T>>>;
+  ): Promise<SentSignal<TaskValue<R, T, L>>>;
   /** The value may be left out if the signal's type includes `undefined`. */
-  signal<A, R, S, N extends keyof S & string>(
-    task: DeclaredTask<A, R, S>,
+  signal<A, R, S, N extends keyof S & string, L = never>(
+    task: DeclaredTask<A, R, S, L>,
     args: NoInfer<A>,
     name: N,
     ...rest: SignalArguments<S[N], TaskSignalOptions>
-  ): Promise<SentSignal<TaskValue<R, T>>>;
+  ): Promise<SentSignal<TaskValue<R, T, L>>>;
   // With a single signature, the compiler wouldn't accept the client of one package for that of the other.
   signal(task: DeclaredTask, args: unknown, name: string, value?: unknown, options?: TaskSignalOptions): unknown {
     return this.#signals.signal(task, args, name, value, options);

@@ -31,16 +31,16 @@ import { markedOrigins, overridden, taskOrigins, withOrigins } from './work-orig
 
 /**
  * What `task` returns. `A` is the type of the arguments that it is submitted with, and `R` that of its result. `S` has the
- * types of the values that its signals are sent with, by their names.
+ * types of the values that its signals are sent with, by their names. `L` is the type of the instances of its `classes`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a list of tasks has different arguments
-export interface DeclaredTask<A = any, R = unknown, S = any> {
+export interface DeclaredTask<A = any, R = unknown, S = any, L = unknown> {
   /** The app that the task's runs belong to. */
   readonly app: string;
   /** The name of its processor, and of its job if it has a schedule. */
   readonly name: string;
   /** For taskd's own use. */
-  readonly '~task': { readonly types?: (args: A) => R; readonly signals?: S };
+  readonly '~task': { readonly types?: (args: A) => R; readonly signals?: S; readonly listed?: () => L };
 }
 
 /** A setting, or a function that computes it from the run's arguments. With a schema, it gets the schema's output. */
@@ -123,8 +123,8 @@ export type TaskArguments<A, Options> = undefined extends A
   ? [args?: NoInfer<A>, options?: Options]
   : [args: NoInfer<A>, options?: Options];
 
-/** What arrives if a task returns `R`: JSON's view of it, or `R` itself if the map `T` is wrapped in `WithCodec`. */
-export type TaskValue<R, T = AnyTasks> = ResultValue<R, string extends keyof T ? unknown : T[keyof T]>;
+/** What arrives if a task returns `R`. `T` is the task map, and `L` is as in `DeclaredTask`. */
+export type TaskValue<R, T = AnyTasks, L = never> = ResultValue<R, string extends keyof T ? unknown : T[keyof T], L>;
 
 /** The id of a task's run. From it, `runs.result` infers `V`, the type of the result. */
 export type TaskRunId<V> = string & { readonly '~value': V };

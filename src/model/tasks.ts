@@ -25,67 +25,75 @@ export type TaskMap<T> = { readonly [P in keyof T]: Task };
 // biome-ignore lint/suspicious/noExplicitAny: a client with a map must be assignable to a client without one
 export type AnyTasks = any;
 
+/** The type of the instances of a task's `classes` if these are not known. `Json` takes it for none. */
+// biome-ignore lint/suspicious/noExplicitAny: a task with classes must be assignable to a task without them
+export type AnyClasses = any;
+
 export type ProcessorName<T> = keyof T & string;
 
 type IsAny<T> = 0 extends 1 & T ? true : false;
 
 /**
- * The type that arrives when a `T` is sent as JSON. A `Date` arrives as a string and methods are dropped. A `bigint`
- * can't be sent, so it becomes `never`.
+ * The type that arrives when a `T` is sent. Plain data, the built-in types that taskd carries, and `Listed`, the instances
+ * of the task's `classes`, keep their types. An instance of another class becomes what its `toJSON` returns, or else its
+ * fields without its methods.
+ *
+ * The compiler compares classes by their shape, and can't tell a getter from a field. So the type still has the getters of
+ * a class that isn't listed, which throw when they are read, and the methods that a subclass adds to a listed or built-in
+ * class.
  */
-export type Json<T> =
-  IsAny<T> extends true
+export type Json<T, Listed = never> = unknown extends T
+  ? T
+  : T extends Carried | (unknown extends Listed ? never : Listed)
     ? T
-    : unknown extends T
-      ? unknown
-      : T extends string | number | boolean | null
-        ? T
-        : // biome-ignore lint/suspicious/noConfusingVoidType: a processor without a result is declared as void
-          T extends undefined | void
-          ? undefined
-          : T extends { toJSON(...args: never[]): infer J }
-            ? Json<J>
-            : T extends NoJson
-              ? never
-              : T extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-                ? Record<string, never>
-                : T extends readonly unknown[]
-                  ? JsonArray<T>
-                  : JsonObject<T>;
+    : T extends void
+      ? undefined
+      : T extends Error
+        ? JsonError<T, Listed>
+        : T extends { toJSON(...args: never[]): infer J }
+          ? Json<J, Listed>
+          : T extends Lost
+            ? never
+            : T extends ReadonlyMap<infer K, infer V>
+              ? JsonMap<T, K, V, Listed>
+              : T extends ReadonlySet<infer V>
+                ? JsonSet<T, V, Listed>
+                : T extends readonly (infer V)[]
+                  ? JsonArray<T, V, Listed>
+                  : JsonObject<T, Listed>;
 
-type NoJson = bigint | symbol | ((...args: never[]) => unknown);
-type JsonArray<T extends readonly unknown[]> = { [I in keyof T]: T[I] extends NoJson | undefined ? null : Json<T[I]> };
-type JsonObject<T> = ReturnType<TaskdSharedTypes<T>['jsonObject']>;
+type Primitive = string | number | boolean | bigint | null | undefined;
+type Carried = Primitive | globalThis.Date | URL | RegExp | ArrayBuffer | ArrayBufferView;
+type Lost = symbol | ((...args: never[]) => unknown);
+type JsonError<T, L> = keyof T extends keyof AggregateError ? T : JsonObject<T, L>;
+type JsonMap<T, K, V, L> = T extends Map<K, V> ? Map<Json<K, L>, Json<V, L>> : ReadonlyMap<Json<K, L>, Json<V, L>>;
+type JsonSet<T, V, L> = T extends Set<V> ? Set<Json<V, L>> : ReadonlySet<Json<V, L>>;
+/** Only a tuple is mapped. The compiler would follow a mapped array of a recursive type without end. */
+type JsonArray<T, V, L> = V[] extends T
+  ? T extends unknown[]
+    ? Json<V, L>[]
+    : readonly Json<V, L>[]
+  : { [I in keyof T]: Json<T[I], L> };
+type JsonObject<T, Listed> = ReturnType<TaskdSharedValues<T, Listed>['jsonObject']>;
 
 // TypeScript treats two declarations of a mapped type with `as` as unrelated. A processor with the context of `taskd`
 // would then not fit a worker of `taskd-client`. Here their declarations merge as overloads, and both use the same one.
 declare global {
-  interface TaskdSharedTypes<T> {
+  interface TaskdSharedValues<T, Listed> {
     jsonObject(): {
-      [K in keyof T as K extends symbol
-        ? never
-        : T[K] extends symbol | ((...args: never[]) => unknown)
-          ? never
-          : K]: Json<T[K]>;
+      [K in keyof T as K extends symbol ? never : T[K] extends Lost ? never : K]: Json<T[K], Listed>;
     };
   }
 }
 
-/** Wrap the task map `T` in this type when using a codec. Arguments and results then keep their declared types. */
+/** Wrap the task map `T` in this type if a codec restores the instances of your classes. They then keep their types. */
 export type WithCodec<T> = { readonly [P in keyof T]: T[P] & { readonly hasCodec: true } };
 
-/**
- * The type that the receiver gets when a `V` is sent. `K` is an entry of the task map. The result is `V` itself if the
- * map is wrapped in `WithCodec`, and otherwise `Json<V>`.
- */
-export type Arriving<V, K> = K extends { readonly hasCodec: true } ? V : Json<V>;
+/** The type that the receiver gets when a `V` is sent. `K` is an entry of the task map, which says if there is a codec. */
+export type Arriving<V, K, Listed = never> = K extends { readonly hasCodec: true } ? V : Json<V, Listed>;
 
-/**
- * The type of a run's `value` on the client, if the processor returns `R`. For bytes it is `unknown`, because the
- * client tries to decode them, and returns the bytes only if that fails. Use `Run.result` to get the raw bytes.
- */
-export type ResultValue<R, K = unknown> =
-  IsAny<R> extends true ? unknown : R extends Uint8Array ? unknown : Arriving<R, K>;
+/** The type of a run's `value` on the client, if the processor returns `R`. */
+export type ResultValue<R, K = unknown, Listed = never> = IsAny<R> extends true ? unknown : Arriving<R, K, Listed>;
 
 /** The result type for runs of processor `P`; `unknown` if the processor is not known. */
 export type ValueOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] extends [never]

@@ -12,7 +12,8 @@ import {
 import { checkName, jobRemedies } from '../model/job-definition.js';
 import type { StandardSchema } from '../model/standard-schema.js';
 import type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
-import type { AnyTasks } from '../model/tasks.js';
+import type { AnyClasses, AnyTasks } from '../model/tasks.js';
+import type { ClassList } from '../model/values/classes.js';
 import type { BatchResults, TaskContext, WithoutSteps } from './processors/processor.js';
 import { checkCode, naming, type TaskRunOptions } from './processors/task-code.js';
 
@@ -26,10 +27,16 @@ type IfBatch<B, Then, Else> = B extends BatchSettings ? Then : Else;
  */
 type ArgsIfBatch<B, Then, Else> = NoInfer<B> extends BatchSettings ? IfBatch<B, Then, never> : IfBatch<B, never, Else>;
 
+/** The instances of the classes in the `ClassList` `C`. */
+type InstancesOf<C> = ClassList extends C
+  ? AnyClasses
+  : PrototypeOf<C extends readonly unknown[] ? C[number] : C[keyof C]>;
+type PrototypeOf<C> = C extends { readonly prototype: infer L } ? L : never;
+
 /** The type of a task's `run`. */
-type TaskRun<O, R, A, S, B, Item = O, Entry = R> = (
+type TaskRun<O, R, A, S, B, L, Item = O, Entry = R> = (
   args: ArgsIfBatch<B, Item[], O>,
-  context: NoInfer<IfBatch<B, WithoutSteps<TaskContext>[], TaskContext<AnyTasks, unknown, A, SignalOutputs<S>>>>,
+  context: NoInfer<IfBatch<B, WithoutSteps<TaskContext>[], TaskContext<AnyTasks, unknown, A, SignalOutputs<S>, L>>>,
 ) => NoInfer<IfBatch<B, BatchResults<Entry> | PromiseLike<BatchResults<Entry>>, R | PromiseLike<R>>>;
 
 /** The functions among the options, with no conditional type. `One` is the type of one run's arguments. */
@@ -52,18 +59,26 @@ type WithHints<Options, O, R, B, Item, Entry> = Options &
 /**
  * The options of `task`. `O` is the type of the arguments that `run` gets, `R` that of its result, and `A` the type that is
  * submitted. `S` is the type of `signals`, and `B` that of `batch`. With `batch`, `Item` and `Entry` take the places of `O`
- * and `R`.
+ * and `R`. `C` is the type of `classes`.
  */
-export interface TaskOptions<O = unknown, R = unknown, A = O, S = AnySignals, B = undefined, Item = O, Entry = R>
-  extends TaskSettings<ArgsIfBatch<B, Item, O>, A>,
+export interface TaskOptions<
+  O = unknown,
+  R = unknown,
+  A = O,
+  S = AnySignals,
+  B = undefined,
+  Item = O,
+  Entry = R,
+  C = ClassList,
+> extends TaskSettings<ArgsIfBatch<B, Item, O>, A>,
     TaskRunOptions {
   /** The app that the task's runs belong to. */
   readonly app: string;
   /** The name of the task's processor, and of its job. Runs store it, so keep it while the task has unfinished runs. */
   readonly name: string;
   /**
-   * Checks the arguments at the submit, and again in the worker. Both check the arguments as they arrive, so a `Date` is a
-   * string. `run` gets the schema's output.
+   * Checks the arguments at the submit, and again in the worker. The schema gets the arguments as they arrive, so a `Date`
+   * is a `Date`. If it refuses them, it gets their plain JSON, in which a `Date` is a string. `run` gets its output.
    */
   readonly schema?: IfBatch<B, StandardSchema<A, Item>, StandardSchema<A, O>>;
   /**
@@ -71,6 +86,15 @@ export interface TaskOptions<O = unknown, R = unknown, A = O, S = AnySignals, B 
    * Values are checked when they are sent, and again in the worker. `waitFor` gives the schema's output.
    */
   readonly signals?: IfBatch<B, never, S>;
+  /**
+   * The classes whose instances and errors keep their class in the task's arguments, result, steps, signals and failures,
+   * such as `[Order, CardDeclined]`. Built-in errors need no entry. A subclass arrives as its nearest listed class.
+   *
+   * An instance is made from its fields, without a call of its constructor. So a class with private fields needs `toJSON`
+   * and a static `fromJSON`. Runs store the name of each class. If a minifier changes names, or you rename a class, give an
+   * object, whose keys are stored instead: `{ Order, CardDeclined }`.
+   */
+  readonly classes?: C;
   /** Makes `run` get several runs in one call, as in a `BatchProcessor`: how many at most, and how long the worker waits for them. */
   // With a plain `B`, any name in it would pass. `Readonly` makes `B` a known type, also in a generic function.
   readonly batch?: IfBatch<B, BatchSettings, Readonly<B>>;
@@ -78,21 +102,22 @@ export interface TaskOptions<O = unknown, R = unknown, A = O, S = AnySignals, B 
    * Handles a run, like a `JsonProcessor`. With `batch`, it gets lists, and returns one entry for each item. Leave it out to
    * attach it in the worker, with `withRun`.
    */
-  readonly run?: TaskRun<O, R, A, S, B, Item, Entry>;
+  readonly run?: TaskRun<O, R, A, S, B, InstancesOf<C>, Item, Entry>;
 }
 
-/** What `task` returns. Its type parameters mean the same as in `TaskOptions`. */
-export interface WorkerTask<A, R, O = A, S = AnySignals, B = undefined> extends DeclaredTask<A, R, SignalInputs<S>> {
+/** What `task` returns. Its type parameters mean the same as in `TaskOptions` and `DeclaredTask`. */
+export interface WorkerTask<A, R, O = A, S = AnySignals, B = undefined, L = AnyClasses>
+  extends DeclaredTask<A, R, SignalInputs<S>, L> {
   /** True if the task has the option `batch`. */
   readonly isBatch: IfBatch<B, true, false>;
   /** Returns the same task with this `run`, and with these options in addition to its own. */
-  withRun(run: TaskRun<O, R, A, S, B>, options?: TaskRunOptions): WorkerTask<A, R, O, S, B>;
+  withRun(run: TaskRun<O, R, A, S, B, L>, options?: TaskRunOptions): WorkerTask<A, R, O, S, B, L>;
   /** For a task without `run`: returns the same task, with `Result` as the type of one run's result. Only the compiler checks it. */
-  returns<Result>(): WorkerTask<A, Result, O, S, B>;
+  returns<Result>(): WorkerTask<A, Result, O, S, B, L>;
 }
 
 /** A task with the option `batch`. */
-export type BatchTask<A, R, O = A> = WorkerTask<A, R, O, AnySignals, BatchSettings>;
+export type BatchTask<A, R, O = A, L = AnyClasses> = WorkerTask<A, R, O, AnySignals, BatchSettings, L>;
 
 const runOptionNames: OptionNames<TaskRunOptions> = {
   slots: true,
@@ -104,7 +129,14 @@ const runOptionNames: OptionNames<TaskRunOptions> = {
   stepRetry: true,
   strictCancel: true,
 };
-const processorNames = { ...runOptionNames, schema: true, signals: true, run: true, batch: true } as const;
+const processorNames = {
+  ...runOptionNames,
+  schema: true,
+  signals: true,
+  run: true,
+  batch: true,
+  classes: true,
+} as const;
 /** @internal */
 export const taskNames: OptionNames<TaskOptions> = {
   app: true,
@@ -140,9 +172,14 @@ export function task<
   Entry = R,
   A = IfBatch<B, Item, O>,
   S extends SignalSchemas = AnySignals,
+  C extends ClassList = ClassList,
 >(
-  options: WithHints<TaskOptions<O, R, A, S, B, Item, Entry>, O, R, B, Item, Entry>,
-): IfBatch<B, BatchTask<A, Exclude<Entry, Error>, Item>, WorkerTask<A, R, O, S>>;
+  options: WithHints<TaskOptions<O, R, A, S, B, Item, Entry, C>, O, R, B, Item, Entry>,
+): IfBatch<
+  B,
+  BatchTask<A, Exclude<Entry, Error>, Item, InstancesOf<C>>,
+  WorkerTask<A, R, O, S, undefined, InstancesOf<C>>
+>;
 export function task(options: Pick<TaskOptions, 'app' | 'name'>): DeclaredTask {
   checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);
   const { app, name, ...rest } = options;

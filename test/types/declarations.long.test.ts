@@ -85,7 +85,6 @@ export const late: RetryRule = async () => 1;
 const yearPlus: ProcessorType<number, Date, bigint> = (more) => ({ process: (at) => BigInt(at.getFullYear() + more) });
 new Worker<WithCodec<Tasks>>({ app: 'a', codec, retryRule, processors: { year: yearPlus(1) } });
 new Worker({ app: 'a', processors: { year: { process: ({ at }, context) => at + context.attempt, close() {} } } });
-// @ts-expect-error without a codec, a Date arrives as a string
 new Worker<Tasks>({ app: 'a', processors: { year: yearPlus(1) } });
 
 export async function use(client: TaskdClient<WithCodec<Tasks>>): Promise<bigint | undefined> {

@@ -1,6 +1,6 @@
 /** Tests the types of steps. The compiler must refuse the code after each `@ts-expect-error`. */
 
-import { type SignalMessage, type TaskContext, type WithCodec, Worker } from '../../src/worker/worker.js';
+import { type SignalMessage, type TaskContext, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 
 interface Tasks {
@@ -17,9 +17,9 @@ export function typed(): Worker<Tasks> {
     processors: {
       tidy: async (_, { step, sleep, waitFor, call }) => {
         const stored = await step('a', async ({ idempotencyKey }) => ({ idempotencyKey, at: new Date() }));
-        isTrue<Same<typeof stored, { idempotencyKey: string; at: string }>>();
+        isTrue<Same<typeof stored, { idempotencyKey: string; at: Date }>>();
         const greeted = await call('b', { processor: 'greet', arguments: { name: 'you' }, tags: ['x'] });
-        isTrue<Same<typeof greeted, { at: string }>>();
+        isTrue<Same<typeof greeted, { at: Date }>>();
         const other = await call('c', { app: 'other', processor: 'any', arguments: 1 });
         isTrue<Same<typeof other, unknown>>();
         const signal = await waitFor<number>('d', { timeoutMs: 5 });
@@ -46,14 +46,6 @@ export function withStepDefaults(): Worker<Tasks> {
   });
 }
 
-export async function withCodec({ step, call }: TaskContext<WithCodec<Tasks>>): Promise<void> {
-  const [date, greeted] = [
-    await step('a', () => new Date()),
-    await call('b', { processor: 'greet', arguments: { name: '' } }),
-  ];
-  isTrue<Same<[typeof date, typeof greeted], [Date, { at: Date }]>>();
-}
-
 export function untyped(): Worker {
   const plain = (_: unknown, { step }: TaskContext): Promise<number> => step('a', () => 1);
   void new Worker<Tasks>({ app: 'hello', processors: { tidy: plain } });
@@ -62,7 +54,7 @@ export function untyped(): Worker {
     processors: {
       any: async (_, { step, call }) => {
         const [date, bytes] = [await step('a', () => new Date()), await step('b', () => Buffer.from('x'))];
-        isTrue<Same<[typeof date, typeof bytes], [string, Uint8Array]>>();
+        isTrue<Same<[typeof date, typeof bytes], [Date, Buffer<ArrayBuffer>]>>();
         return call('c', { processor: 'whatever', arguments: date });
       },
       flow: { stepRetry: {}, run: ({ day }: { day: number }, { sleep }) => sleep('a', day) },

@@ -35,7 +35,7 @@ export async function inferred(client: TaskdClient, outbox: Outbox, database: Da
   new Worker({ tasks: [send, digest, resize, save, remote.withRun(({ id }) => id.toFixed())] });
   new Worker({ tasks: [send], processors: { old: (_, { step }) => step('a', () => 1) } });
   await client.jobs.sync('mail', [send, digest]);
-  const { sentTo, at }: { sentTo: string; at: string } = await client.run(send, { to: 'ada' });
+  const { sentTo, at }: { sentTo: string; at: Date } = await client.run(send, { to: 'ada' });
   const called: string = (await client.run(digest)).sentTo;
   const sizes: number[] = [await client.run(resize, 5), await client.run(save, { to: 'ada' })];
   declared.withRun(({ tenant }) => tenant.length);

@@ -4,7 +4,6 @@
  */
 
 import { type EndedRun, type Job, type RunState, TaskdClient } from '../../src/client/client.js';
-import type { Json } from '../../src/model/tasks.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { runProcessor } from '../../src/worker/testing/run-processor.js';
 import { type ProcessorContext, type ProcessorOf, type Processors, Worker } from '../../src/worker/worker.js';
@@ -32,7 +31,7 @@ export async function client(): Promise<void> {
   await client.runs.submit('hello', { processor: 'count' });
   await client.runs.submit('hello', { processor: 'pack', arguments: Buffer.from('x') });
   const counted = await client.runs.result<'count'>('3:17');
-  if (counted.state === 'SUCCEEDED') isTrue<Same<typeof counted.value, { total: number; at: string }>>();
+  if (counted.state === 'SUCCEEDED') isTrue<Same<typeof counted.value, { total: number; at: Date }>>();
   const some = await client.runs.result('3:17', 5_000);
   isTrue<Same<typeof some.value, unknown>>();
   const any: EndedRun = some;
@@ -97,7 +96,7 @@ export async function output(): Promise<void> {
   }
   const client = new TaskdClient<Chat>();
   for await (const event of client.runs.watch<'answer'>('3:17')) {
-    if (event.type === 'output') isTrue<Same<typeof event.value, { text: string; at: string }>>();
+    if (event.type === 'output') isTrue<Same<typeof event.value, { text: string; at: Date }>>();
   }
   for await (const event of client.runs.watch<'quiet'>('3:17')) {
     if (event.type === 'output') isTrue<Same<typeof event.value, unknown>>();
@@ -126,7 +125,7 @@ export function worker(): void {
   const worker = new Worker<Tasks>({
     app: 'hello',
     processors: {
-      greet: async ({ name, at }, context) => `${name} ${at?.slice(0, 10)} ${context.attempt}`,
+      greet: async ({ name, at }, context) => `${name} ${at?.getTime()} ${context.attempt}`,
       count: (numbers) => ({ total: numbers?.length ?? 0, at: new Date() }),
       tidy: async () => {},
       pack: { bytes: true, run: async (bytes) => bytes.subarray(1) },
@@ -143,10 +142,6 @@ export function worker(): void {
   new Worker<Tasks>({ app: 'hello', processors: { great: async () => 'hello' } });
   // @ts-expect-error greet returns a string
   new Worker<Tasks>({ app: 'hello', processors: { greet: async ({ name }) => name.length } });
-  // @ts-expect-error a Date arrives as a string
-  new Worker<Tasks>({ app: 'hello', processors: { greet: async ({ at }) => String(at?.getTime()) } });
-  // @ts-expect-error a processor gets bytes only with bytes: true
-  new Worker<Tasks>({ app: 'hello', processors: { pack: async (bytes: Uint8Array) => bytes } });
   // @ts-expect-error tidy is not in the map
   new Worker<Pick<Tasks, 'greet'>>({ app: 'hello', processors: { tidy: () => {} } });
 }
@@ -168,24 +163,6 @@ export async function untyped(name: string, processors: Record<string, () => num
       length: { bytes: true, run: async (args) => args.length },
     },
   });
-}
-
-export interface Tree {
-  readonly at: Date;
-  readonly size: bigint;
-  readonly tags: Set<string>;
-  readonly branches: readonly Tree[];
-  readonly pair: [number, (() => void) | undefined];
-  grow(): void;
-}
-
-export function arriving(tree: Json<Tree>): void {
-  isTrue<Same<typeof tree.at, string>>();
-  isTrue<Same<typeof tree.size, never>>();
-  isTrue<Same<typeof tree.pair, [number, null]>>();
-  isTrue<Same<(typeof tree.branches)[number]['at'], string>>();
-  // @ts-expect-error JSON has no methods
-  tree.grow();
 }
 
 t.test('the type `RunState` has the same names as the protocol', (t) => {

@@ -11,7 +11,7 @@ interface Plan {
 const done: string[] = [];
 const hotel = {
   book: async ({ city }: Plan) => ({ city, since: new Date(0) }),
-  release: async (room: { city: string; since: string }) => done.push(`release ${room.city}`),
+  release: async (room: { city: string; since: Date }) => done.push(`release ${room.city}`),
 };
 const bank = { charge: async (_: Plan) => 7, refund: async (charge: number) => done.push(`refund ${charge}`) };
 const mail = { send: (_: Plan): Promise<void> => Promise.reject(new Error('no mail')) };
@@ -40,7 +40,6 @@ export const inferred: unknown = task({
     await step('b', () => count, { undo: (_, { idempotencyKey }) => idempotencyKey + stableId.length, undoRetry: {} });
     // @ts-expect-error the result is a number
     await step('c', () => 1, { undo: (result) => result.length });
-    // @ts-expect-error the undo gets JSON's view of a date
     await step('d', () => new Date(), { undo: (result: Date) => result });
     await call('e', seat, 4, { undo: ({ row }) => row.toFixed(), undoRetry: { attemptsMax: 2 } });
     // @ts-expect-error the result has no such field

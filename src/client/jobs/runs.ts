@@ -180,7 +180,7 @@ export interface MapOptions<
  * Options of `runs.map` with tasks. `A` is the type of an item, and `B` that of the summary's arguments. The options replace
  * the settings of the task, as in `client.submit`.
  */
-export interface TaskMapOptions<A = unknown, B = unknown, R = unknown>
+export interface TaskMapOptions<A = unknown, B = unknown, R = unknown, L = unknown>
   extends Omit<MapOptions, 'processor' | 'summary' | 'arguments' | 'items'> {
   /**
    * The task that is called once for each item. The parts have its settings, except `idempotencyKey`, `debounce`, `overlap`,
@@ -188,7 +188,7 @@ export interface TaskMapOptions<A = unknown, B = unknown, R = unknown>
    */
   readonly processor: DeclaredTask<A> | string;
   /** The task that runs once all items have ended. Its result becomes the result of the whole map. */
-  readonly summary?: DeclaredTask<B, R> | string;
+  readonly summary?: DeclaredTask<B, R, unknown, L> | string;
   /** The arguments of `summary`. */
   readonly arguments?: NoInfer<B>;
   /** The arguments of each part. At most 1,000,000 items. */
@@ -308,10 +308,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * `processor` and `summary` may be tasks. If an item or the summary's arguments don't match their schema, the call rejects
    * with INVALID, and nothing is stored.
    */
-  map<A, B, R>(
+  map<A, B, R, L = never>(
     appName: string,
-    map: TaskMapOptions<A, B, R> & ({ readonly processor: DeclaredTask } | { readonly summary: DeclaredTask }),
-  ): Promise<SubmittedTask<TaskValue<R, T>>>;
+    map: TaskMapOptions<A, B, R, L> & ({ readonly processor: DeclaredTask } | { readonly summary: DeclaredTask }),
+  ): Promise<SubmittedTask<TaskValue<R, T, L>>>;
   map<P extends ProcessorName<T>, S extends ProcessorName<T> = ProcessorName<T>>(
     appName: string,
     map: MapOptions<T, P, S>,

@@ -5,7 +5,9 @@ import { shown } from '../../base/options.js';
 
 /** A class whose instances and errors keep their class when they travel. */
 export interface ListedClass {
+  /** What payloads call the class, unless it is listed under a key. */
   readonly name: string;
+  /** The prototype of the restored instances. The constructor isn't called. */
   readonly prototype: object;
   /** Makes an instance from what its `toJSON` has returned. A class with private fields needs both. */
   fromJSON?(json: never): unknown;

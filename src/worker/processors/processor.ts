@@ -7,13 +7,13 @@ import type { RunLinks } from '../../model/run-links.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnySignals } from '../../model/task-signals.js';
-import type { AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
+import type { AnyClasses, AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
 import type { Call, StepInfo, StepOptions, StepValue, TaskCall, WaitFor } from '../steps/step-context.js';
 
 /**
  * The second argument of a task's `run` or of a processor. With a task map `T`, the compiler checks the children of `call`.
  * `V` is the type that it emits, and `A` that of the arguments of `restart`. `S` has the types of the values of signals, by
- * their names.
+ * their names. `L` is the type of the instances of the task's `classes`, such as `Order | CardDeclined`.
  *
  * `step`, `sleep`, `waitFor`, `call` and `patched` are the functions for steps. A run that uses them may be executed many
  * times, each time from the processor's first line. Finished steps then give their stored outcomes, in the order in which
@@ -25,7 +25,8 @@ import type { Call, StepInfo, StepOptions, StepValue, TaskCall, WaitFor } from '
  * slot. If the child can't start because of that, the attempt fails.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a function that takes a plain `TaskContext` must fit each task
-export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, S = AnySignals> extends RunLinks {
+export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, S = AnySignals, L = AnyClasses>
+  extends RunLinks {
   /** Aborted when the attempt should stop. Its reason is an `AttemptStopped`. */
   readonly signal: AbortSignal;
   /** 1 for the first attempt. */
@@ -117,8 +118,8 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
   readonly step: <R>(
     name: string,
     fn: (info: StepInfo) => R,
-    options?: StepOptions<StepValue<Awaited<R>, T>>,
-  ) => Promise<StepValue<Awaited<R>, T>>;
+    options?: StepOptions<StepValue<Awaited<R>, T, L>>,
+  ) => Promise<StepValue<Awaited<R>, T, L>>;
   /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
   readonly sleep: (name: string, duration: number | DateLike) => Promise<void>;
   /**
@@ -203,9 +204,9 @@ export interface StepDefaults {
 }
 
 /**
- * Handles a run. Its return value is the run's result, of at most 64 MiB. Binary data, such as a `Uint8Array`, is
- * stored unchanged. Any other value is stored as JSON. If the processor throws, the attempt fails. Throw `NonRetryable`
- * to prevent retries, `RetryAfter` to set the delay until the next attempt, or `Throttled` to wait without using one.
+ * Handles a run. Its return value is the run's result, of at most 64 MiB. If the processor throws, the attempt fails.
+ * Throw `NonRetryable` to prevent retries, `RetryAfter` to set the delay until the next attempt, or `Throttled` to wait
+ * without using one.
  *
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.
@@ -371,18 +372,12 @@ type Parsing<I, O, R, C> = (SchemaProcessor<I, O, R, C> | UninferredBatch<O, R, 
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
- * Arguments are sent as JSON, so a `Date` arrives as a string. If a codec preserves such types, wrap the map in
- * `WithCodec`, so that the arguments keep their declared types. An entry made with `TaskOf` needs a processor with a
- * schema.
+ * The processor gets the `Json` of the arguments. An entry made with `TaskOf` needs a processor with a schema.
  */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (T[P] extends { readonly parsed: infer O }
       ? Parsing<T[P]['args'], O, T[P]['result'], ContextOf<T, P>>
-      : Uint8Array extends T[P]['args']
-        ? unknown extends T[P]['args']
-          ? Decoding<T[P]['args'], T[P]['result'], ContextOf<T, P>>
-          : never
-        : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ContextOf<T, P>>)
+      : Decoding<Arriving<T[P]['args'], T[P]>, T[P]['result'], ContextOf<T, P>>)
   // Among optional properties, the compiler tells the two kinds of `run` apart only by `schema`.
   | (Declaring<BytesProcessor<T[P]['result'], ContextOf<T, P>>> & { readonly schema?: undefined })
   | Declaring<FileProcessor>;

@@ -148,10 +148,8 @@ export interface ChildRun
   readonly cancellable?: boolean;
 }
 
-/** What a step gives if its function returns `R`: JSON's view of it, or `R` itself if `T` is wrapped in `WithCodec`. */
-export type StepValue<R, T = AnyTasks> = R extends Uint8Array
-  ? Uint8Array
-  : Arriving<R, string extends keyof T ? unknown : T[keyof T]>;
+/** What a step gives if its function returns `R`. `T` and `L` are as in `TaskContext`. */
+export type StepValue<R, T = AnyTasks, L = never> = Arriving<R, string extends keyof T ? unknown : T[keyof T], L>;
 
 /** The type of `call`. The task map `T` describes the worker's own app, so children in other apps are not checked. */
 export interface Call<T extends TaskMap<T> = AnyTasks> {
@@ -178,8 +176,8 @@ type CallOptions = Omit<TaskCallOptions, 'undo' | 'overlap' | 'summary'> &
  * submitted, and not again when the run resumes. Each call needs a child of its own. So if the task has an
  * `idempotencyKey`, a `debounce` or the overlap 'skip', give null for that option. Otherwise the call is refused.
  */
-export type TaskCall<T = AnyTasks> = <A, R>(
+export type TaskCall<T = AnyTasks> = <A, R, L = never>(
   name: string,
-  task: DeclaredTask<A, R>,
-  ...rest: TaskArguments<A, CallOptions & UndoOptions<TaskValue<R, T>>>
-) => Promise<TaskValue<R, T>>;
+  task: DeclaredTask<A, R, unknown, L>,
+  ...rest: TaskArguments<A, CallOptions & UndoOptions<TaskValue<R, T, L>>>
+) => Promise<TaskValue<R, T, L>>;

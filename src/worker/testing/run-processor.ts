@@ -57,11 +57,11 @@ type AnyProcessor<A, R, O> =
  *
  * A task gives the options its app, name, key, labels, attempts and time limits. It runs in this thread, whatever its `runIn`.
  */
-export function runProcessor<A, R, O>(
-  task: BatchTask<A, R, O>,
+export function runProcessor<A, R, O, L = never>(
+  task: BatchTask<A, R, O, L>,
   items: readonly NoInfer<A>[],
   options?: AttemptOptions,
-): Promise<AttemptOutcome<ResultValue<R>>[]>;
+): Promise<AttemptOutcome<ResultValue<R, unknown, L>>[]>;
 export function runProcessor<A, R>(
   processor: BatchProcessor<A, R>,
   items: readonly NoInfer<A>[],
@@ -78,10 +78,10 @@ export function runProcessor<A, R, O = unknown>(
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
 // The compiler reports only why the last overload fails. So it takes processors too, and blames what follows them.
-export function runProcessor<A, R, O = unknown>(
-  task: DeclaredTask<A, R> | AnyProcessor<A, R, O>,
+export function runProcessor<A, R, O = unknown, L = never>(
+  task: DeclaredTask<A, R, unknown, L> | AnyProcessor<A, R, O>,
   ...rest: TaskArguments<A, AttemptOptions>
-): Promise<AttemptOutcome<ResultValue<R>>>;
+): Promise<AttemptOutcome<ResultValue<R, unknown, L>>>;
 export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
   processor: AnyProcessor<any, unknown, any> | DeclaredTask,
