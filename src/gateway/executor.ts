@@ -4,7 +4,9 @@
  * The order for each attempt: its note is on disk; `/run`; `/log` and `/idleBeat` until the callback; `/log` once more;
  * the report is on disk; the callback is answered, and the `jobId` is free.
  */
+
 import type { Logger } from '../base/logger.js';
+import { asEncoded } from '../model/values/encoded.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { finalFailure } from '../processors/run-arguments.js';
 import type { Clock, Timer } from '../runtime/clock.js';
@@ -221,7 +223,9 @@ export class Executor {
         logAtMs: clock.monotonicMs() + waits.pollMs,
         ending: undefined,
         settle: (report) =>
-          report.outcome === OUTCOME_SUCCEEDED ? resolve(report.result!) : reject(new ReportedFailure(report)),
+          report.outcome === OUTCOME_SUCCEEDED
+            ? resolve(asEncoded(report.result!))
+            : reject(new ReportedFailure(report)),
       };
       this.#watched.set(logId, watched);
       attempt.signal.addEventListener('abort', () => this.#stopped(watched));

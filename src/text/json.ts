@@ -9,6 +9,8 @@ import { parse } from 'lossless-json';
 import { asBuffer } from '../base/bytes.js';
 import { atOnce } from '../base/sliced.js';
 import { payloadBytesMax } from '../model/artifact-limits.js';
+import { asEncoded } from '../model/values/encoded.js';
+import { bytesTypes, splitPayload } from '../model/values/trailer.js';
 import { InputError } from './input-error.js';
 import { tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
 import { scanJson } from './json-scanner.js';
@@ -72,14 +74,22 @@ export function utf8Text(bytes: Uint8Array): string | undefined {
   return isUtf8(bytes) ? asBuffer(bytes).toString() : undefined;
 }
 
-/**
- * Decodes a run's arguments or result for JSON output. Tries JSON first, then UTF-8 text, and falls back to base64.
- * Returns null for empty input.
- */
+/** Bytes in JSON output: a string if they are UTF-8, and otherwise `{ base64 }`. */
+export function bytesValue(bytes: Uint8Array): string | { base64: string } {
+  return utf8Text(bytes) ?? { base64: asBuffer(bytes).toString('base64') };
+}
+
+/** Decodes a run's arguments or result for output, without its types. Returns null for an empty payload. */
 export function payloadValue(payload: Uint8Array): unknown {
-  if (payload.length === 0) return null;
-  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-  if (!isUtf8(bytes)) return { base64: bytes.toString('base64') };
+  const { body, types } = splitPayload(payload);
+  return types === bytesTypes ? bytesValue(body) : bodyValue(body);
+}
+
+/** Like `payloadValue`, for the body of a payload. One that is not JSON gives its `bytesValue`. */
+export function bodyValue(body: Uint8Array): unknown {
+  if (body.length === 0) return null;
+  const bytes = asBuffer(body);
+  if (!isUtf8(bytes)) return bytesValue(bytes);
   const isJson = (depthMax: number): boolean => atOnce(scanJson(bytes, depthMax)) === 'valid';
   if (bytes.length <= parsedBytesMax && isJson(Math.min(parsedDepthMax, indentationMax / bytes.length))) {
     const text = bytes.toString();
@@ -90,8 +100,8 @@ export function payloadValue(payload: Uint8Array): unknown {
 }
 
 /**
- * Parses `--args`: JSON, `@FILE` for a file with JSON, or `-` for standard input. Returns the JSON text as UTF-8,
- * trimmed but otherwise unchanged.
+ * Parses `--args`: JSON, `@FILE` for a file with JSON, or `-` for standard input. Returns the JSON text as an encoded
+ * payload, trimmed but otherwise unchanged.
  */
 export function parseArguments(text: string): Uint8Array {
   const typed = text.trim();
@@ -102,7 +112,7 @@ export function parseArguments(text: string): Uint8Array {
   return checkedJson(undamaged(text), '');
 }
 
-/** Returns the trimmed `text` as UTF-8. If it is not JSON, throws an error whose message begins with `where`. */
+/** Returns the trimmed `text` as a payload. If it is not JSON, throws an error whose message begins with `where`. */
 export function checkedJson(text: string, where: string): Uint8Array {
   const json = text.trim();
   if (json === '') throw new InputError(`${where}it is empty.`);
@@ -120,7 +130,7 @@ export function checkedJson(text: string, where: string): Uint8Array {
     }
     throw new InputError(`${where}it is not JSON: ${message} (${place}); ${remedy(json, position, where)}.`);
   }
-  return Buffer.from(json);
+  return asEncoded(Buffer.from(json));
 }
 
 function remedy(json: string, position: number, where: string): string {

@@ -1,8 +1,11 @@
 /** Passes JSON on without parsing it. A JavaScript object would move keys such as "2" to its front. */
+
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
+import { asBuffer } from '../base/bytes.js';
 import { atOnce } from '../base/sliced.js';
-import { jsonText, losslessValue, parsedBytesMax, payloadValue, utf8Text } from './json.js';
+import { bytesTypes, splitPayload } from '../model/values/trailer.js';
+import { bodyValue, jsonText, losslessValue, parsedBytesMax, utf8Text } from './json.js';
 import { scanJson } from './json-scanner.js';
 
 /** Up to this size, JSON is tidied. */
@@ -15,7 +18,7 @@ let met: RawJson[] | undefined;
 /** Large payloads that need no second scan, such as a step's value, which the answer repeats. */
 const checked = new WeakMap<Uint8Array, RawJson>();
 
-/** A payload that `jsonChunks` writes as it is. For `jsonText`, it is the same as its `payloadValue`. */
+/** A payload that `jsonChunks` writes as it is. For `jsonText`, it is the same as its `bodyValue`. */
 export class RawJson {
   readonly bytes: Buffer;
 
@@ -26,7 +29,7 @@ export class RawJson {
   }
 
   toJSON(): unknown {
-    if (met === undefined) return payloadValue(this.bytes);
+    if (met === undefined) return bodyValue(this.bytes);
     met.push(this);
     return mark;
   }
@@ -40,15 +43,16 @@ function tidied(bytes: Buffer): Buffer {
   return /[^!-[\]-~]/.test(text) ? Buffer.from(text.replace(stringOrSpace, tidy)) : bytes;
 }
 
-/** Like `payloadValue`, but returns JSON as a `RawJson`. */
-export function rawPayload(payload: Uint8Array): unknown {
-  if (checked.has(payload)) return checked.get(payload);
-  if (payload.length === 0 || !isUtf8(payload)) return payloadValue(payload);
-  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+/** Returns JSON without parsing it: null for no bytes, and undefined for bytes that are not JSON. */
+export function rawJson(body: Uint8Array): object | null | undefined {
+  if (checked.has(body)) return checked.get(body);
+  if (body.length === 0) return null;
+  if (!isUtf8(body)) return undefined;
+  const bytes = asBuffer(body);
   const verdict = atOnce(scanJson(bytes));
-  if (verdict !== 'too deep') return verdict === 'valid' ? new RawJson(bytes) : bytes.toString();
+  if (verdict !== 'too deep') return verdict === 'valid' ? new RawJson(bytes) : undefined;
   // The HTTP API sends it as text, because a client's parser would fail on the whole answer.
-  return { toJSON: () => (met === undefined ? payloadValue(bytes) : bytes.toString()) };
+  return { toJSON: () => (met === undefined ? bodyValue(bytes) : bytes.toString()) };
 }
 
 /** Like `jsonText`, but in pieces. Large payloads are not copied, and together they may exceed the size of a string. */
@@ -75,9 +79,11 @@ export function jsonChunks(value: unknown): (string | Buffer)[] {
  * True if the arguments of a run or a job can be restored from the field `arguments` of the JSON output. That is the case if they are
  * empty or valid JSON. The exception is the JSON value null, because the output uses null for "no arguments".
  */
-export function isClear(bytes: Uint8Array): boolean {
+export function isClear(payload: Uint8Array): boolean {
+  const { body: bytes, types } = splitPayload(payload);
+  if (types === bytesTypes) return false;
   if (bytes.length === 0) return true;
-  if (bytes.length > parsedBytesMax) return rawPayload(bytes) instanceof RawJson;
+  if (bytes.length > parsedBytesMax) return rawJson(bytes) instanceof RawJson;
   try {
     return losslessValue(utf8Text(bytes) ?? '') !== null;
   } catch {

@@ -1,6 +1,7 @@
 import { payloadValue } from '../../src/text/json.js';
 import { Output } from '../../src/text/output.js';
-import { jsonChunks, rawPayload } from '../../src/text/raw-json.js';
+import { payloadFields } from '../../src/text/payload-fields.js';
+import { jsonChunks, rawJson } from '../../src/text/raw-json.js';
 import t from '../support/tap.js';
 
 function printed(isJson: boolean, print: (output: Output) => void): string[] {
@@ -15,14 +16,14 @@ const nested = (depth: number, json: string): string => '['.repeat(depth) + json
 t.test('JSON of any depth and width is printed as that JSON', async (t) => {
   const deep = [0, 99, 1_500, 3_500, 9_000, 30_000].map((depth) => nested(depth, odd));
   for (const json of [...deep, nested(900, `${'1,'.repeat(400_000)}1`)]) {
-    for (const read of [rawPayload, payloadValue]) {
+    for (const read of [rawJson, payloadValue]) {
       const shown = (isJson: boolean): string =>
         printed(isJson, (output) => output.one({ v: read(Buffer.from(json)) })).join('');
       t.ok(shown(true).replace(/\s+/g, '') === `{"v":${json}}`, `${json.length} characters`);
       t.ok(shown(false) === `v  ${json}\n`);
     }
   }
-  t.strictSame(jsonChunks(rawPayload(Buffer.from(deep.at(-1)!))), [JSON.stringify(deep.at(-1))], 'text in the API');
+  t.strictSame(jsonChunks(rawJson(Buffer.from(deep.at(-1)!))), [JSON.stringify(deep.at(-1))], 'text in the API');
 });
 
 t.test('large values are printed in pieces, and are safe for terminals', async (t) => {
@@ -31,7 +32,7 @@ t.test('large values are printed in pieces, and are safe for terminals', async (
     [text, text],
     [JSON.stringify([text, 1], null, '\t'), [text, 1]],
   ] as const) {
-    const pieces = printed(true, (output) => output.jsonLine({ v: rawPayload(Buffer.from(stored)) }));
+    const pieces = printed(true, (output) => output.jsonLine(payloadFields('v', Buffer.from(stored), 'opaque')));
     t.ok(pieces.join('') === `${JSON.stringify({ v }).replace('\u009b', '\\u009b')}\n`);
     t.ok(pieces.every((piece) => piece.length < 3 * 2 ** 20));
   }

@@ -1,6 +1,6 @@
 import { atOnce } from '../../src/base/sliced.js';
 import { scanJson } from '../../src/text/json-scanner.js';
-import { jsonChunks, RawJson, rawPayload } from '../../src/text/raw-json.js';
+import { jsonChunks, RawJson, rawJson } from '../../src/text/raw-json.js';
 import t from '../support/tap.js';
 
 function isJson(text: string): boolean {
@@ -22,16 +22,16 @@ t.test('exactly the texts that JSON.parse reads are passed on as JSON', async (t
     }
   }
   t.same(
-    texts.filter((text) => rawPayload(Buffer.from(text)) instanceof RawJson !== isJson(text)),
+    texts.filter((text) => rawJson(Buffer.from(text)) instanceof RawJson !== isJson(text)),
     [],
   );
 });
 
 t.test('only whitespace and the escapes in strings change', async (t) => {
-  const payload = rawPayload(Buffer.from('{ "2": 1.0,\n "1": "\\u00e4 \\/ \\" \u2028" }'));
+  const payload = rawJson(Buffer.from('{ "2": 1.0,\n "1": "\\u00e4 \\/ \\" \u2028" }'));
   t.same(jsonChunks([payload]), ['[{"2":1.0,"1":"ä / \\" \\u2028"}]']);
   const escapes = JSON.stringify('\n'.repeat(500_000));
-  t.ok(jsonChunks(rawPayload(Buffer.from(escapes))).join('') === escapes);
+  t.ok(jsonChunks(rawJson(Buffer.from(escapes))).join('') === escapes);
 });
 
 t.test('the scan of a large payload pauses, wherever a slice ends', async (t) => {

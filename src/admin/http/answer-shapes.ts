@@ -11,15 +11,12 @@ import {
 import { skipReasons } from '../../model/job.js';
 import { instant } from './instant-shape.js';
 import { namedEnum, namedObject } from './named-shapes.js';
+import { payload, typesField } from './payload-shapes.js';
 import { costs, jobPolicy, labels, rate, runPolicy } from './policy-shapes.js';
 import { declaredSettings, processorStats, runSettings } from './task-shapes.js';
 
 const text = z.string();
 const count = z.int().min(0);
-
-export const payload: z.ZodType = z
-  .unknown()
-  .describe('A JSON value. Non-JSON text is a string; binary data is { "base64": … }');
 
 export const reason: z.ZodType = z.looseObject({ code: text }).meta({
   id: 'Reason',
@@ -66,7 +63,11 @@ export function schemaOf(declared: Answer | Choice): z.ZodType {
 
 /** The schemas of an answer's fields. */
 export function shapeOf(answer: Answer): Record<string, z.ZodType> {
-  return Object.fromEntries(jsonFields(answer).map((field) => [field.json, fieldSchema(answer, field)]));
+  const shapeOfField = (field: JsonField): Record<string, z.ZodType> => ({
+    [field.json]: fieldSchema(answer, field),
+    ...(field.kind === 'payload' && typesField(field.json)),
+  });
+  return Object.assign({}, ...jsonFields(answer).map(shapeOfField));
 }
 
 const policies: Readonly<Record<string, z.ZodType>> = { ...runPolicy, ...jobPolicy };

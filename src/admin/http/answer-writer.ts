@@ -1,14 +1,17 @@
 import { isUtf8 } from 'node:buffer';
 import type { ServerResponse } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
+import { asBuffer } from '../../base/bytes.js';
 import type { MemoryPool } from '../../base/memory-pool.js';
 import type { StoredPayload } from '../../client/artifacts/large-payloads.js';
+import { bytesTypes } from '../../model/values/trailer.js';
 import { countMoved } from '../../runtime/node/garbage-limit.js';
 import { jsonText } from '../../text/json.js';
 import { inSlices, scanJson } from '../../text/json-scanner.js';
+import { partsOfForm } from '../../text/payload-fields.js';
 import { jsonChunks, RawJson } from '../../text/raw-json.js';
 import type { RequestMemory } from './request-memory.js';
-import { hasStandIn, partsOf } from './stand-ins.js';
+import { hasStandIn, type PlacedPayload, partsOf } from './stand-ins.js';
 
 /** A caller that reads nothing for this long is cut off, because others may wait for its memory. */
 const stalledMs = 10_000;
@@ -61,7 +64,7 @@ export class AnswerWriter {
           continue;
         }
         const send = async (): Promise<void> => {
-          if (!this.#response.destroyed) await this.#send(await jsonOf(await load!(part)), pools.answerPayloads);
+          if (!this.#response.destroyed) await this.#send(await jsonOf(await load!(part), part), pools.answerPayloads);
         };
         await pools.answerPayloads.use(part.size, send, isUrgent);
       }
@@ -94,13 +97,29 @@ export class AnswerWriter {
   }
 }
 
-/** Like `rawPayload`, but in slices, so that no string of the payload's size is made. */
-async function jsonOf(payload: Buffer): Promise<Iterable<Chunk>> {
-  if (payload.length === 0) return ['null'];
-  if (!isUtf8(payload)) return sliced(payload, (slice) => slice.toString('base64'), '{"base64":"', '"}');
-  if ((await inSlices(scanJson(payload))) === 'valid') return sliced(new RawJson(payload).bytes, (slice) => slice);
+/** Like `payloadFields`, but in slices, so that no string of the payload's size is made. Begins after the first name. */
+async function jsonOf(payload: Buffer, { field, form }: PlacedPayload): Promise<Iterable<Chunk>> {
+  const parts = partsOfForm(payload, form);
+  const { json, isJson } = await slicedJson(asBuffer(parts.body), parts.types === bytesTypes);
+  const types = parts.types || (!isJson && form === 'result' ? bytesTypes : '');
+  if (types === '') return json;
+  const { json: typesJson } = await slicedJson(Buffer.from(types), false);
+  return (function* () {
+    yield* json;
+    yield `,"${field}Types":`;
+    yield* typesJson;
+  })();
+}
+
+async function slicedJson(body: Buffer, isBytes: boolean): Promise<{ json: Iterable<Chunk>; isJson: boolean }> {
+  if (body.length === 0 && !isBytes) return { json: ['null'], isJson: true };
+  if (!isUtf8(body))
+    return { json: sliced(body, (slice) => slice.toString('base64'), '{"base64":"', '"}'), isJson: false };
+  const verdict = isBytes ? 'invalid' : await inSlices(scanJson(body));
+  if (verdict === 'valid') return { json: sliced(new RawJson(body).bytes, (slice) => slice), isJson: true };
   const decoder = new StringDecoder();
-  return sliced(payload, (slice) => jsonText(decoder.write(slice)).slice(1, -1), '"', '"');
+  const json = sliced(body, (slice) => jsonText(decoder.write(slice)).slice(1, -1), '"', '"');
+  return { json, isJson: verdict === 'too deep' };
 }
 
 function* sliced(bytes: Buffer, encode: (slice: Buffer) => Chunk, before?: string, after?: string): Iterable<Chunk> {

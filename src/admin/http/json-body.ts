@@ -1,9 +1,10 @@
 import { isSafeNumber, LosslessNumber, parse } from 'lossless-json';
+import { isTaskdError } from '../../base/errors.js';
 import type { Sliced } from '../../base/sliced.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { jsonText, losslessValue } from '../../text/json.js';
 import { JsonScanner } from '../../text/json-scanner.js';
-import { RawJson } from '../../text/raw-json.js';
+import { addTypes, GivenPayload } from './given-payload.js';
 import { HttpProblem } from './problems.js';
 
 /** Maximum size of a body without its payloads. Only this part is parsed. */
@@ -13,6 +14,8 @@ type Key = string | number;
 type Fields = Record<Key, unknown>;
 
 const payloadFields = new Set<Key>(['arguments', 'result', 'value']);
+/** The fields with types, and the fields whose types they have. */
+const typedFields = new Map<Key, string>([...payloadFields, 'items'].map((name) => [`${name}Types`, `${name}`]));
 /** Fields of a body whose members have payloads. */
 const nestingFields = new Set<Key>(['run', 'runs', 'submit', 'reports', 'items', 'values', 'output', 'rows']);
 /** The same for a field of the items of a body's list, by the name of the list. */
@@ -22,8 +25,8 @@ const isNesting = (path: readonly Key[], key: Key): boolean =>
   path.length === 0 ? nestingFields.has(key) : path.length === 2 && nestingInItems[path[0]!] === key;
 
 /**
- * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `RawJson`, unless they are
- * null. `what` names the text in the error message.
+ * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `GivenPayload`, unless they are
+ * null and have no types. `what` names the text in the error message.
  */
 export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unknown> {
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
@@ -32,8 +35,11 @@ export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unkn
     // Where it is cheap, refuse repeated keys in payloads too, and nesting that overflows a recursive parser.
     if (bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
     const body = parse(settings, null, parseNumber) as Fields;
+    const holderOf = (path: Key[]): Fields => path.slice(0, -1).reduce((fields, key) => fields[key] as Fields, body);
+    for (const { path, payload } of payloads) holderOf(path)[path.at(-1)!] = payload;
     for (const { path, payload } of payloads) {
-      path.slice(0, -1).reduce((fields, key) => fields[key] as Fields, body)[path.at(-1)!] = payload;
+      const name = typedFields.get(path.at(-1)!);
+      if (name !== undefined && (yield* addTypes(holderOf(path), name, payload))) delete holderOf(path)[path.at(-1)!];
     }
     return body;
   } catch (error) {
@@ -50,8 +56,8 @@ export function* countValues(bytes: Buffer, what: string): Sliced<number> {
   }
 }
 
-function unreadable(error: unknown, what: string): HttpProblem {
-  if (error instanceof HttpProblem) return error;
+function unreadable(error: unknown, what: string): Error {
+  if (error instanceof HttpProblem || isTaskdError(error)) return error;
   const why = error instanceof RangeError ? 'it is nested too deeply' : (error as Error).message;
   return new HttpProblem(400, 'INVALID', `${what} is not JSON that taskd can read: ${why}`);
 }
@@ -67,16 +73,16 @@ export function tooLarge(
   return new HttpProblem(413, 'TOO_LARGE', `${what} is larger than ${bytesMax} bytes: ${remedy}`);
 }
 
-/** Cuts the payloads out of a body. `settings` has a 0 in place of each. */
+/** Cuts the payloads and their types out of a body. `settings` has a 0 in place of each. */
 function* split(
   bytes: Buffer,
   what: string,
-): Sliced<{ settings: string; payloads: { path: Key[]; payload: RawJson }[] }> {
-  const payloads: { path: Key[]; payload: RawJson }[] = [];
+): Sliced<{ settings: string; payloads: { path: Key[]; payload: GivenPayload }[] }> {
+  const payloads: { path: Key[]; payload: GivenPayload }[] = [];
   let settings = '';
   let copied = 0;
   yield* findPayloads(bytes, what, (path, start, end) => {
-    payloads.push({ path, payload: new RawJson(bytes.subarray(start, end)) });
+    payloads.push({ path, payload: new GivenPayload(bytes.subarray(start, end)) });
     settings += `${bytes.toString('utf8', copied, start)}0`;
     copied = end;
   });
@@ -125,6 +131,7 @@ function* findPayloads(
       const isItem = (path.length === 1 || path.length === 3) && typeof key === 'number';
       checkSize();
       if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return cut([...path, key]);
+      if (typedFields.has(key)) return cut([...path, key]);
       if (key === 'labels') return scanner.eachMember(skipLabel);
       if (key === 'jobs' && path.length === 0) return scanner.eachMember(visitJob);
       if (isItem || isNesting(path, key)) return visit([...path, key]);

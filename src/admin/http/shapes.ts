@@ -17,6 +17,7 @@ import type { RunStep } from '../../model/steps.js';
 import { schemaOf } from './answer-shapes.js';
 import { instant } from './instant-shape.js';
 import { namedEnum, namedObject } from './named-shapes.js';
+import { requested } from './payload-shapes.js';
 import { type JobPolicyJson, jobPolicy, labels, type Nullable, nullable, runPolicy } from './policy-shapes.js';
 import { runOverlap } from './task-shapes.js';
 
@@ -61,13 +62,18 @@ export interface WorkBody extends Nullable<RunPolicy>, OriginsBody {
 }
 
 const processor = text.describe('Name of the processor, as the workers register it');
-const workShape = {
-  arguments: z.unknown().optional().describe('Arguments for the processor: any JSON value; null means none'),
+const settingsShape = {
   attemptsMax: z.int().nullable().optional().describe('Maximum number of attempts, 1 to 100. Default 14'),
   delaysMs: z.array(z.int()).nullable().optional().describe('Delays before the 2nd, 3rd … attempt'),
   timeoutMs: z.int().nullable().optional().describe('Time limit for one attempt. Default: none'),
   priority: z.int().nullable().optional().describe('0 to 9; higher priorities start first. Default 0'),
   ...nullable<RunPolicy>(runPolicy),
+};
+const workShape = {
+  ...requested({
+    arguments: z.unknown().optional().describe('Arguments for the processor: any JSON value; null means none'),
+  }),
+  ...settingsShape,
 };
 
 const taskSettingList = z.array(namedEnum('TaskSetting', inheritable)).nullish();
@@ -134,7 +140,6 @@ export const signalSubmission: z.ZodType<Omit<SubmissionBody, 'debounce'>> = sub
   .omit({ debounce: true })
   .meta({ id: 'SignalSubmission' });
 
-const { arguments: _arguments, ...settingsShape } = workShape;
 /** The constant settings of a task. */
 export const taskSettings: z.ZodRawShape = {
   ...settingsShape,
@@ -169,7 +174,7 @@ export const mapSubmission: z.ZodType<MapBody> = z
   .strictObject({
     ...oneOffShape,
     arguments: z.unknown().optional().describe('Arguments for the summary: any JSON value'),
-    items: z.array(z.unknown()).describe('The arguments of each part: any JSON values'),
+    ...requested({ items: z.array(z.unknown()).describe('The arguments of each part: any JSON values') }),
   })
   .omit({ parts: true, broadcast: true })
   .meta({ id: 'MapSubmission' });
@@ -232,7 +237,9 @@ export function startShape(source: 'job' | 'dead letter'): {
   labels: z.ZodOptional<z.ZodNullable<z.ZodType<Labels>>>;
 } {
   return {
-    arguments: z.unknown().optional().describe(`Overrides the ${source}'s arguments; null means none`),
+    ...requested({
+      arguments: z.unknown().optional().describe(`Overrides the ${source}'s arguments; null means none`),
+    }),
     labels: labels.nullish().describe(`Added to the ${source}'s labels. If both have a name, this value wins`),
   };
 }

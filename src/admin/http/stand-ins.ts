@@ -4,21 +4,20 @@
  * server without ample memory, every payload that has an artifact counts as large.
  */
 
-import { randomBytes } from 'node:crypto';
 import { asBuffer } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { isAmple } from '../../base/pool-sizes.js';
 import type { LoadThrough, StoredPayload } from '../../client/artifacts/large-payloads.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import type { Run } from '../../model/run.js';
+import type { PayloadForm } from '../../text/payload-fields.js';
 import { isClear } from '../../text/raw-json.js';
+import { standInMark as mark } from '../../text/stand-in-mark.js';
 import type { LoadPayload } from '../../worker/cluster-link.js';
 import type { HttpPools } from './request-memory.js';
 
 /** Larger payloads get stand-ins. Lists and events have only their beginning. */
 export const heldBytesMax: number = 1024 * 1024;
-/** It is random and never sent, so no other string begins with it. */
-const mark = randomBytes(12).toString('hex');
 const standIns = new RegExp(`"${mark} ([^"]+)"`);
 
 /** The app is in hex, because its name may contain spaces and quotes. */
@@ -63,16 +62,22 @@ export function withStandIns(run: Run): Run {
 
 export const hasStandIn = (chunk: string | Buffer): boolean => chunk.includes(mark);
 
+/** A stand-in in an answer. `payloadFields` has added the name of its field, and its form. */
+export interface PlacedPayload extends StoredPayload {
+  readonly field: string;
+  readonly form: PayloadForm;
+}
+
 /** Splits JSON into its text and the payloads of its stand-ins. */
-export function partsOf(chunk: string | Buffer): (string | Buffer | StoredPayload)[] {
+export function partsOf(chunk: string | Buffer): (string | Buffer | PlacedPayload)[] {
   if (!hasStandIn(chunk)) return [chunk];
   return chunk
     .toString()
     .split(standIns)
     .map((part, i) => {
       if (i % 2 === 0) return part;
-      const [app, digest, size] = part.split(' ') as [string, string, string];
-      return { app: Buffer.from(app, 'hex').toString(), digest, size: Number(size) };
+      const [app, digest, size, field, form] = part.split(' ') as [string, string, string, string, PayloadForm];
+      return { app: Buffer.from(app, 'hex').toString(), digest, size: Number(size), field, form };
     });
 }
 

@@ -1,8 +1,7 @@
 import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
 import { listedOrigins, withOrigins } from '../../model/work-origins.js';
-import { jsonText } from '../../text/json.js';
-import { RawJson } from '../../text/raw-json.js';
+import { payloadIn } from './given-payload.js';
 import type { OriginsBody, StartBody, WorkBody } from './shapes.js';
 
 type Present<T> = { [K in keyof T]?: NonNullable<T[K]> };
@@ -18,18 +17,13 @@ export function present<T extends object>(fields: T): Present<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value != null)) as Present<T>;
 }
 
-/** Encodes a value as JSON bytes. A payload from a request body stays as it is. */
-export function jsonBytes(value: unknown): Uint8Array {
-  return value instanceof RawJson ? value.bytes : Buffer.from(jsonText(value));
-}
-
 /** Converts the settings in a job or run request to client options, omitting null values. */
 export function workOf<B extends WorkBody>(body: B): WorkOptions<B> {
   const { arguments: given, attemptsMax, delaysMs, fromTask, switchedOff, ownLabels, ownUses, ...rest } = body;
   const retry = present({ attemptsMax, delaysMs });
   const work = {
     ...present(rest),
-    ...(given == null ? {} : { arguments: jsonBytes(given) }),
+    ...(given == null ? {} : { arguments: payloadIn('arguments', given) }),
     ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
   if (fromTask == null && switchedOff == null) return work;
@@ -39,5 +33,8 @@ export function workOf<B extends WorkBody>(body: B): WorkOptions<B> {
 
 /** Like `workOf`, for a run of a job or a replay. There, null arguments differ from absent ones. */
 export function startOf({ arguments: given, labels }: StartBody = {}): { arguments?: Uint8Array; labels?: Labels } {
-  return { ...workOf({ arguments: given, labels }), ...(given === null && { arguments: new Uint8Array(0) }) };
+  return {
+    ...workOf({ arguments: given, labels }),
+    ...(given === null && { arguments: payloadIn('arguments', undefined) }),
+  };
 }

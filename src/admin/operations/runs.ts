@@ -8,7 +8,7 @@ import { logLine, output } from '../../model/answers/logs.js';
 import { run as runAnswer } from '../../model/answers/runs.js';
 import type { Part, Run, RunState } from '../../model/run.js';
 import { type JsonWriter, jsonWriter } from '../../text/answer-json.js';
-import { rawPayload } from '../../text/raw-json.js';
+import { payloadFields } from '../../text/payload-fields.js';
 
 export const runJson: JsonWriter<Run> = jsonWriter(runAnswer);
 
@@ -26,12 +26,13 @@ interface PartJson {
   state: RunState | null;
   worker: string | null;
   result: unknown;
+  resultTypes?: unknown;
   error: string | null;
 }
 
 /** A part as `--json` and the HTTP API show it. */
 export function partJson({ index, id, state, workerId, result, error }: Part): PartJson {
-  const outcome = { result: rawPayload(result), error: error || null };
+  const outcome = { ...payloadFields('result', result), error: error || null };
   return { index, id: id ?? null, state: state ?? null, worker: workerId || null, ...outcome };
 }
 

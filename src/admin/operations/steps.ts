@@ -5,20 +5,26 @@ import type { StoredStep } from '../../client/jobs/run-steps.js';
 import { runStep } from '../../model/answers/steps.js';
 import type { RunStep } from '../../model/steps.js';
 import { type JsonWriter, jsonWriter } from '../../text/answer-json.js';
+import { type PayloadForm, partsOfForm, payloadFields } from '../../text/payload-fields.js';
 import { counted } from '../../text/quantities.js';
-import { rawPayload } from '../../text/raw-json.js';
 
 const outcomeLengthMax = 200;
 
 /** A step without its value and error. */
 export const stepHeadJson: JsonWriter<RunStep> = jsonWriter(runStep);
 
+/** The form of the value of a step, a signal or a reply. */
+export function valueForm({ isBytes, isEncoded }: Pick<StoredStep, 'isBytes' | 'isEncoded'>): PayloadForm {
+  return isBytes ? 'bytes' : isEncoded ? 'opaque' : 'result';
+}
+
 /** A step as `--json` and the HTTP API show it. Loads its value, if that is in an artifact. */
 export async function stepJson(step: StoredStep): Promise<Record<string, unknown>> {
   const loaded = await step.load();
+  const form = loaded?.fullBytes === undefined || step.isBytes ? valueForm(step) : 'opaque';
   return {
     ...stepHeadJson(step),
-    value: loaded === undefined ? null : rawPayload(loaded.bytes),
+    ...(loaded === undefined ? { value: null } : payloadFields('value', loaded.bytes, form)),
     error: step.error ?? null,
     ...(step.artifact === undefined ? {} : { valueArtifact: step.artifact }),
     ...(loaded?.fullBytes === undefined ? {} : { valueBytes: loaded.fullBytes }),
@@ -26,9 +32,10 @@ export async function stepJson(step: StoredStep): Promise<Record<string, unknown
 }
 
 /** The beginning of a step's value, or else of the first line of its error. Empty if it has neither. */
-export function stepOutcome({ state, bytes, artifact, error = '' }: StoredStep): string {
+export function stepOutcome(step: StoredStep): string {
+  const { state, bytes, artifact, error = '' } = step;
   if (artifact !== undefined) return `in the artifact ${artifact}`;
-  const text = state === 'succeeded' ? valueText(bytes) : errorLine(error);
+  const text = state === 'succeeded' ? valueText(partsOfForm(bytes, valueForm(step)).body) : errorLine(error);
   return text.length > outcomeLengthMax ? `${text.slice(0, outcomeLengthMax - 1)}…` : text;
 }
 

@@ -15,6 +15,9 @@ export interface StoredStep extends Omit<RunStep, 'value'> {
   /** Empty if the step has no value, or if that is in an artifact. */
   readonly bytes: Uint8Array;
   readonly artifact: string | undefined;
+  /** As in its record. */
+  readonly isBytes: boolean;
+  readonly isEncoded: boolean;
   /** Resolves with the value wherever it is, as `LargePayloads.load` does. */
   load(): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined>;
 }
@@ -44,7 +47,7 @@ export class RunSteps {
   async timeline(id: string): Promise<RunTimeline> {
     const { steps: stored, ...rest } = await this.storedTimeline(id);
     const steps: RunStep[] = [];
-    for (const { bytes: _, artifact, load, ...step } of stored) {
+    for (const { bytes: _, isBytes: _isBytes, isEncoded: _isEncoded, artifact, load, ...step } of stored) {
       const loaded = await load();
       const value = loaded && resultValue(loaded.bytes, this.#sources.codec, `the results of step "${step.name}"`);
       if (loaded === undefined) steps.push({ ...step, error: `the result ${artifact} is no longer stored` });
@@ -129,7 +132,14 @@ export class RunSteps {
     const artifact = outcome?.valueArtifact || undefined;
     const load = async () =>
       artifact === undefined ? { bytes } : this.#sources.payloads.load(outcome!.app || app, artifact);
-    return { ...step, bytes, artifact, load };
+    return {
+      ...step,
+      bytes,
+      artifact,
+      load,
+      isBytes: outcome?.isBytes ?? false,
+      isEncoded: outcome?.isEncoded ?? false,
+    };
   }
 }
 

@@ -7,6 +7,7 @@ import { encodePayload, type Payload } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { stepNameLengthMax } from '../../model/steps.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
+import { payloadOf } from '../../model/values/encoded.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { RunSources } from './run-lookup.js';
 
@@ -88,7 +89,9 @@ export function signalMessage(
   if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
   const value = encodePayload(given, `the contents of signal ${shown(name)}`, codec);
   const form =
-    isBytes(given) && !encodedValues.has(given) ? { isBytes: true } : value.length > 0 && { isEncoded: true };
+    isBytes(given) && !encodedValues.has(given) && payloadOf(given) === undefined
+      ? { isBytes: true }
+      : value.length > 0 && { isEncoded: true };
   const traceparent = checkedTraceparent(options.traceparent);
   const fields = { name, value, idempotencyKey, traceparent: traceparent || null, ...form };
   if (typeof target !== 'object' || target === null) {

@@ -1,6 +1,7 @@
 /** Reads the items of `taskctl runs map`. Each item's text is copied verbatim, so numbers are never rounded. */
 
 import { mapItemsMax } from '../../model/policy-rules.js';
+import { asEncoded } from '../../model/values/encoded.js';
 import { InputError } from '../../text/input-error.js';
 import { checkedJson } from '../../text/json.js';
 import { inputName, readTextFile } from '../../text/text-file.js';
@@ -21,7 +22,7 @@ export function parseItemFile(text: string, path: string): Uint8Array[] {
   if (isArray && !isJson(trimmed)) checkedJson(text, `${path}: `);
   const items: Uint8Array[] = [];
   for (const item of isArray ? elementsOf(trimmed) : linesOf(text, path)) {
-    if (items.push(Buffer.from(item)) > mapItemsMax) {
+    if (items.push(asEncoded(Buffer.from(item))) > mapItemsMax) {
       throw new InputError(`${path} has more than ${mapItemsMax} items, which is the limit: split it`);
     }
   }

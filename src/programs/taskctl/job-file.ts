@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { JobDialect } from '../../model/job.js';
 import type { JobDefinition } from '../../model/job-definition.js';
 import { catalogue } from '../../model/setting-catalogue.js';
+import { asEncoded } from '../../model/values/encoded.js';
 import { InputError } from '../../text/input-error.js';
 import {
   clientOptions,
@@ -221,7 +222,7 @@ function entryOf(entry: ListEntry): JobFileEntry {
   const job = {
     processor,
     ...clientOptions(values, names),
-    ...(payload === undefined ? {} : { arguments: payload }),
+    ...(payload === undefined ? {} : { arguments: asEncoded(payload) }),
     // `jobs get` can print both the arguments and their digest (`argumentsArtifact`). Prefer the arguments, because the
     // user might have edited them.
     ...(payload === undefined && rest.argumentsArtifact ? { argumentsArtifact: rest.argumentsArtifact } : {}),

@@ -20,7 +20,8 @@ function hasRow(id: string, field: string): boolean {
 
 t.test('each setting and each option of the HTTP API has a row in support/options/table/', async (t) => {
   const options = [...described].flatMap(([id, { parameters, bodyFields }]) =>
-    [...parameters, ...bodyFields].map((field) => ({ id, field })),
+    // The types belong to the row of their payload. typed-payloads.long.test.ts passes them.
+    [...parameters, ...bodyFields].map((field) => ({ id, field: field.replace(/Types$/, '') })),
   );
   const settings = allSettings.map((each) => ({
     id: each.of === 'Submission' ? 'submitRun' : 'putJob',

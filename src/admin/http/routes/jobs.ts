@@ -14,6 +14,7 @@ import { rawJobJson } from '../../../text/job-views.js';
 import { onAllowedDays } from '../../../timer/allowed-days.js';
 import { Calendar } from '../../../timer/calendar.js';
 import { planCron } from '../../../timer/cron-plan.js';
+import { payloadIn } from '../given-payload.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
@@ -27,7 +28,7 @@ import {
   newRun,
   startShape,
 } from '../shapes.js';
-import { jsonBytes, startOf, workOf } from '../work-body.js';
+import { startOf, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
 /** A page ends early at about this size of arguments, because building it blocks the server's event loop. */
@@ -66,7 +67,7 @@ function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest 
   const retry = definedFields({ attemptsMax, delaysMs: delaysMs?.length === 0 ? null : delaysMs });
   return {
     ...definedFields({ ...rest, startMs: msOf(start), endMs: endMsOf(end) }),
-    ...(args === undefined ? {} : { arguments: args === null ? null : jsonBytes(args) }),
+    ...(args === undefined ? {} : { arguments: args === null ? null : payloadIn('arguments', args) }),
     ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
 }

@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import { pageSize } from '../../../runtime/paging.js';
 import { partJson } from '../../operations/runs.js';
-import { payload } from '../answer-shapes.js';
+import { payloadIn } from '../given-payload.js';
 import { namedObject } from '../named-shapes.js';
+import { answered, payload } from '../payload-shapes.js';
 import { type Route, route } from '../route.js';
 import { mapSubmission, runState, submitted } from '../shapes.js';
 import { sizeOf } from '../stand-ins.js';
-import { jsonBytes, workOf } from '../work-body.js';
+import { workOf } from '../work-body.js';
 
 const pageMax = 1_000;
 /** A page ends once its results total at least this many bytes. */
@@ -16,7 +17,7 @@ const part = namedObject('Part', {
   index: z.int().min(0),
   id: z.string().nullable().describe("The id of the part's latest run; null until the part is created"),
   state: runState.nullable(),
-  result: payload,
+  ...answered({ result: payload }),
   error: z.string().nullable(),
   worker: z.string().nullable().describe("For a broadcast: the part's worker"),
 });
@@ -34,7 +35,7 @@ export const partRoutes: readonly Route[] = [
       client.runs.map(path['app']!, {
         ...workOf({ ...settings, traceparent }),
         processor,
-        items: items.map(jsonBytes),
+        items: items.map((item) => payloadIn('items', item)),
       }),
   }),
   route({

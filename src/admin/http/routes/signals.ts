@@ -1,23 +1,25 @@
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { formatTicket, parseTicket, type ReplyTicket } from '../../../client/jobs/replies.js';
-import { asEncoded, type KeyedRun, type SignalOptions } from '../../../client/jobs/signal-message.js';
+import type { KeyedRun, SignalOptions } from '../../../client/jobs/signal-message.js';
 import type { AcceptedSignal } from '../../../client/jobs/signal-sender.js';
 import { sentSignal } from '../../../model/answers/outcomes.js';
-import { rawPayload } from '../../../text/raw-json.js';
-import { payload, schemaOf, shapeOf } from '../answer-shapes.js';
+import { payloadFields } from '../../../text/payload-fields.js';
+import { valueForm } from '../../operations/steps.js';
+import { schemaOf, shapeOf } from '../answer-shapes.js';
+import { flaggedValueIn } from '../given-payload.js';
 import { namedObject } from '../named-shapes.js';
+import { answered, payload, requested } from '../payload-shapes.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { signalSubmission, waitMs } from '../shapes.js';
 import { standIn } from '../stand-ins.js';
 import { submissionOf } from '../submissions.js';
-import { jsonBytes } from '../work-body.js';
 
 const text = z.string();
 
 const signalFields = {
   name: text.describe("The name of the signal, as in the processor's waitFor"),
-  value: z.unknown().optional().describe('Any JSON value'),
+  ...requested({ value: z.unknown().optional().describe('Any JSON value') }),
   idempotencyKey: text.optional().describe('Of several signals to a run with this key, only the first takes effect'),
   submit: signalSubmission
     .optional()
@@ -33,7 +35,7 @@ const message = namedObject('Message', {
 
 const replyFields = {
   isReplied: z.boolean().describe('False if the reply has not come yet: ask for it with GET /replies/{ticket}'),
-  value: payload.optional().describe('The reply. Absent until it has come'),
+  ...answered({ value: payload.optional().describe('The reply. Absent until it has come') }),
 };
 
 const asked = namedObject('Asked', {
@@ -52,8 +54,9 @@ const byKey = ({ path }: ApiCall): KeyedRun => ({ app: path['app']!, idempotency
 function signalOf({ body, traceparent }: SignalCall): [string, Uint8Array | undefined, SignalOptions] {
   const { name, value, idempotencyKey } = body;
   const submit = body.submit && submissionOf(body.submit, traceparent);
-  const encoded = value === undefined ? undefined : asEncoded(jsonBytes(value));
-  return [name, encoded, definedFields({ idempotencyKey, submit, traceparent })];
+  // Bytes that are not marked as encoded are sent as bytes.
+  const given = value === undefined ? undefined : flaggedValueIn('value', value).value;
+  return [name, given, definedFields({ idempotencyKey, submit, traceparent })];
 }
 
 function deliver(call: SignalCall, run: string | KeyedRun, wantsReply: boolean): Promise<AcceptedSignal> {
@@ -80,7 +83,7 @@ async function replyJson(
   if (reply === undefined) return { isReplied: false };
   const { bytes, fullBytes } = await replies.load(reply);
   const whole = fullBytes === undefined ? bytes : standIn(reply.app, reply.step.valueArtifact, fullBytes);
-  return { isReplied: true, value: rawPayload(whole) };
+  return { isReplied: true, ...payloadFields('value', whole, valueForm(reply.step)) };
 }
 
 export const signalRoutes: readonly Route[] = [

@@ -5,9 +5,10 @@ import { pageSize } from '../../../runtime/paging.js';
 import { jsonText } from '../../../text/json.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { stepHeadJson, stepJson, stepOutcome } from '../../operations/steps.js';
-import { payload, shapeOf } from '../answer-shapes.js';
+import { shapeOf } from '../answer-shapes.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
+import { answered, payload } from '../payload-shapes.js';
 import { type Route, route } from '../route.js';
 
 /** A page ends once its steps total at least this many characters. */
@@ -19,7 +20,7 @@ const stepHead = shapeOf(runStep);
 
 const step = namedObject('Step', {
   ...stepHead,
-  value: payload,
+  ...answered({ value: payload }),
   error: text.nullable().describe('The error of a failed step or child, or of the last failed try'),
   valueArtifact: text.optional().describe('For a value above 64 KiB: the digest of the artifact that holds it'),
   valueBytes: z.int().optional().describe('Full size of a value above 1 MiB, which is truncated to 8 KiB'),

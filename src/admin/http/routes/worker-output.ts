@@ -2,12 +2,13 @@
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { stepNameLengthMax } from '../../../model/steps.js';
+import { payloadIn } from '../given-payload.js';
 import type { HttpWorker } from '../http-worker.js';
 import { namedObject } from '../named-shapes.js';
+import { requested } from '../payload-shapes.js';
 import { refusedItem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import { errorDetail } from '../shapes.js';
-import { jsonBytes } from '../work-body.js';
 
 const valuesMax = 1_000;
 const itemsMax = 1_000;
@@ -15,7 +16,7 @@ const itemsMax = 1_000;
 const leaseToken = z.int().min(0);
 
 const emitted = namedObject('EmittedValue', {
-  value: z.unknown().describe('Any JSON value, limited to 64 KiB'),
+  ...requested({ value: z.unknown().describe('Any JSON value, limited to 64 KiB') }),
   step: z.string().min(1).max(stepNameLengthMax).optional().describe('The step that has emitted the value'),
   isBesideStep: z
     .boolean()
@@ -58,7 +59,7 @@ async function log(worker: HttpWorker, { leaseToken, text, progress }: z.infer<t
 
 async function emit(worker: HttpWorker, request: z.infer<typeof outputRequest>): Promise<{ roomBytes: number }> {
   const values = request.values.map(({ value = null, ...origin }) => ({
-    value: jsonBytes(value),
+    value: payloadIn('value', value),
     ...definedFields(origin),
   }));
   return { roomBytes: await worker.emit(request.leaseToken, request.index, values) };

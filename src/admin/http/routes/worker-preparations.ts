@@ -4,11 +4,11 @@ import { z } from 'zod';
 import { withoutUrlLogins } from '../../../base/credentials.js';
 import { type Computable, computables, failureWarning } from '../../../model/lack-marks.js';
 import { type RunPolicy, runPolicyOf } from '../../../model/policy.js';
-import { rawPayload } from '../../../text/raw-json.js';
+import { payloadFields } from '../../../text/payload-fields.js';
 import type { Prepared } from '../../../worker/preparer.js';
-import { payload } from '../answer-shapes.js';
 import { preparationsMax } from '../http-preparations.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
+import { answered, payload } from '../payload-shapes.js';
 import { costs, labels } from '../policy-shapes.js';
 import { checked, refusedItem } from '../problems.js';
 import { type Route, route } from '../route.js';
@@ -78,7 +78,7 @@ export const workerPreparationRoutes: readonly Route[] = [
           namedObject('Preparation', {
             id,
             processor: z.string(),
-            arguments: payload,
+            ...answered({ arguments: payload }),
             settings: z.array(namedEnum('ComputableSetting', computables)).describe('Compute only these'),
           }),
         )
@@ -99,7 +99,7 @@ export const workerPreparationRoutes: readonly Route[] = [
           preparations: open.map(({ id, processor, arguments: bytes, settings }) => ({
             id,
             processor,
-            arguments: rawPayload(bytes),
+            ...payloadFields('arguments', bytes),
             settings,
           })),
         };

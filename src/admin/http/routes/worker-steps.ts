@@ -10,25 +10,28 @@ import { checkedUsed, checkedUses } from '../../../model/budgets.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
 import { stepNameLengthMax, stepsMax, waitNamesMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { RawJson, rawPayload } from '../../../text/raw-json.js';
+import { payloadFields } from '../../../text/payload-fields.js';
+import { RawJson } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
 import { listWaitName, replyName, statusName, waitName } from '../../../worker/steps/step-keys.js';
 import { checkStatusSize } from '../../../worker/steps/step-requests.js';
+import { valueForm } from '../../operations/steps.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
-import { payload } from '../answer-shapes.js';
 import { type ErrorFields, errorCopyOf, errorFields, errorFieldsOf } from '../error-fields.js';
+import { flaggedValueIn, payloadIn } from '../given-payload.js';
 import type { HttpExecution } from '../http-execution.js';
 import type { StepRequest, ToldStep } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
+import { answered, payload, requested } from '../payload-shapes.js';
 import { costs } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { childSubmission, stepKind, stepState } from '../shapes.js';
 import { hasStandIn } from '../stand-ins.js';
 import { throttleFields, throttleIn } from '../throttle-shapes.js';
-import { jsonBytes, workOf } from '../work-body.js';
+import { workOf } from '../work-body.js';
 
 const { StepKind } = taskd;
 
@@ -69,6 +72,7 @@ export interface StoredStepJson {
   readonly kind: ListedStep['step']['kind'];
   readonly state: ListedStep['step']['state'];
   readonly value: unknown;
+  readonly valueTypes?: unknown;
   readonly error: string | null;
   readonly errorFields?: ErrorFields | undefined;
   readonly tries?: number | undefined;
@@ -96,7 +100,9 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   name: z.string(),
   kind: stepKind,
   state: stepState,
-  value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
+  ...answered({
+    value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
+  }),
   error: z.string().nullable(),
   errorFields,
   tries: z.int().optional().describe('For a step that was stored with "retryAfterMs": the number of its stored tries'),
@@ -150,16 +156,16 @@ export function storedStepJson({
   order,
 }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
-  const value = outcome === undefined ? null : rawPayload(outcome.value);
+  const fields = outcome === undefined ? { value: null } : payloadFields('value', outcome.value, valueForm(outcome));
   return {
     name,
     kind,
     state,
-    value,
+    ...fields,
     error,
     ...definedFields({ child: child?.runId, repliesTo, undoes, errorFields: failure && errorFieldsOf(failure) }),
     ...wait,
-    ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, value)),
+    ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, fields.value)),
     ...(outcome?.isAccepted && { isAccepted: true }),
     ...retry,
     ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
@@ -168,7 +174,7 @@ export function storedStepJson({
   };
 }
 
-/** `json` is the result of `rawPayload` for the signal's value. */
+/** `json` is the signal's value, as `payloadFields` gives it. */
 function signalJson(
   { value, sentMs, isBytes, isEncoded }: taskd.Step,
   json: unknown,
@@ -223,8 +229,8 @@ function add(
   return addOne(call, { kind, step: { ...step, name: step.name ?? call.body.name! }, number: 1 });
 }
 
-function resultOf(value: unknown): Step {
-  return { kind: StepKind.STEP_KIND_RESULT, value: value === undefined ? new Uint8Array(0) : jsonBytes(value) };
+function resultOf(field: 'result' | 'value', given: unknown): Step {
+  return { kind: StepKind.STEP_KIND_RESULT, ...flaggedValueIn(field, given) };
 }
 
 function untilMsOf(until: string | undefined): number | undefined {
@@ -389,7 +395,7 @@ export const workerStepRoutes: readonly Route[] = [
     summary: 'Store the result, a failed try or the final failure of a step. It is on disk when the answer arrives.',
     body: namedObject('StepRequest', {
       ...traced,
-      result: z.unknown().optional().describe('Any JSON value'),
+      ...requested({ result: z.unknown().optional().describe('Any JSON value') }),
       error: z.string().nullish().describe('Why the step has failed. Without "retryAfterMs", it has failed for good'),
       errorFields,
       retryAfterMs: z
@@ -413,7 +419,7 @@ export const workerStepRoutes: readonly Route[] = [
         if ((errorFields ?? retryAfterMs) !== undefined)
           throw invalidBody('errorFields and retryAfterMs need an error');
         if (isUnknown) throw invalidBody('isUnknown needs an error');
-        return add(call, 'step', resultOf(result));
+        return add(call, 'step', resultOf('result', result));
       }
       if (result != null) throw invalidBody('send either a result or an error');
       const text = withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
@@ -483,14 +489,19 @@ export const workerStepRoutes: readonly Route[] = [
     body: namedObject('StatusRequest', {
       ...unnamed,
       number: counter.describe("Counts the run's statuses. One that is stored already changes nothing"),
-      value: z.unknown().optional().describe('Any JSON value, limited to 64 KiB'),
+      ...requested({ value: z.unknown().optional().describe('Any JSON value, limited to 64 KiB') }),
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
-      const result = resultOf(call.body.value);
-      checkStatusSize(result.value!);
-      return add(call, 'step', { ...result, name: statusName(call.body.number), isStatus: true });
+      const value = payloadIn('value', call.body.value);
+      checkStatusSize(value);
+      return add(call, 'step', {
+        kind: StepKind.STEP_KIND_RESULT,
+        value,
+        name: statusName(call.body.number),
+        isStatus: true,
+      });
     },
   }),
   route({
@@ -501,14 +512,14 @@ export const workerStepRoutes: readonly Route[] = [
     body: namedObject('ReplyRequest', {
       ...unnamed,
       wait: name.describe('The name that the wait has in "steps"'),
-      value: z.unknown().optional().describe('Any JSON value'),
+      ...requested({ value: z.unknown().optional().describe('Any JSON value') }),
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
       const { wait, value } = call.body;
       const repliesTo = await withExecution(call, ({ steps }) => steps.signalledWait(wait));
-      return add(call, 'step', { ...resultOf(value), name: replyName(wait), repliesTo });
+      return add(call, 'step', { ...resultOf('value', value), name: replyName(wait), repliesTo });
     },
   }),
   route({

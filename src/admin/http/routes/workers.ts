@@ -6,7 +6,7 @@ import { runLinks } from '../../../model/answers/runs.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { scheduleWarnings } from '../../../model/schedule-warning.js';
 import { stepsMax } from '../../../model/steps.js';
-import { rawPayload } from '../../../text/raw-json.js';
+import { payloadFields } from '../../../text/payload-fields.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { Restart } from '../../../worker/attempts/restart.js';
@@ -15,10 +15,12 @@ import { idempotencyBase, stableId } from '../../../worker/steps/step-keys.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
 import { shapeOf } from '../answer-shapes.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
+import { payloadIn } from '../given-payload.js';
 import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpRun, HttpSuccess } from '../http-worker.js';
 import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
+import { answered, payload, requested } from '../payload-shapes.js';
 import { costs, labels as runLabels } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { isResumed } from '../resumed-log.js';
@@ -26,7 +28,6 @@ import { type Route, route } from '../route.js';
 import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
 import { type ThrottleBody, throttleFields, throttleIn } from '../throttle-shapes.js';
-import { jsonBytes } from '../work-body.js';
 import { checkedDeclarations, taskDeclaration } from '../worker-tasks.js';
 import { checkedDefinitions, jobsByName } from './job-sync.js';
 import { workerOutputRoutes } from './worker-output.js';
@@ -52,7 +53,7 @@ const takenRun = namedObject('TakenRun', {
     .describe('A UUID that is the same in each attempt and replay. It changes with a restart, and after an undoing'),
   app: z.string(),
   processor: z.string(),
-  arguments: z.unknown().describe('A JSON value. Non-JSON text is sent as a string, binary data as { "base64": … }'),
+  ...answered({ arguments: payload }),
   job: z.string().nullable(),
   attempt: z.int().min(1),
   attemptsMax: z.int().describe('How many attempts the run may use'),
@@ -79,7 +80,11 @@ const takenRun = namedObject('TakenRun', {
   after: z
     .record(
       z.string(),
-      namedObject('UpstreamResult', { runId: z.string(), value: z.unknown(), fire: instant.optional() }),
+      namedObject('UpstreamResult', {
+        runId: z.string(),
+        ...answered({ value: z.unknown() }),
+        fire: instant.optional(),
+      }),
     )
     .optional()
     .describe(
@@ -136,7 +141,11 @@ function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after
   return Object.fromEntries(
     Object.entries(after).map(([job, { runId, fireMs }]) => [
       job,
-      { runId, value: rawPayload(afterBytes![job]!), ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }) },
+      {
+        runId,
+        ...payloadFields('value', afterBytes![job]!),
+        ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }),
+      },
     ]),
   );
 }
@@ -164,7 +173,14 @@ function takenJson({
   const { runId, job, attempt, dueMs, deadline, traceparent, key, labels = {}, fireMs, part, parts, caller } = context;
   const { attemptsMax, flow } = AttemptContext.attemptOf(context);
   return {
-    ...{ id: runId, leaseToken, processor, arguments: rawPayload(bytes), job: job === '' ? null : job, attempt },
+    ...{
+      id: runId,
+      leaseToken,
+      processor,
+      ...payloadFields('arguments', bytes),
+      job: job === '' ? null : job,
+      attempt,
+    },
     ...{ stableId: stableId(flow.start), app: context.app!, created: isoInstant(context.createdMs) },
     ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
     ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
@@ -216,15 +232,19 @@ interface ReportBody extends ThrottleBody, FailureFacts {
 
 const report: z.ZodType<ReportBody> = namedObject('Report', {
   leaseToken,
-  result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
+  ...requested({
+    result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
+  }),
   restart: z
     .boolean()
     .optional()
     .describe('Instead of "result". The run begins again, with no steps and no attempts used'),
-  arguments: z
-    .unknown()
-    .optional()
-    .describe('Only with "restart". The new arguments: any JSON value, limited to 64 MiB'),
+  ...requested({
+    arguments: z
+      .unknown()
+      .optional()
+      .describe('Only with "restart". The new arguments: any JSON value, limited to 64 MiB'),
+  }),
   unreadWaits: z
     .array(z.string())
     .max(stepsMax)
@@ -254,8 +274,6 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   ...throttleFields,
 });
 
-const payloadOf = (value: unknown): Uint8Array => (value === undefined ? new Uint8Array(0) : jsonBytes(value));
-
 function endOf(body: ReportBody): HttpSuccess | HttpFailure {
   const { result, error, errorFields, final = false, refusesArguments, retryAfterMs, traceparent, restart } = body;
   const unreadWaits = body.unreadWaits ?? undefined;
@@ -282,8 +300,9 @@ function endOf(body: ReportBody): HttpSuccess | HttpFailure {
       throttle,
     };
   if (error == null && !final && retryAfterMs === undefined) {
-    if (restart) return { result: new Restart(payloadOf(body.arguments)), unreadWaits };
-    return unreadWaits === undefined ? payloadOf(result) : { result: payloadOf(result), unreadWaits };
+    if (restart) return { result: new Restart(payloadIn('arguments', body.arguments)), unreadWaits };
+    const encoded = payloadIn('result', result);
+    return unreadWaits === undefined ? encoded : { result: encoded, unreadWaits };
   }
   const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
   throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);

@@ -3,7 +3,6 @@ import type { Command } from 'commander';
 import { stepJson, stepOutcome } from '../../../admin/operations/steps.js';
 import { errorLine } from '../../../base/error-text.js';
 import type { StoredStep } from '../../../client/jobs/run-steps.js';
-import { asEncoded } from '../../../client/jobs/signal-message.js';
 import type { RunStep } from '../../../model/steps.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseKey } from '../../../text/job-settings.js';
@@ -97,7 +96,7 @@ If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
       if (submit !== undefined && id !== undefined) {
         return signal.error('error: --submit needs --app and --idempotency-key instead of an id');
       }
-      const value = text === undefined ? undefined : asEncoded(parsed('the value', text, parseArguments));
+      const value = text === undefined ? undefined : parsed('the value', text, parseArguments);
       return withSession(async ({ client, output }) => {
         const target = id ?? { app: await appName(client, app!), idempotencyKey: idempotencyKey! };
         const processor = submit === undefined ? undefined : await processorName(client, app!, submit);

@@ -370,7 +370,7 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     arguments: payloadValue(run.arguments),
     result: payloadValue(run.result),
     status: run.encodedStatus && payloadValue(run.encodedStatus),
-    argumentsBase64: '',
+    ...{ argumentsBase64: '', argumentsTypes: '', resultTypes: '', statusTypes: '' },
     waitReason: '',
     ordered: run.ordered && 'yes',
     uses: run.uses && labelsText(run.uses),
