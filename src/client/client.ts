@@ -31,6 +31,7 @@ import { Calendars } from './jobs/calendars.js';
 import { Controls } from './jobs/controls.js';
 import { DeadLetters } from './jobs/dead-letters.js';
 import { Jobs } from './jobs/jobs.js';
+import { KnownClasses } from './jobs/known-classes.js';
 import { Runs } from './jobs/runs.js';
 import { ShardLog } from './jobs/shard-log.js';
 import { SharedKeyWarnings } from './jobs/shared-keys.js';
@@ -38,7 +39,7 @@ import type { ReplyOptions, TaskSignalOptions } from './jobs/signal-message.js';
 import { Tasks } from './jobs/task-list.js';
 import { TaskRuns } from './jobs/task-runs.js';
 import { type SentSignal, type SignalArguments, TaskSignals } from './jobs/task-signals.js';
-import { codecOf, runtimeOf } from './logger-option.js';
+import { runtimeOf } from './logger-option.js';
 import { OutboxLink } from './outbox/outbox-link.js';
 import { Problems } from './problems/problems.js';
 import { cancelDelivery } from './topics/delayed.js';
@@ -281,7 +282,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
     this.payloads = new LargePayloads(new Transfers(network.artifacts, options.deliveryTimeoutMs));
-    this.#codec = codecOf(options, network.clock);
+    this.#codec = options.codec;
+    const decoding = { codec: options.codec, classes: new KnownClasses() };
     const controls = new Controls(network.clock, schedulers);
     const logger: Pick<Logger, 'warn'> = { warn: (...line) => runtimeOf(options).logger.warn(...line) };
     this.jobs = new Jobs(schedulers, log, controls, this.payloads, logger, this.#codec);
@@ -294,12 +296,13 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
       payloads: this.payloads,
       sharedKeys,
       logger,
+      ...decoding,
     };
-    this.runs = new Runs({ ...sources, jobsTopic: network.jobsTopic, codec: this.#codec }, log);
-    this.#tasks = new TaskRuns(this.runs, schedulers, this.#codec);
-    this.#signals = new TaskSignals(this.runs.signals, this.#codec);
+    this.runs = new Runs({ ...sources, jobsTopic: network.jobsTopic }, log);
+    this.#tasks = new TaskRuns(this.runs, schedulers, decoding);
+    this.#signals = new TaskSignals(this.runs.signals, decoding);
     this.dead = new DeadLetters(schedulers, log, this.runs, { codec: this.#codec, payloads: this.payloads });
-    this.apps = new Apps(schedulers, log, controls, { ...sources, codec: options.codec }, this.runs);
+    this.apps = new Apps(schedulers, log, controls, sources, this.runs);
     this.tasks = new Tasks(schedulers);
     this.calendars = new Calendars(schedulers, log);
     this.budgets = new Budgets(schedulers, log, controls);

@@ -2,7 +2,6 @@ import { invalid } from '../base/errors.js';
 import { loggedText } from '../base/logged-error.js';
 import type { Logger } from '../base/logger.js';
 import { shown } from '../base/options.js';
-import { CheckedJson, type PayloadCodec } from '../model/payload.js';
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
 import { StderrLogger } from '../runtime/node/stderr-logger.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -29,14 +28,6 @@ export function runtimeOf(options: { readonly runtime?: Runtime; readonly logger
   if (logger === undefined) return runtime ?? nodeRuntime(new StderrLogger());
   const adapted = new AdaptedLogger(checkLogger(logger), {});
   return runtime === undefined ? nodeRuntime(adapted) : { ...runtime, logger: adapted };
-}
-
-/** Returns `options.codec`, or else JSON that logs what it loses. @internal */
-export function codecOf(
-  options: Parameters<typeof runtimeOf>[0] & { readonly codec?: PayloadCodec | undefined },
-  clock: Runtime['clock'],
-): PayloadCodec {
-  return options.codec ?? new CheckedJson(clock, { warn: (...line) => runtimeOf(options).logger.warn(...line) });
 }
 
 function checkLogger(logger: unknown): AnyLogger {

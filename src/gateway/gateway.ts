@@ -9,7 +9,6 @@ import { TaskdClient } from '../client/client.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import { checkName } from '../model/job-definition.js';
-import { quietJson } from '../model/payload.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -81,7 +80,7 @@ export class Gateway {
     const { servers, credentials } = options.cluster;
     const connect = (): ClusterNetwork =>
       new ClusterNetwork(runtime, servers, { clientId: 'xxl-gateway', kind: 'worker', credentials });
-    this.#client = new TaskdClient({ codec: quietJson }, connect()).workDuringUpgrade();
+    this.#client = new TaskdClient({}, connect()).workDuringUpgrade();
     this.#leases = new AdoptedLeases(connect());
     this.#reports = new KeptReports(runtime.clock, this.#waits.probeMs);
     this.#server = new GatewayServer(
@@ -242,7 +241,7 @@ export class Gateway {
         link.argumentsBytesMax = argumentsBytesMax;
         // Without prefetch, a run waits at the scheduler, where any free executor can take it.
         const profile = { app, workerId, incarnation: 0, slots, prefetch: 0, processors: new Map() };
-        return new StandInDriver(runtime, link, { ...profile, ...options, codec: quietJson });
+        return new StandInDriver(runtime, link, { ...profile, ...options });
       },
       refused: (why) => {
         this.#refusals.set(keyOf(registration), `the gateway's token needs the right work:${app}: ${why}`);

@@ -4,19 +4,18 @@
  */
 
 import { type Change, changesBetween, type Path, placeName, snapshotOf } from '../base/value-changes.js';
-import { LossWarnings, varyingText } from './loss-warnings.js';
-import { decodePayload, encodePayload, isJson, type PayloadCodec, reportLosses } from './payload.js';
-import { checkedBy, withParsed } from './schema-check.js';
+import { decodePayload, encodePayload, isJson, type PayloadFormat, withoutTypes } from './payload.js';
+import { arrivalOf, checkedBy, withParsed } from './schema-check.js';
 import type { SchemaResult, StandardSchema } from './standard-schema.js';
+import { asEncoded } from './values/encoded.js';
 
 /** A payload that is about to be stored. */
 export interface Sending {
   readonly schema: StandardSchema<unknown>;
   readonly bytes: Uint8Array;
-  readonly codec: PayloadCodec | undefined;
+  readonly format: PayloadFormat;
   /** Names the value, in the plural. */
   readonly what: string;
-  readonly processor: string;
   /** A job's arguments are stored as given. Otherwise all its runs would share one id, and it would differ in each process. */
   readonly isJob?: boolean;
 }
@@ -35,38 +34,37 @@ export function withCompleted<R>(
   use: (parsed: unknown, bytes: Uint8Array) => R,
   refusal: (problem: string) => Error,
 ): R | Promise<R> {
-  const { schema, bytes, codec, what, processor, isJob } = sending;
-  const arrived = decodePayload(bytes, what, codec, processor);
-  const input = snapshotOf(arrived);
-  const complete = (output: unknown): R | Promise<R> => {
-    reportLosses(bytes, what, codec, processor, { output });
+  const { schema, bytes, format, what, isJob } = sending;
+  const arrival = arrivalOf(bytes, what, format);
+  const restored = snapshotOf(arrival.value);
+  const complete = (output: unknown, plain?: Uint8Array): R | Promise<R> => {
+    const input = plain === undefined ? restored : decodePayload(plain, what);
     const added = isJob ? [] : changesBetween(input, output).filter(({ before }) => before === undefined);
     if (added.length === 0) return use(output, bytes);
     const completed = new Completion(sending, output).with(added);
     return completed instanceof Promise ? completed.then((stored) => use(output, stored)) : use(output, completed);
   };
-  return withParsed(schema, arrived, complete, refusal, what) as R | Promise<R>;
+  return withParsed(schema, arrival, complete, refusal) as R | Promise<R>;
 }
 
 /** Finds the added fields that can be stored. It never fails, because the payload is valid without them. */
 class Completion {
   readonly #sending: Sending;
   readonly #output: unknown;
-  /** Doesn't warn, because the values of a try may not be stored. */
-  readonly #codec: PayloadCodec | undefined;
+  /** In this try, the schema gets the plain JSON. */
+  #isPlain = false;
   #tries = 0;
 
   constructor(sending: Sending, output: unknown) {
     this.#sending = sending;
     this.#output = output;
-    this.#codec = isJson(sending.codec) ? undefined : sending.codec;
   }
 
   with(added: readonly Change[]): Uint8Array | Promise<Uint8Array> {
-    const { bytes } = this.#sending;
+    const { bytes, format } = this.#sending;
     try {
-      // Encoding JSON again would round the large integers in a text that the caller gave as bytes.
-      if (this.#codec === undefined && Buffer.compare(this.#encode(this.#decode(bytes)), bytes) !== 0) return bytes;
+      // JSON that was written elsewhere may have more digits than a number keeps.
+      if (isJson(format) && Buffer.compare(this.#encode(this.#decode(bytes)), bytes) !== 0) return bytes;
       const completed = this.#try(added.filter(({ after }) => this.#canEncode(after)));
       return completed instanceof Promise ? completed.catch(() => bytes) : completed;
     } catch {
@@ -74,13 +72,16 @@ class Completion {
     }
   }
 
-  #try(added: readonly Change[]): Uint8Array | Promise<Uint8Array> {
+  /** As in `withChecked`, the plain JSON is tried after the restored value was `refused`. */
+  #try(added: readonly Change[], refused?: SchemaResult<unknown>): Uint8Array | Promise<Uint8Array> {
+    this.#isPlain = refused !== undefined;
     const bytes = this.#bytesWith(added);
-    const holder = { root: this.#decode(bytes) };
+    const holder = { root: this.#input(bytes) };
     // A field that the schema doesn't read is the output of a transform, which must not be stored.
     const read = new Set<Change>();
     for (const each of added) watch(...slotOf(holder, each.path), () => read.add(each));
     const judge = (result: SchemaResult<unknown>): Uint8Array | Promise<Uint8Array> => {
+      if (result.issues && !refused && withoutTypes(bytes, this.#sending.format)) return this.#try(added, result);
       const changes = result.issues ? [] : changesBetween(this.#output, result.value);
       const inputs = added.filter((each) => read.has(each));
       if (!result.issues && changes.length === 0) {
@@ -92,12 +93,9 @@ class Completion {
         const ignored = this.#ignoredAmong(inputs, inputs);
         return ignored instanceof Promise ? ignored.then(without) : without(ignored);
       }
-      if (added.length === 0) {
-        const { codec, what, processor } = this.#sending;
-        if (changes.length > 0 && codec instanceof LossWarnings) codec.relay(varyingText(what, processor, changes));
-        return bytes;
-      }
-      const kept = inputs.length < added.length ? inputs : apartFrom(this.#faultsOf(result), added);
+      if (added.length === 0) return bytes;
+      const kept =
+        inputs.length < added.length ? inputs : apartFrom(this.#faultsOf((result.issues && refused) || result), added);
       return this.#try(kept.length < added.length && ++this.#tries < triesMax ? kept : []);
     };
     const result = checkedBy(this.#sending.schema, holder.root);
@@ -131,7 +129,7 @@ class Completion {
     const thrown = { issues: [{ message: 'thrown' }] };
     let result: ReturnType<typeof checkedBy>;
     try {
-      result = checkedBy(schema, this.#decode(this.#bytesWith(other)));
+      result = checkedBy(schema, this.#input(this.#bytesWith(other)));
     } catch {
       return judge(thrown);
     }
@@ -164,11 +162,16 @@ class Completion {
   }
 
   #encode(value: unknown): Uint8Array {
-    return encodePayload(value, this.#sending.what, this.#codec);
+    return asEncoded(encodePayload(value, this.#sending.what, this.#sending.format));
   }
 
   #decode(bytes: Uint8Array): unknown {
-    return decodePayload(bytes, this.#sending.what, this.#codec);
+    return decodePayload(bytes, this.#sending.what, this.#sending.format);
+  }
+
+  /** What the schema will get in the worker. */
+  #input(bytes: Uint8Array): unknown {
+    return this.#decode((this.#isPlain && withoutTypes(bytes, this.#sending.format)) || bytes);
   }
 }
 

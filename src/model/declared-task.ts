@@ -21,12 +21,14 @@ import {
   submissionNames,
   submissionRemedies,
 } from './job-definition.js';
-import { decodePayload, encodeForSchema, encodePayload, type PayloadCodec } from './payload.js';
+import { argumentBytes, decodePayload, encodePayload, type PayloadCodec, type PayloadFormat } from './payload.js';
 import type { JobPolicy, JobReference, RunPolicy } from './policy.js';
 import type { Submitted } from './run.js';
 import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
 import type { StandardSchema } from './standard-schema.js';
 import type { AnyTasks, ResultValue } from './tasks.js';
+import type { Classes } from './values/classes.js';
+import { asEncoded } from './values/encoded.js';
 import { markedOrigins, overridden, taskOrigins, withOrigins } from './work-origins.js';
 
 /**
@@ -147,10 +149,15 @@ export interface TaskParts {
   readonly isComputed: boolean;
   /** The options of a processor, such as `schema` and `run`. */
   readonly processor: Fields;
+  readonly classes?: Classes | undefined;
 }
 
 /** @internal */
 export const partsOf = (task: DeclaredTask): TaskParts => task['~task'] as TaskParts;
+
+/** The format of a task's payloads. A codec answers for all types, so it takes the place of the classes. @internal */
+export const formatOf = (task: DeclaredTask, codec: PayloadCodec | undefined): PayloadFormat =>
+  codec ?? partsOf(task).classes;
 
 /** @internal */
 export const isTask = (given: unknown): given is DeclaredTask =>
@@ -268,28 +275,34 @@ function workOf(
   args: unknown,
   codec?: PayloadCodec,
 ): Fields | Promise<Fields> {
-  const { processor, isComputed } = partsOf(task);
+  const { processor, isComputed, classes } = partsOf(task);
   const schema = processor['schema'] as StandardSchema | undefined;
   // Object spread with a further field is several times slower.
-  if (schema === undefined && !isComputed) return Object.assign({}, settings, { arguments: args });
+  if (schema === undefined && !isComputed) {
+    return Object.assign({}, settings, { arguments: classes ? encodeArguments(task, args, codec) : args });
+  }
   const finish = (parsed: unknown, payload: unknown): Fields => {
     const work = computed(settings, (_, compute) => compute(parsed));
     work['arguments'] = payload;
     return work;
   };
-  if (schema === undefined && (processor['bytes'] === true || !isBytes(args))) return finish(args, args);
-  // The schema checks what the worker will get, such as the text of a Date.
+  if (schema === undefined && !isBytes(args)) return finish(args, classes ? encodeArguments(task, args, codec) : args);
   const bytes = encodeArguments(task, args, codec);
-  if (schema === undefined) return finish(decodePayload(bytes, 'the arguments', codec, task.name), bytes);
+  const [format, what] = [formatOf(task, codec), 'the arguments'];
+  if (schema === undefined) {
+    return finish(
+      processor['bytes'] === true ? argumentBytes(bytes, format) : decodePayload(bytes, what, format),
+      bytes,
+    );
+  }
   const refusal = (problem: string): Error => invalid(`task "${task.name}": ${problem}`);
-  const sending = { schema, bytes, codec, what: 'the arguments', processor: task.name, isJob: kind === 'job' };
-  return withCompleted(sending, finish, refusal);
+  // The schema checks what the worker will get.
+  return withCompleted({ schema, bytes, format, what, isJob: kind === 'job' }, finish, refusal);
 }
 
-/** If the task has a schema, the warnings of what JSON changes wait until `workWith` gets these bytes. @internal */
+/** Returns a payload that may be given as arguments again. @internal */
 export function encodeArguments(task: DeclaredTask, args: unknown, codec: PayloadCodec | undefined): Uint8Array {
-  if (partsOf(task).processor['schema'] !== undefined) return encodeForSchema(args, 'the arguments', codec);
-  return encodePayload(args, 'the arguments', codec, task.name);
+  return asEncoded(encodePayload(args, 'the arguments', formatOf(task, codec)));
 }
 
 /** Throws INVALID unless `given` is a task. `what` names the call. @internal */

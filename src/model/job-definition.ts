@@ -15,7 +15,7 @@ import type { Clock } from '../runtime/clock.js';
 import { addDebounce, type Debounce } from './debounce.js';
 import { checkedAbout, type JobAbout } from './job-about.js';
 import { newNameProblem } from './name-rules.js';
-import { encodePayload, type Payload, type PayloadCodec } from './payload.js';
+import { encodePayload, type Payload, type PayloadCodec, type PayloadFormat } from './payload.js';
 import {
   checkedText,
   type JobPolicy,
@@ -299,12 +299,12 @@ const none: never[] = [];
 const noOrigins: Origins = { inherited: 0, explicit: 0 };
 const noRetry: taskd.RetryPolicy.$Properties = { attemptsMax: 0, delaysMs: none };
 
-function workFields(work: Work, codec: PayloadCodec | undefined): WorkFields {
+function workFields(work: Work, format: PayloadFormat): WorkFields {
   checkInteger(work.timeoutMs, 'timeoutMs', 0, timeoutMsMax);
   checkInteger(work.priority, 'priority', 0, priorityMax);
   return {
     processor: work.processor,
-    arguments: encodePayload(work.arguments, 'the arguments', codec, work.processor),
+    arguments: encodePayload(work.arguments, 'the arguments', format),
     argumentsArtifact: work.argumentsArtifact === undefined ? '' : checkedArtifact(work),
     retry: retryOf(work),
     timeoutMs: work.timeoutMs ?? 0,
@@ -378,7 +378,7 @@ export function runSubmit(
   appId: number,
   submission: Submission,
   clock?: Clock,
-  codec?: PayloadCodec,
+  format?: PayloadFormat,
   items?: number,
 ): taskd.RunSubmit.$Properties {
   checkOptions(submission, 'a submission', submissionNames, submissionRemedies);
@@ -396,7 +396,7 @@ export function runSubmit(
   }
   const traceparent = checkedTraceparent(submission.traceparent);
   // Copy the fields explicitly, because object spread is much slower.
-  const { processor, arguments: given, argumentsArtifact, retry, timeoutMs, priority } = workFields(submission, codec);
+  const { processor, arguments: given, argumentsArtifact, retry, timeoutMs, priority } = workFields(submission, format);
   const record: taskd.RunSubmit.$Properties = {
     appId,
     processor,

@@ -9,6 +9,7 @@ import type { RunState } from './run.js';
 import { formatRunId } from './run-id.js';
 import { isSet } from './setting-catalogue.js';
 import { Bit, inheritable, isOwn, type Origins } from './setting-origins.js';
+import { shownPayload } from './values/trailer.js';
 
 export type { Job, RecentRun, Skip } from './generated/answers/jobs.js';
 
@@ -72,7 +73,7 @@ function storedIn(view: taskd.JobView): Job {
     generation: view.generation,
     version: view.version,
     processor: view.processor,
-    arguments: new Uint8Array(view.arguments),
+    arguments: shownPayload(view.arguments),
     ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
     cron: view.cron,
     dialect: dialectNames[view.dialect],

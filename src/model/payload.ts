@@ -1,28 +1,30 @@
 /**
- * Arguments and results of runs are stored as bytes. Clients and workers convert values by the same rule: a
- * `Uint8Array` is stored unchanged, `undefined` becomes an empty payload, and anything else is encoded by the user's
- * codec. Without a codec, it becomes JSON in UTF-8.
+ * Arguments, results and the values of flows are stored as bytes: payloads. Clients and workers convert them here, so by
+ * the same rules. docs/internals/payloads.md has the format.
  */
 
+import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/bytes.js';
-import { newHasher } from '../base/digest.js';
 import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
-import { silentLogger } from '../base/logger.js';
-import { isBytes, isPromise, shown } from '../base/options.js';
+import { isBytes, shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
-import type { Runtime } from '../runtime/runtime.js';
 import { payloadBytesMax } from './artifact-limits.js';
-import { type Loss, lossesOf, unrestored, whyNoJson } from './json-losses.js';
-import { LossWarnings, subjectOf } from './loss-warnings.js';
-import { roundedIntegers } from './rounded-integers.js';
+import { type Classes, noClasses } from './values/classes.js';
+import { isEncoded, payloadOf } from './values/encoded.js';
+import { parseExactly } from './values/exact-json.js';
+import { fromJson } from './values/from-json.js';
+import { lose } from './values/lost-parts.js';
+import { type LossRules, toJson } from './values/to-json.js';
+import { bytesTypes, hasTrailer, joinPayload, shownPayload, splitPayload } from './values/trailer.js';
 
-/** Arguments or results of a run: bytes, or anything that `JSON.stringify` or the codec accepts. */
+/** Arguments or results of a run: plain data, the common built-in types, bytes, or anything that the codec accepts. */
 export type Payload = unknown;
 
 /**
- * Replaces JSON as the format of arguments and results. All clients and workers of an app need the same codec. The
- * codec isn't called for `undefined` or a `Uint8Array`. taskd copies the bytes in both directions, so `encode` may
- * reuse its output buffer, and `decode` may keep its input.
+ * Replaces JSON as the format of arguments and results, and answers for their types. All clients and workers of an app
+ * need the same codec. It isn't called for `undefined`. If a whole value is bytes, the codec gets them as a string in
+ * base64, and they arrive as a `Buffer`. taskd copies the bytes in both directions, so `encode` may reuse its output
+ * buffer, and `decode` may keep its input.
  */
 export interface PayloadCodec {
   /** Returns at least one byte. Throws if it can't encode the value. */
@@ -36,35 +38,12 @@ export interface PayloadCodec {
   readonly file?: string | URL;
 }
 
-/**
- * Stands in for a codec where the user has given none. The functions of this file treat it like `undefined`, except that
- * they warn of what JSON changes. @internal
- */
-export class CheckedJson extends LossWarnings implements PayloadCodec {
-  encode(value: unknown): Uint8Array {
-    return encodePayload(value, 'the values', this);
-  }
-
-  decode(bytes: Uint8Array): unknown {
-    return decodePayload(bytes, 'the bytes', this);
-  }
-}
-
-/** For taskd's own programs, which pass payloads on as bytes, and so change nothing. @internal */
-export const quietJson: PayloadCodec = new CheckedJson({ monotonicMs: () => 0 }, silentLogger);
-
-const checkedJsons = new WeakMap<object, CheckedJson>();
-
-/** All parts of a worker or client share one `CheckedJson`, so that each warning comes once. @internal */
-export function checkedJsonOf(runtime: Pick<Runtime, 'clock' | 'logger'>): CheckedJson {
-  let json = checkedJsons.get(runtime);
-  if (json === undefined) checkedJsons.set(runtime, (json = new CheckedJson(runtime.clock, runtime.logger)));
-  return json;
-}
+/** The user's codec, or else JSON with the classes that a task lists. @internal */
+export type PayloadFormat = PayloadCodec | Classes | undefined;
 
 /** @internal */
-export function isJson(codec: PayloadCodec | undefined): codec is CheckedJson | undefined {
-  return codec === undefined || codec instanceof CheckedJson;
+export function isJson(format: PayloadFormat): format is Classes | undefined {
+  return format === undefined || !('encode' in format);
 }
 
 export function isCodec(given: unknown): given is PayloadCodec {
@@ -78,68 +57,78 @@ export function checkCodecOption(given: unknown): void {
   throw invalid(`codec is ${shown(given)}: ${remedy}`);
 }
 
+/** The rules of one way on which values travel. @internal */
+export interface Way extends LossRules {
+  /** When a trailer says that a whole value is bytes. 'never': the record says it, see `isRawBytes`. */
+  readonly marksBytes: 'always' | 'if they look like JSON' | 'never';
+}
+
+/** What is lost is refused before work begins. When the work is done, it is marked. @internal */
+export const ways: Readonly<Record<'arguments' | 'signal' | 'step' | 'output' | 'result', Way>> = {
+  arguments: { marksBytes: 'always', marksLost: false, marksPromises: false },
+  signal: { marksBytes: 'never', marksLost: false, marksPromises: false },
+  /** Also for replies. */
+  step: { marksBytes: 'never', marksLost: true, marksPromises: false },
+  /** Also for statuses. */
+  output: { marksBytes: 'if they look like JSON', marksLost: true, marksPromises: false },
+  result: { marksBytes: 'if they look like JSON', marksLost: true, marksPromises: true },
+};
+
+/** The types of a payload that a codec has made of bytes. @internal */
+export const codedBytesTypes = '["codec","bytes"]';
+
 /** The start of the JSON for `{ ...bytes }`, if the bytes begin with `{"`. The `arguments` of a job are such bytes. */
 const spreadJson = '{"0":123,"1":34,';
 
-/**
- * The name of a processor's result in errors. A result may be an object that contains a promise, such as a library's
- * response, because the work is done by then. An array of promises is refused, because their work is not done.
- */
+/** The name of a processor's result in errors. */
 export const resultsName = 'the results';
 
 const noBytes = new Uint8Array(0);
 
 /**
- * Encodes `value`. Throws INVALID if the value can't be encoded (in JSON: a function, a cycle, a bigint), and TOO_LARGE
- * above 64 MiB. The parameter `what` is the value's name in these errors. A warning also names the `processor`.
+ * Encodes `value`. Throws INVALID if it can't be encoded, and TOO_LARGE above 64 MiB. The parameter `what` is the value's
+ * name in these errors. @internal
  */
-export function encodePayload(value: Payload, what: string, codec?: PayloadCodec, processor?: string): Uint8Array {
-  const bytes = encode(value, what, codec);
-  if (codec instanceof CheckedJson && value !== undefined && !isBytes(value)) {
-    const losses = lossesOf(value);
-    if (losses !== undefined) codec.report(losses, subjectOf(what, processor));
-  }
-  return bytes;
-}
-
-/** What JSON has changed in the values that these bytes were made of. */
-const heldLosses = new WeakMap<Uint8Array, readonly Loss[]>();
-
-/** Like `encodePayload`, but leaves the warnings to `reportLosses`, because a schema may restore the value. */
-export function encodeForSchema(value: Payload, what: string, codec?: PayloadCodec): Uint8Array {
-  const bytes = encode(value, what, codec);
-  if (codec instanceof CheckedJson && value !== undefined) holdLosses(bytes, value);
-  return bytes;
-}
-
-/** Notes for `reportLosses` what JSON has changed in `value`, of which `bytes` are the JSON or a copy. */
-export function holdLosses(bytes: Uint8Array, value: unknown): void {
-  const losses = isBytes(value) ? heldLosses.get(value) : lossesOf(value);
-  if (losses !== undefined) heldLosses.set(bytes, losses);
-}
-
-/** Warns of the losses that are noted for `bytes`, except those that a schema has restored in its `output`. */
-export function reportLosses(
-  bytes: Uint8Array,
+export function encodePayload(
+  value: Payload,
   what: string,
-  codec: PayloadCodec | undefined,
-  processor: string,
-  schema?: { readonly output: unknown },
-): void {
-  const losses = heldLosses.get(bytes);
-  if (losses === undefined || !(codec instanceof CheckedJson)) return;
-  codec.report(schema ? unrestored(losses, schema.output) : losses, subjectOf(what, processor));
+  format?: PayloadFormat,
+  way: Way = ways.arguments,
+): Uint8Array {
+  if (value === undefined) return noBytes;
+  let bytes: Uint8Array;
+  if (isBytes(value)) bytes = encodeBytes(value, what, format, way);
+  else bytes = isJson(format) ? encodeJson(value, what, format, way) : Buffer.from(encodeWith(format, value, what));
+  if (bytes.length <= payloadBytesMax) return bytes;
+  const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
+  throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
 }
 
-function encode(value: Payload, what: string, codec: PayloadCodec | undefined): Uint8Array {
-  if (value === undefined) return noBytes;
-  const bytes = isBytes(value) ? value : isJson(codec) ? encodeJson(value, what) : encodeWith(codec, value, what);
-  if (bytes.length > payloadBytesMax) {
-    const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
-    throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
+/** True if the payload of a signal, step or reply is the value itself. Its record must then say so. @internal */
+export function isRawBytes(value: unknown, format: PayloadFormat): boolean {
+  return isBytes(value) && !isEncoded(value) && isJson(format);
+}
+
+/** Always copies, because the caller might overwrite its bytes before they are sent. */
+function encodeBytes(bytes: Uint8Array, what: string, format: PayloadFormat, way: Way): Uint8Array {
+  const payload = payloadOf(bytes);
+  if (payload !== undefined && (way === ways.arguments || isEncoded(bytes))) return Buffer.from(payload);
+  if (!isJson(format))
+    return joinPayload(encodeWith(format, asBuffer(bytes).toString('base64'), what), codedBytesTypes);
+  const isMarked = way.marksBytes === 'always' || (way.marksBytes !== 'never' && !isPlainlyBytes(bytes));
+  return joinPayload(bytes, isMarked ? bytesTypes : '');
+}
+
+/** True if no reader can take these bytes for JSON, for `undefined` or for a payload with types. */
+function isPlainlyBytes(bytes: Uint8Array): boolean {
+  if (bytes.length === 0 || hasTrailer(bytes)) return false;
+  if (!isUtf8(bytes)) return true;
+  try {
+    JSON.parse(asBuffer(bytes).toString());
+    return false;
+  } catch {
+    return true;
   }
-  // Copy the caller's bytes, because the caller might overwrite them before they are sent.
-  return bytes === value ? Buffer.from(bytes) : bytes;
 }
 
 function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Array {
@@ -147,48 +136,23 @@ function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Arr
   try {
     bytes = codec.encode(value);
   } catch (cause) {
-    const message = `the codec can't encode ${what} (${thrownLine(cause)}): pass a value that it supports, or bytes`;
+    const message = `the codec can't encode ${what} (${thrownLine(cause)}): pass a value that it supports`;
     throw new TaskdError(ErrorCode.INVALID, message, { cause });
   }
   // Require at least one byte, because an empty payload would be decoded as `undefined`.
-  if (isBytes(bytes) && bytes.length > 0) return Buffer.from(bytes);
+  if (isBytes(bytes) && bytes.length > 0) return bytes;
   const got = isBytes(bytes) ? 'no bytes' : wrongReturn(bytes);
   const remedy = 'encode must return a Uint8Array of at least one byte';
   throw invalid(`the codec returned ${got} for ${what}: ${remedy}`);
 }
 
-function encodeJson(value: unknown, what: string): Uint8Array {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    throw invalid(`${what} can't be written as JSON (${whyNoJson(value, error)}): pass plain data or bytes`);
-  }
-  if (text === undefined) {
-    throw invalid(
-      `${what} can't be written as JSON (JSON.stringify gives undefined for this ${typeof value}): pass plain data or bytes`,
-    );
-  }
-  if (what !== resultsName || (Array.isArray(value) && value.some(isPromise))) checkAwaited(value, text, what);
-  if (text.startsWith(spreadJson)) {
+function encodeJson(value: unknown, what: string, classes: Classes | undefined, way: Way): Uint8Array {
+  const { json, types } = toJson(value, what, classes ?? noClasses, way);
+  if (json.startsWith(spreadJson)) {
     const remedy = 'decode the bytes first, as in { ...client.decode(job.arguments), more }';
     throw invalid(`${what} can't be an object into which the bytes of a JSON text were spread: ${remedy}`);
   }
-  return shortAscii(text) ?? Buffer.from(text, 'utf8');
-}
-
-/**
- * Throws INVALID if `value` is or contains a promise, which is the sign of a forgotten `await`. `json` is the value's
- * JSON text. A promise appears there as `{}`, so most values need no search.
- */
-export function checkAwaited(value: unknown, json: string, what: string): void {
-  if (!json.includes('{}')) return;
-  JSON.stringify(value, function (this: unknown, key, each: unknown) {
-    if (!isPromise(each)) return each;
-    const problem = each === value ? 'a Promise' : `a value with a Promise at ${shown(key)}`;
-    const remedy = Array.isArray(this) ? 'use await Promise.all(…)' : 'await it first';
-    throw invalid(`${what} can't be ${problem}: ${remedy}`);
-  });
+  return (types === '' && shortAscii(json)) || joinPayload(json, types);
 }
 
 /** Fast path for short ASCII strings, where a loop beats `Buffer.from`. Returns undefined for other strings. */
@@ -204,88 +168,97 @@ function shortAscii(text: string): Buffer | undefined {
 }
 
 /**
- * Returns a digest of a map's items and their order. `encoded` has the items' payloads. A codec that encrypts may give
- * other bytes for the same item in each call. So with a codec, the digest is made from the items' JSON where possible.
+ * Decodes a payload; an empty one gives `undefined`. Throws INVALID if the bytes can't be decoded, or don't fit their
+ * types. `what` is as in `encodePayload`. @internal
  */
-export function itemsDigest(
-  items: readonly Payload[],
-  encoded: readonly Uint8Array[],
-  codec?: PayloadCodec,
-): Uint8Array {
-  const hasher = newHasher();
-  const length = Buffer.alloc(4);
-  encoded.forEach((payload, i) => {
-    const bytes = isJson(codec) || isBytes(items[i]) ? payload : (comparableJson(items[i]) ?? payload);
-    length.writeUInt32BE(bytes.length);
-    hasher.update(length);
-    hasher.update(bytes);
+export function decodePayload(bytes: Uint8Array, what: string, format?: PayloadFormat): unknown {
+  return decode(bytes, what, format, (error) => {
+    throw error;
   });
-  return hasher.digest();
 }
 
-/** JSON that also shows the content of bigints, maps and sets. Undefined if the value has no JSON form. */
-function comparableJson(value: unknown): Uint8Array | undefined {
+/** Like `decodePayload`, but a body that is in another format is returned as bytes. @internal */
+export function resultValue(result: Uint8Array, format?: PayloadFormat, what: string = resultsName): unknown {
+  return decode(result, what, format, (_, body) => Buffer.from(body));
+}
+
+/** Sets a field to the `resultValue`. If the types don't fit, only reading that field fails. @internal */
+export function withResult<T extends object, K extends string>(
+  holder: T,
+  key: K,
+  result: Uint8Array,
+  format: PayloadFormat,
+  what?: string,
+): T & Record<K, unknown> {
+  const fields = holder as Record<K, unknown>;
   try {
-    const text = JSON.stringify(value, (_, each: unknown) => {
-      if (typeof each === 'bigint') return `${each}n`;
-      return each instanceof Map || each instanceof Set ? [...each] : each;
+    fields[key] = resultValue(result, format, what);
+  } catch (error) {
+    lose(holder, key, () => {
+      throw error;
     });
-    return text === undefined ? undefined : Buffer.from(text);
-  } catch {
-    return undefined;
   }
+  return fields as T & Record<K, unknown>;
 }
 
-/**
- * Decodes a payload; an empty one gives `undefined`. Throws INVALID if the bytes can't be decoded. `what` and `processor`
- * are as in `encodePayload`.
- */
-export function decodePayload(bytes: Uint8Array, what: string, codec?: PayloadCodec, processor?: string): unknown {
-  if (codec === undefined) return parsePayload(payloadText(bytes), what);
-  if (codec instanceof CheckedJson) {
-    const text = payloadText(bytes);
-    const value = parsePayload(text, what);
-    const losses = roundedIntegers(text);
-    if (losses !== undefined) codec.report(losses, subjectOf(what, processor));
-    return value;
-  }
-  if (bytes.length === 0) return undefined;
+function decode(
+  payload: Uint8Array,
+  what: string,
+  format: PayloadFormat,
+  ifOtherFormat: (error: unknown, body: Uint8Array) => unknown,
+): unknown {
+  const { body, types } = splitPayload(payload);
+  if (types === bytesTypes) return Buffer.from(body);
+  if (body.length === 0) return undefined;
+  let json: unknown;
   try {
-    return codec.decode(new Uint8Array(bytes));
+    if (!isJson(format)) return decodeWith(format, body, types === codedBytesTypes, what);
+    if (types === codedBytesTypes) throw invalid(`${what} were encoded by a codec: ${sameCodec}`);
+    json = parsePayload(asBuffer(body).toString(), what, types !== '');
+  } catch (error) {
+    return ifOtherFormat(error, body);
+  }
+  return types === '' ? json : fromJson(json, types, what, format ?? noClasses, body.length);
+}
+
+const sameCodec = 'give all clients and workers of the app the same codec';
+
+function decodeWith(codec: PayloadCodec, body: Uint8Array, isBase64: boolean, what: string): unknown {
+  try {
+    const value = codec.decode(new Uint8Array(body));
+    return isBase64 ? Buffer.from(value as string, 'base64') : value;
   } catch (cause) {
-    const remedy = 'give all clients and workers of the app the same codec';
-    const message = `the codec can't decode ${what} (${thrownLine(cause)}): ${remedy}`;
+    const message = `the codec can't decode ${what} (${thrownLine(cause)}): ${sameCodec}`;
     throw new TaskdError(ErrorCode.INVALID, message, { cause });
   }
 }
 
-/** Converts bytes to text for `parsePayload`. */
-export function payloadText(bytes: Uint8Array): string {
-  return asBuffer(bytes).toString();
-}
-
-/** Parses text from `payloadText` as JSON. Empty text gives `undefined`. Throws INVALID if the text is not JSON. */
-export function parsePayload(text: string, what: string): unknown {
-  if (text === '') return undefined;
-  try {
-    return JSON.parse(text);
-  } catch {
-    throw invalid(`${what} are not JSON: read them as bytes, or give the worker their codec`);
-  }
+/** The arguments of a processor that takes bytes. Only bytes that have passed a codec are decoded. @internal */
+export function argumentBytes(payload: Uint8Array, format: PayloadFormat): Uint8Array {
+  if (splitPayload(payload).types !== codedBytesTypes) return shownPayload(payload);
+  return decodePayload(payload, 'the arguments', format) as Uint8Array;
 }
 
 /**
- * Decodes a run's result. Returns `undefined` for an empty payload, and the bytes themselves if they can't be decoded.
+ * For a schema that has refused the value of `payload`: the payload without its types. Undefined if it has none, or
+ * if the rest is not JSON. @internal
  */
-export function resultValue(
-  result: Uint8Array,
-  codec?: PayloadCodec,
-  what: string = resultsName,
-  processor?: string,
-): unknown {
+export function withoutTypes(payload: Uint8Array, format: PayloadFormat): Uint8Array | undefined {
+  const { body, types } = splitPayload(payload);
+  return types === '' || !isJson(format) || isPlainlyBytes(body) ? undefined : body;
+}
+
+/** The text of a payload's body, for `parsePayload`. */
+export function payloadText(bytes: Uint8Array): string {
+  return asBuffer(splitPayload(bytes).body).toString();
+}
+
+/** Parses JSON, and rounds no integer. Empty text gives `undefined`. Throws INVALID if the text is not JSON. */
+export function parsePayload(text: string, what: string, hasTypes = false): unknown {
+  if (text === '') return undefined;
   try {
-    return decodePayload(result, what, codec, processor);
+    return parseExactly(text, hasTypes);
   } catch {
-    return result;
+    throw invalid(`${what} are not JSON: read them as bytes, or give the worker their codec`);
   }
 }

@@ -4,11 +4,12 @@ import { reasonIn } from '../net/wire/reason-codec.js';
 import { endedStates, type FinalState, type RunState, runStates } from './answers/run-state.js';
 import { usesIn } from './budgets.js';
 import type { Run } from './generated/answers/runs.js';
-import { type PayloadCodec, resultsName, resultValue } from './payload.js';
+import { type PayloadFormat, withResult } from './payload.js';
 import { formatRunId } from './run-id.js';
 import { byInput, linksOf } from './run-links.js';
 import { settingsIn } from './run-settings.js';
 import type { RunId } from './tasks.js';
+import { shownPayload } from './values/trailer.js';
 
 export type { Run } from './generated/answers/runs.js';
 
@@ -29,14 +30,11 @@ export interface RunWithValue<R = unknown> extends Run {
 }
 
 /** Adds `value` and `status` to `run`. `R` is what the caller knows about the run's state and result. @internal */
-export function withValue<R extends RunWithValue = RunWithValue>(run: Run, codec: PayloadCodec | undefined): R {
+export function withValue<R extends RunWithValue = RunWithValue>(run: Run, format: PayloadFormat): R {
   const hasValue = run.state === 'SUCCEEDED' && run.resultBytes === undefined;
-  if (run.encodedStatus !== undefined) {
-    Object.assign(run, { status: resultValue(run.encodedStatus, codec, 'the contents of the status', run.processor) });
-  }
-  return Object.assign(run, {
-    value: hasValue ? resultValue(run.result, codec, resultsName, run.processor) : undefined,
-  }) as R;
+  if (run.encodedStatus !== undefined)
+    withResult(run, 'status', run.encodedStatus, format, 'the contents of the status');
+  return (hasValue ? withResult(run, 'value', run.result, format) : Object.assign(run, { value: undefined })) as R;
 }
 
 /** A run in a final state, successful or not. */
@@ -108,9 +106,8 @@ export function runOf(view: taskd.RunView): Run {
     priority: view.priority,
     error: view.error,
     waitsFor: view.waitsFor,
-    // Copy the bytes. A received array may be a view of a larger buffer, which has the bytes of other runs.
-    arguments: new Uint8Array(view.arguments),
-    result: new Uint8Array(view.result),
+    arguments: shownPayload(view.arguments),
+    result: shownPayload(view.result),
   };
   if (view.delaysMs.length > 0) run.delaysMs = view.delaysMs;
   if (view.timeoutMs !== 0) run.timeoutMs = view.timeoutMs;
@@ -146,18 +143,11 @@ export function partOf(
   shard: number,
   { index, run, state, error, workerId }: taskd.PartView,
   result: Uint8Array,
-  codec: PayloadCodec | undefined,
+  format: PayloadFormat,
 ): Part {
   const id = run == null ? undefined : formatRunId(shard, run);
-  return {
-    index,
-    id,
-    state: stateNames.get(state),
-    value: resultValue(result, codec, 'the results of a part'),
-    result: new Uint8Array(result),
-    error,
-    workerId,
-  } as Part;
+  const part = { index, id, state: stateNames.get(state), result: shownPayload(result), error, workerId };
+  return withResult(part, 'value', result, format, 'the results of a part') as Part;
 }
 
 /** Returns the wire value of a state. Throws INVALID for an unknown name. @internal */

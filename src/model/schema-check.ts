@@ -1,4 +1,5 @@
 /** Checks the arguments of a run against its processor's schema. */
+import { decodePayload, type PayloadFormat, withoutTypes } from './payload.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 import { checkWithZod, isZod } from './zod-check.js';
 
@@ -11,24 +12,54 @@ export function isStandardSchema(given: unknown): given is StandardSchema {
   return standard?.version === 1 && typeof standard.validate === 'function';
 }
 
+/** A decoded payload. */
+export interface Arrival {
+  readonly value: unknown;
+  /** Returns the payload without its types, if it has any. */
+  readonly plain: () => Uint8Array | undefined;
+  /** Names the value, in the plural. */
+  readonly what: string;
+}
+
+export function arrivalOf(payload: Uint8Array, what: string, format: PayloadFormat): Arrival {
+  return { value: decodePayload(payload, what, format), plain: () => withoutTypes(payload, format), what };
+}
+
 /**
- * Calls `use` with the schema's output, or fails with the error from `refusal`. With a synchronous schema, the call is
- * synchronous too, so that the watchdog can tell which run blocks the event loop. `what` names the value, in the plural.
+ * Gives the schema the restored value and, if it refuses that, the plain JSON. `use` gets the payload of that JSON if the
+ * schema has accepted it. With a synchronous schema, the call is synchronous too, so that the watchdog can tell which run
+ * blocks the event loop.
  */
-export function withParsed<R>(
-  schema: StandardSchema,
-  args: unknown,
-  use: (parsed: unknown) => R,
-  refusal: (problem: string) => Error,
-  what = 'the arguments',
+export function withChecked<R>(
+  schema: StandardSchema<unknown>,
+  { value, plain, what }: Arrival,
+  use: (result: SchemaResult<unknown>, plain?: Uint8Array) => R,
 ): R | Promise<R> {
-  const proceed = (result: SchemaResult<unknown>): R => {
-    if (result.issues) throw refusal(mismatchText(what, result.issues));
-    return use(result.value);
-  };
-  const result = checkedBy(schema, args);
+  return after(checkedBy(schema, value), (first) => {
+    const json = first.issues && plain();
+    if (json === undefined) return use(first);
+    return after(checkedBy(schema, decodePayload(json, what)), (second) =>
+      second.issues ? use(first) : use(second, json),
+    );
+  }) as R | Promise<R>;
+}
+
+function after<R>(result: ReturnType<typeof checkedBy>, use: (result: SchemaResult<unknown>) => R): R | Promise<R> {
   // `instanceof` would miss a promise from another realm, as in Jest.
-  return 'then' in result ? result.then(proceed) : proceed(result);
+  return 'then' in result ? result.then(use) : use(result);
+}
+
+/** Like `withChecked`, but `use` gets the schema's output. Otherwise it fails with the error from `refusal`. */
+export function withParsed<R>(
+  schema: StandardSchema<unknown>,
+  arrival: Arrival,
+  use: (parsed: unknown, plain?: Uint8Array) => R,
+  refusal: (problem: string) => Error,
+): R | Promise<R> {
+  return withChecked(schema, arrival, (result, plain) => {
+    if (result.issues) throw refusal(mismatchText(arrival.what, result.issues));
+    return use(result.value, plain);
+  });
 }
 
 export function checkedBy(

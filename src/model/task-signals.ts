@@ -1,12 +1,13 @@
 /** Checks signals against the option `signals` of a task, for both the client and the worker. */
 import { invalid } from '../base/errors.js';
-import { isBytes, nearestName, shown } from '../base/options.js';
+import { nearestName, shown } from '../base/options.js';
 import { withCompleted } from './completed-payload.js';
-import { type DeclaredTask, partsOf } from './declared-task.js';
-import { encodeForSchema, encodePayload, type PayloadCodec } from './payload.js';
+import { type DeclaredTask, formatOf, partsOf } from './declared-task.js';
+import { encodePayload, isRawBytes, type PayloadCodec, ways } from './payload.js';
 import { isStandardSchema, withParsed } from './schema-check.js';
 import type { StandardSchema } from './standard-schema.js';
 import { stepNameLengthMax } from './steps.js';
+import { asEncoded } from './values/encoded.js';
 
 /** The option `signals` of a task: a schema for the value of each signal, by its name. */
 export type SignalSchemas = Readonly<Record<string, StandardSchema<unknown>>>;
@@ -48,7 +49,7 @@ export function signalSchema(task: DeclaredTask, name: string): StandardSchema<u
 }
 
 /**
- * Encodes the value of a signal to a task, with the fields that its schema adds. Fails with INVALID if the task doesn't list
+ * Encodes the value of a signal to a task, with the fields that its schema adds. Raw bytes stay a value. Fails with INVALID if the task doesn't list
  * the name, or if the value, as the worker will get it, doesn't match its schema.
  * The result is a promise only if that schema is asynchronous. @internal
  */
@@ -60,9 +61,12 @@ export function signalPayload(
 ): Uint8Array | Promise<Uint8Array> {
   const schema = signalSchema(task, name);
   const what = `the contents of signal ${shown(name)}`;
-  if (schema === undefined) return encodePayload(value, what, codec, task.name);
-  const bytes = encodeForSchema(value, what, codec);
+  const format = formatOf(task, codec);
+  const bytes = encodePayload(value, what, format, ways.signal);
+  const isRaw = isRawBytes(value, format);
+  if (!isRaw) asEncoded(bytes);
+  if (schema === undefined) return bytes;
   const refusal = (problem: string): Error => invalid(`task "${task.name}": ${problem}`);
-  if (isBytes(value)) return withParsed(schema, bytes, () => bytes, refusal, what);
-  return withCompleted({ schema, bytes, codec, what, processor: task.name }, (_, stored) => stored, refusal);
+  if (isRaw) return withParsed(schema, { value: bytes, plain: () => undefined, what }, () => bytes, refusal);
+  return withCompleted({ schema, bytes, format, what }, (_, stored) => stored, refusal);
 }

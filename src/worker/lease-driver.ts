@@ -422,7 +422,7 @@ export class LeaseDriver {
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor =
         this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
-      const attempt = new Attempt(dispatch, shard, processor, this.logs, this.#steps.codec);
+      const attempt = new Attempt(dispatch, shard, processor, this.logs);
       attempt.stepHost = this.#steps;
       attempt.outputHost = this.#output;
       attempt.app = this.#options.app ?? '';

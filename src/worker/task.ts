@@ -13,7 +13,7 @@ import { checkName, jobRemedies } from '../model/job-definition.js';
 import type { StandardSchema } from '../model/standard-schema.js';
 import type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 import type { AnyClasses, AnyTasks } from '../model/tasks.js';
-import type { ClassList } from '../model/values/classes.js';
+import { Classes, type ClassList } from '../model/values/classes.js';
 import type { BatchResults, TaskContext, WithoutSteps } from './processors/processor.js';
 import { checkCode, naming, type TaskRunOptions } from './processors/task-code.js';
 
@@ -135,12 +135,12 @@ const processorNames = {
   signals: true,
   run: true,
   batch: true,
-  classes: true,
 } as const;
 /** @internal */
 export const taskNames: OptionNames<TaskOptions> = {
   app: true,
   name: true,
+  classes: true,
   ...processorNames,
   ...taskSettingNames,
 };
@@ -180,16 +180,19 @@ export function task<
   BatchTask<A, Exclude<Entry, Error>, Item, InstancesOf<C>>,
   WorkerTask<A, R, O, S, undefined, InstancesOf<C>>
 >;
-export function task(options: Pick<TaskOptions, 'app' | 'name'>): DeclaredTask {
+export function task(options: Pick<TaskOptions, 'app' | 'name' | 'classes'>): DeclaredTask {
   checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);
-  const { app, name, ...rest } = options;
+  const { app, name, classes, ...rest } = options;
   checkName(name, 'the name of a task');
   const given = Object.entries(rest).filter(([, value]) => value !== undefined);
   const processor = Object.fromEntries(given.filter(([option]) => option in processorNames));
   const settings = Object.fromEntries(given.filter(([option]) => !(option in processorNames)));
   const parts = naming(`task "${name}"`, () => {
     checkName(app, 'the app');
-    return settingParts(name, withTaskNames(app, settings));
+    return {
+      ...settingParts(name, withTaskNames(app, settings)),
+      classes: classes === undefined ? undefined : new Classes(classes),
+    };
   });
   return declared(app, name, { ...parts, processor });
 }

@@ -3,22 +3,21 @@ import { randomUUID } from 'node:crypto';
 import { deserialize, serialize } from 'node:v8';
 import { z } from 'zod';
 import { withCompleted } from '../../src/model/completed-payload.js';
-import { CheckedJson, decodePayload, encodePayload, type PayloadCodec } from '../../src/model/payload.js';
+import { decodePayload, encodePayload, type PayloadCodec } from '../../src/model/payload.js';
 import type { StandardSchema } from '../../src/model/standard-schema.js';
+import { asEncoded } from '../../src/model/values/encoded.js';
 import t from '../support/tap.js';
 
 const id = z.string().default(() => randomUUID());
 const v8: PayloadCodec = { encode: serialize, decode: deserialize };
 
 // biome-ignore lint/suspicious/noExplicitAny: each schema has another output
-type Sent = { output: any; stored: unknown; text: string; warnings: string[] };
+type Sent = { output: any; stored: any };
 
-async function send(schema: StandardSchema<unknown>, value: unknown, given?: PayloadCodec): Promise<Sent> {
-  const warnings: string[] = [];
-  const codec = given ?? new CheckedJson({ monotonicMs: () => 0 }, { warn: (_, text) => void warnings.push(text!) });
-  const sending = { schema, bytes: encodePayload(value, 'they', codec), codec, what: 'they', processor: 'p' };
+async function send(schema: StandardSchema<unknown>, value: unknown, codec?: PayloadCodec): Promise<Sent> {
+  const sending = { schema, bytes: encodePayload(value, 'they', codec), format: codec, what: 'they' };
   const use = (output: unknown, bytes: Uint8Array): Sent => {
-    return { output, stored: decodePayload(bytes, 'they', codec), text: Buffer.from(bytes).toString(), warnings };
+    return { output, stored: decodePayload(bytes, 'they', codec) };
   };
   return withCompleted(sending, use, (problem) => new Error(problem));
 }
@@ -28,9 +27,8 @@ t.test('added fields are stored at each depth, beside unknown fields and untrans
   const given = { count: '2', unknown: 1, items: [{}, { id: 'own' }] };
   for (const schema of [base, base.refine(async () => true)]) {
     for (const codec of [undefined, v8]) {
-      const { output, stored, warnings } = await send(schema, given, codec);
+      const { output, stored } = await send(schema, given, codec);
       t.strictSame(stored, { ...given, id: output.id, items: [{ id: output.items[0].id }, { id: 'own' }] });
-      t.strictSame(warnings, []);
     }
   }
 });
@@ -39,7 +37,12 @@ t.test('a default for the whole value, a Date, and a field that was added in pla
   const whole = await send(z.object({ id }).prefault({}), undefined);
   t.strictSame(whole.stored, whole.output);
   const dated = await send(z.object({ at: z.coerce.date().default(() => new Date()) }), {});
-  t.strictSame(dated.stored, { at: dated.output.at.toISOString() });
+  t.strictSame(dated.stored, dated.output);
+  const parsed = z.iso.datetime().transform((text) => new Date(text));
+  const asText = await send(z.object({ from: z.string(), at: parsed.default(() => new Date()) }), {
+    from: new Date(0),
+  });
+  t.strictSame(asText.stored, { from: new Date(0), at: asText.output.at }, 'also if the schema takes the plain JSON');
   const fill = (value: unknown): unknown =>
     Object.assign(value as object, { id: Reflect.get(value as object, 'id') ?? randomUUID() });
   const filled = await send(z.preprocess(fill, z.any()), {});
@@ -85,15 +88,8 @@ t.test('a default that is no valid input is left out, and the others are stored'
       .transform((n) => 2 * n)
       .prefault(1),
   });
-  const { output, stored, warnings } = await send(schema, {});
-  t.strictSame([stored, warnings], [{ id: output.id }, []]);
-});
-
-t.test('a generated value that cannot be stored is named', async (t) => {
-  const schema = z.object({ items: z.array(z.object({}).transform(() => ({ key: randomUUID() }))) });
-  const { stored, warnings } = await send(schema, { items: [{}, {}] });
-  t.strictSame(stored, { items: [{}, {}] });
-  t.match(warnings, { length: 1, 0: /of "p" gives another value for items\[\]\.key each time.*: pass the value/ });
+  const { output, stored } = await send(schema, {});
+  t.strictSame(stored, { id: output.id, big: 1n });
 });
 
 t.test('a schema that adds nothing parses once, and bytes keep their digits', async (t) => {
@@ -101,7 +97,7 @@ t.test('a schema that adds nothing parses once, and bytes keep their digits', as
   await send(z.object({ id, count: z.string().transform(() => ++parses) }), { id: 'own', count: '' });
   t.equal(parses, 1);
   const text = '{"n":9007199254740993}';
-  t.equal((await send(z.object({ id }), Buffer.from(text))).text, text);
+  t.equal((await send(z.object({ id }), asEncoded(Buffer.from(text)))).stored.n, 9007199254740993n);
 });
 
 t.test('a schema is asked only once whether it uses a default, and may throw then', async (t) => {

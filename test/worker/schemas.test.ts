@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
 import type { StandardSchema, TaskdClient, TaskOf } from '../../src/client/client.js';
-import { withParsed } from '../../src/model/schema-check.js';
+import { arrivalOf, withParsed } from '../../src/model/schema-check.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type ProcessorContext, type Processors, Worker } from '../../src/worker/worker.js';
 import t from '../support/tap.js';
@@ -46,7 +46,11 @@ t.test('an asynchronous check of zod runs once, and its error fails only the att
   for (const [i, schema] of [z.number().refine(check), z3.number().refine(check)].entries()) {
     t.match(await errorOf(schema, 1), { isRetryable: true, error: { message: `check ${i + 1} failed` } });
   }
-  t.equal(withParsed(z.number(), 1, String, Error), '1', 'a synchronous schema stays synchronous');
+  t.equal(
+    withParsed(z.number(), arrivalOf(Buffer.from('1'), 'they', undefined), String, Error),
+    '1',
+    'a synchronous schema stays synchronous',
+  );
 });
 
 t.test('a wrong processor is refused', async (t) => {

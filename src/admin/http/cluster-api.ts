@@ -3,7 +3,6 @@ import { isAmple } from '../../base/pool-sizes.js';
 import { TaskdClient } from '../../client/client.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
 import { parseServers } from '../../discovery/name-servers.js';
-import { quietJson } from '../../model/payload.js';
 import type { AccessControl } from '../../net/rpc/access.js';
 import type { Address, Credentials } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -57,7 +56,6 @@ export function clusterApi(
         servers: serversFor(token),
         runtime,
         deliveryTimeoutMs: httpDeliveryTimeoutMs,
-        codec: quietJson,
       }).workDuringUpgrade();
       client.payloads.loadedBytesMax = heldBytesMax;
       if (!isAmple(runtime)) {
@@ -81,7 +79,6 @@ export function clusterApi(
         lookahead: worker.lookahead,
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         batches: worker.batches,
-        codec: quietJson,
         declarations: profile.declarations ?? [],
         ownJobs: jobSet && ownJobs(jobSet.name, async () => jobSet.jobs, runtime.logger),
         isResuming: profile.resumes !== undefined,

@@ -1,8 +1,10 @@
 import { asBuffer } from '../../base/bytes.js';
 import { invalid } from '../../base/errors.js';
 import type { Failure } from '../../link/dead-records/failure.js';
-import { type LossWarnings, subjectOf } from '../../model/loss-warnings.js';
-import { roundedIntegers } from '../../model/rounded-integers.js';
+import { noClasses } from '../../model/values/classes.js';
+import { parseExactly } from '../../model/values/exact-json.js';
+import { fromJson } from '../../model/values/from-json.js';
+import { typesHeader } from '../../model/values/trailer.js';
 import type { RecordHeader } from '../../storage/batch/record.js';
 
 /** A record's headers by name. If a name occurs several times, the last value counts. */
@@ -17,8 +19,6 @@ interface StoredFields {
   readonly timestampMs: number;
   readonly headers: readonly RecordHeader[];
   readonly failure: Failure | undefined;
-  /** @internal */
-  readonly warnings?: LossWarnings;
 }
 
 /**
@@ -90,22 +90,30 @@ export class ConsumerRecord {
   }
 
   /**
-   * The value parsed as JSON; undefined if there is no value. Throws INVALID if it is not JSON. An integer above 2^53 is
-   * rounded, with a warning. `text()` has its exact digits.
+   * The value parsed as JSON, with the types that `json()` was given; undefined if there is no value. An integer that a
+   * number would round is a `bigint`. Throws INVALID if the value is not JSON.
    */
   json<T = unknown>(): T {
     if (this.value === undefined) return undefined as T;
     const text = this.text();
-    let value: T;
+    const types = this.#stored.headers.findLast(({ name }) => name === typesHeader);
+    let value: unknown;
     try {
-      value = JSON.parse(text) as T;
+      value = parseExactly(text, types !== undefined);
     } catch {
-      const where = `${this.topic}/${this.partition} at ${this.offset}`;
-      throw invalid(`the value of the record in ${where} is not JSON: read it as bytes or text`);
+      throw invalid(`the value of ${this.#name} is not JSON: read it as bytes or text`);
     }
-    const losses = roundedIntegers(text);
-    const { topic, partition, offset } = this;
-    if (losses) this.#stored.warnings?.report(losses, subjectOf('the records', topic), { topic, partition, offset });
-    return value;
+    if (types === undefined) return value as T;
+    return fromJson(
+      value,
+      asBuffer(types.value).toString(),
+      `the contents of ${this.#name}`,
+      noClasses,
+      text.length,
+    ) as T;
+  }
+
+  get #name(): string {
+    return `the record in ${this.topic}/${this.partition} at ${this.offset}`;
   }
 }

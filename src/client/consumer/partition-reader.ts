@@ -9,8 +9,6 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { failureHeader, readFailure } from '../../link/dead-records/failure.js';
 import { Fetcher } from '../../link/fetcher/fetcher.js';
 import type { BrokerNetwork } from '../../link/topic-directory.js';
-import type { LossWarnings } from '../../model/loss-warnings.js';
-import { checkedJsonOf } from '../../model/payload.js';
 import { batchBody, Compression, compressionOf } from '../../storage/batch/body.js';
 import type { BatchHeader } from '../../storage/batch/header.js';
 import { RecordError, readRecords, type StoredRecord } from '../../storage/batch/record.js';
@@ -75,7 +73,6 @@ const recordOverheadBytes = 200;
 /** @internal */
 export class PartitionReader {
   readonly #network: BrokerNetwork;
-  readonly #warnings: LossWarnings;
   readonly #queue: WorkQueue<ConsumerRecord>;
   readonly #work: PartitionWork<ConsumerRecord>;
   readonly #options: ReaderOptions;
@@ -93,7 +90,6 @@ export class PartitionReader {
     options: ReaderOptions,
   ) {
     this.#network = network;
-    this.#warnings = checkedJsonOf(network.runtime);
     this.#queue = queue;
     this.#work = work;
     this.#events = events;
@@ -224,7 +220,6 @@ export class PartitionReader {
       timestampMs,
       headers: note === undefined ? headers : originalHeaders(headers),
       failure,
-      warnings: this.#warnings,
     });
   }
 

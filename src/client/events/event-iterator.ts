@@ -14,6 +14,7 @@ import { checkName } from '../../model/job-definition.js';
 import { type Run, runOf, withValue } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { elapse } from '../../runtime/waiting.js';
+import { formatOfRun } from '../jobs/known-classes.js';
 import type { AppEvent, AppEvents, AppEventsOptions } from './app-events.js';
 import { checkCursor, formatCursor, type Place, parseCursor } from './cursor.js';
 import { type EventSources, ShardEvents } from './shard-events.js';
@@ -110,7 +111,7 @@ export class EventIterator implements AppEvents {
       }
     }
     if (this.#end === undefined) {
-      const ended = withValue<AppEvent['run']>(run!, this.#deps.codec);
+      const ended = withValue<AppEvent['run']>(run!, formatOfRun(this.#deps, run!));
       shard!.take();
       return { done: false, value: { cursor: formatCursor(this.#app!, this.#shards.values()), run: ended } };
     }

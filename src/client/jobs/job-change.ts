@@ -2,6 +2,7 @@ import { isRecord } from '../../base/objects.js';
 import { checkBoolean, type DateLike } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames } from '../../base/options.js';
 import type { DeclaredTask, TaskReferences } from '../../model/declared-task.js';
+import { formatOf, isTask } from '../../model/declared-task.js';
 import { type Job, originsOfJob, storedJob } from '../../model/job.js';
 import { aboutOf, type JobAbout } from '../../model/job-about.js';
 import {
@@ -19,6 +20,7 @@ import { scheduleWarning } from '../../model/schedule-warning.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from '../../model/tasks.js';
+import { asEncoded, payloadOf } from '../../model/values/encoded.js';
 import { changedOrigins, ownPart, withOrigins } from '../../model/work-origins.js';
 
 type Resettable<T> = { readonly [K in keyof T]?: T[K] | null };
@@ -89,7 +91,12 @@ export function jobChange(
   checkOptions(change, 'jobs.update', changeNames, jobRemedies);
   checkBoolean(change.paused, 'paused');
   const { paused, expectedVersion, arguments: given, ...settings } = change;
-  const encoded = given == null ? given : encodePayload(given, 'the arguments', codec);
+  const encoded =
+    given == null
+      ? given
+      : asEncoded(
+          encodePayload(given, 'the arguments', isTask(change.processor) ? formatOf(change.processor, codec) : codec),
+        );
   const definition = { ...copyOptions(settings), arguments: encoded } as DefinitionChange;
   const isChanged = Object.values(definition).some((value) => value !== undefined);
   return { definition: isChanged ? definition : undefined, paused, expectedVersion };
@@ -98,7 +105,7 @@ export function jobChange(
 /** Returns the job's arguments in the form that a `JobDefinition` takes: `arguments` or `argumentsArtifact`. */
 export function argumentsOf(job: Job): Pick<JobDefinition, 'arguments' | 'argumentsArtifact'> {
   if (job.argumentsArtifact !== undefined) return { argumentsArtifact: job.argumentsArtifact };
-  return job.arguments.length === 0 ? {} : { arguments: job.arguments };
+  return (payloadOf(job.arguments) ?? job.arguments).length === 0 ? {} : { arguments: job.arguments };
 }
 
 /**
@@ -165,7 +172,8 @@ function staleBits(
   const isSame =
     argumentsArtifact !== undefined
       ? argumentsArtifact === job.argumentsArtifact
-      : given === undefined || Buffer.compare((given as Uint8Array | null) ?? Buffer.of(), job.arguments) === 0;
+      : given === undefined ||
+        Buffer.compare((given as Uint8Array | null) ?? Buffer.of(), payloadOf(job.arguments) ?? job.arguments) === 0;
   return isSame ? 0 : Bit.key | Bit.labels | Bit.uses;
 }
 

@@ -4,7 +4,6 @@ import type { Deadline } from '../../link/deadline.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import type { PayloadCodec } from '../../model/payload.js';
 import { type Run, runOf } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -13,6 +12,7 @@ import type { Clock } from '../../runtime/clock.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { ClientNetwork, TopicSource } from '../client-network.js';
 import type { Waits } from '../waits/waits.js';
+import type { Decoding } from './known-classes.js';
 import { isFromLostLog, type RunFolders, type RunRange } from './run-folders.js';
 import type { SharedKeyWarnings } from './shared-keys.js';
 
@@ -21,7 +21,7 @@ const missesMax = 15;
 export const missPauseMs = 1_000;
 
 /** What the parts of `Runs` read from. @internal */
-export interface RunSources {
+export interface RunSources extends Decoding {
   readonly clock: Clock;
   readonly schedulers: Schedulers;
   readonly waits: Waits;
@@ -29,7 +29,6 @@ export interface RunSources {
   readonly jobsTopic?: ClientNetwork['jobsTopic'];
   readonly payloads: LargePayloads;
   readonly folders: RunFolders;
-  readonly codec: PayloadCodec | undefined;
   readonly sharedKeys: SharedKeyWarnings;
   readonly logger: Pick<Logger, 'warn'>;
 }

@@ -6,6 +6,7 @@ import { type Part, partOf, type Run, stateNumber } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { listParts } from '../../net/wire/methods.js';
+import { formatOfId, formatOfRun } from './known-classes.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
 import { checkResultIsWhole } from './run-result.js';
 import { foundRunOf, searchPages } from './search-pages.js';
@@ -19,6 +20,7 @@ export async function* runParts(
 ): AsyncGenerator<Part, void, undefined> {
   const lookup = new RunLookup(sources, id);
   const { shard } = lookup;
+  const format = await formatOfId(sources, id);
   for (let from = first; ; ) {
     stop.throwIfAborted();
     let page: taskd.ListPartsResponse;
@@ -32,7 +34,7 @@ export async function* runParts(
     }
     for (const view of page.parts as taskd.PartView[]) {
       const result = view.resultArtifact ? await sources.payloads.result(page.app, view.resultArtifact) : view.result;
-      yield partOf(shard, view, result, sources.codec);
+      yield partOf(shard, view, result, format);
     }
     from += page.parts.length;
     if (from >= page.total) return;
@@ -83,6 +85,6 @@ async function pastPart(sources: RunSources, id: string, index: number): Promise
     shard,
     new taskd.PartView({ index, run, state: stateNumber(state), error, workerId }),
     result,
-    sources.codec,
+    formatOfRun(sources, found),
   );
 }

@@ -12,6 +12,7 @@ import { getRun } from '../../net/wire/methods.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Wait } from '../waits/waits.js';
 import { AwaitingProcessor } from './awaiting-processor.js';
+import { formatOfRun } from './known-classes.js';
 import type { OwnRun, OwnRuns } from './own-runs.js';
 import { missPauseMs, RunLookup, type RunSources } from './run-lookup.js';
 
@@ -45,7 +46,8 @@ export async function runResult<V>(
       const ended = outcome?.ended as taskd.RunView | null | undefined;
       if (ended != null && isWhole(ended, own)) {
         ended.arguments = own.arguments;
-        return withValue<Ended<V>>(runOf(ended), sources.codec);
+        const whole = runOf(ended);
+        return withValue<Ended<V>>(whole, formatOfRun(sources, whole));
       }
       // A long wait must not keep the arguments in memory.
       own = undefined;
@@ -73,7 +75,7 @@ async function anyResult<V>(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<Ended<V>> {
-  const { clock, schedulers, waits, codec } = sources;
+  const { clock, schedulers, waits } = sources;
   const endMs = beganMs + timeoutMs;
   const lookup = new RunLookup(sources, id);
   const processor = new AwaitingProcessor(clock, () =>
@@ -110,7 +112,7 @@ async function anyResult<V>(
         run = await sources.payloads.run(run, { limitMs: Math.max(fetchMsMin, endMs - clock.monotonicMs()) });
       }
       checkResultIsWhole(id, run);
-      if (finalStates.has(run.state)) return withValue<Ended<V>>(run, codec);
+      if (finalStates.has(run.state)) return withValue<Ended<V>>(run, formatOfRun(sources, run));
     } catch (error) {
       if (signal?.aborted) throw signal.reason;
       if (await lookup.mayAppear(error, deadline(), endMs)) {

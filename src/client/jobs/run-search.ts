@@ -11,6 +11,7 @@ import { unpreparedWarning } from '../../model/lack-marks.js';
 import { type Run, type RunWithValue, withValue } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { pageSize } from '../../runtime/paging.js';
+import { formatOfRun } from './known-classes.js';
 import { conditionNames, conditionRemedies, type RunConditions, runFilterOf } from './run-conditions.js';
 import { notedPages } from './run-count.js';
 import type { RunSources } from './run-lookup.js';
@@ -128,7 +129,7 @@ async function* withValues(
     signal?.throwIfAborted();
     const group = found.slice(from, from + loadsMax).map(async (each) => {
       const run = withPayloads ? await withWholeResult(sources, each) : foundRunOf(each);
-      return Object.assign(withValue(run, sources.codec), { cursor: formatSearchCursor(positionOf(each)) });
+      return Object.assign(withValue(run, formatOfRun(sources, run)), { cursor: formatSearchCursor(positionOf(each)) });
     });
     yield* await Promise.all(group);
   }

@@ -3,10 +3,11 @@ import { shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { detailsRemedy, entryFromHistory, readPiece } from '../../link/history-search.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import { resultValue } from '../../model/payload.js';
+import { withResult } from '../../model/payload.js';
 import type { PastAttempt, PastThrottles, RunStep, RunTimeline } from '../../model/steps.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps } from '../../net/wire/methods.js';
+import { formatOfId } from './known-classes.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
 import { type ListedStep, stepList } from './step-list.js';
 
@@ -46,12 +47,14 @@ export class RunSteps {
 
   async timeline(id: string): Promise<RunTimeline> {
     const { steps: stored, ...rest } = await this.storedTimeline(id);
+    const format = await formatOfId(this.#sources, id);
     const steps: RunStep[] = [];
-    for (const { bytes: _, isBytes: _isBytes, isEncoded: _isEncoded, artifact, load, ...step } of stored) {
+    for (const { bytes: _, isBytes, isEncoded: _isEncoded, artifact, load, ...step } of stored) {
       const loaded = await load();
-      const value = loaded && resultValue(loaded.bytes, this.#sources.codec, `the results of step "${step.name}"`);
       if (loaded === undefined) steps.push({ ...step, error: `the result ${artifact} is no longer stored` });
-      else steps.push(value === undefined ? step : { ...step, value });
+      else if (isBytes) steps.push({ ...step, value: Buffer.from(loaded.bytes) });
+      else if (loaded.bytes.length === 0) steps.push(step);
+      else steps.push(withResult(step, 'value', loaded.bytes, format, `the results of step "${step.name}"`));
     }
     return { ...rest, steps };
   }

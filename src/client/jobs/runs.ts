@@ -14,7 +14,7 @@ import {
   type TaskValue,
 } from '../../model/declared-task.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
-import { encodePayload, itemsDigest, type Payload, resultValue } from '../../model/payload.js';
+import { encodePayload, type Payload, type PayloadFormat, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { mapItemsMax } from '../../model/policy-rules.js';
 import {
@@ -35,10 +35,12 @@ import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
 import { namedMap } from '../../model/task-work.js';
 import type { AnyTasks, OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
+import { itemsDigest } from '../../model/values/items-digest.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';
 import { KeyTurns } from './key-turns.js';
+import { formatOfId, formatOfRun } from './known-classes.js';
 import { otherAppsWith } from './other-apps.js';
 import { OwnRuns } from './own-runs.js';
 import { retryNow } from './retry-now.js';
@@ -330,6 +332,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     if (!isTask(map.processor) && !isTask(map.summary))
       return this.#map(appName, submission as Submission, items, items);
     const given = [...items];
+    for (const task of [map.processor, map.summary]) if (isTask(task)) this.#sources.classes?.add(task);
     const named = namedMap(appName, submission, given, this.#sources.codec);
     return this.#schedulers.command(
       named.then((ready) => this.#map(appName, ready.submission, given, ready.items, ready.given)),
@@ -395,9 +398,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async #get(id: string, deadline?: Deadline): Promise<RunWithValue> {
     const run = await this.find(id, deadline);
     if (waitsForSlot(run)) callersAwaitedRuns()?.asked(id, () => this.find(id));
-    const { payloads, codec } = this.#sources;
+    const { payloads } = this.#sources;
     const hasArtifact = (run.argumentsArtifact ?? run.resultArtifact) !== undefined;
-    return withValue(hasArtifact ? await payloads.run(run, { withArguments: true }) : run, codec);
+    return withValue(
+      hasArtifact ? await payloads.run(run, { withArguments: true }) : run,
+      formatOfRun(this.#sources, run),
+    );
   }
 
   /** Like `get`, but doesn't load artifacts. @internal */
@@ -624,8 +630,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     id: RunId<P>,
     options: WatchOptions = {},
   ): AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>> {
-    const { codec } = this.#sources;
-    const events = this.#watch(id, options, (bytes) => resultValue(bytes, codec, 'the emitted values'));
+    let format: Promise<PayloadFormat> | undefined;
+    const events = this.#watch(id, options, async (bytes) =>
+      resultValue(bytes, await (format ??= formatOfId(this.#sources, id)), 'the emitted values'),
+    );
     return events as AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>>;
   }
 
@@ -634,12 +642,16 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     return this.#watch(id, options, (bytes) => bytes);
   }
 
-  #watch<V>(id: string, options: WatchOptions, decode: (bytes: Uint8Array) => V): AsyncIterable<RunEvent<unknown, V>> {
+  #watch<V>(
+    id: string,
+    options: WatchOptions,
+    decode: (bytes: Uint8Array) => V | Promise<V>,
+  ): AsyncIterable<RunEvent<unknown, V>> {
     const watch = (): RunWatch => new RunWatch(this.#sources, this, id);
     return abortableIterator(options, async function* (stop) {
       checkOptions(options, 'runs.watch', watchNames);
       for await (const event of watch().events(options.after, stop)) {
-        yield event.type === 'output' ? { ...event, value: decode(event.value) } : event;
+        yield event.type === 'output' ? { ...event, value: await decode(event.value) } : event;
       }
     });
   }

@@ -1,13 +1,12 @@
 /** Checks and encodes a signal, before anything is sent. */
 import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
-import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
+import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { runSubmit, type Submission, submissionNames } from '../../model/job-definition.js';
-import { encodePayload, type Payload } from '../../model/payload.js';
+import { encodePayload, isRawBytes, type Payload, ways } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { stepNameLengthMax } from '../../model/steps.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
-import { payloadOf } from '../../model/values/encoded.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { RunSources } from './run-lookup.js';
 
@@ -66,13 +65,6 @@ export const replyNames: OptionNames<ReplyOptions> = { timeoutMs: true, signal: 
 
 const keyedRunNames: OptionNames<KeyedRun> = { app: true, idempotencyKey: true };
 const { debounce: _debounce, ...submitNames } = submissionNames;
-const encodedValues = new WeakSet<Uint8Array>();
-
-/** Marks bytes as a value that is already encoded, such as JSON. The flow gets other bytes undecoded. @internal */
-export function asEncoded(bytes: Uint8Array): Uint8Array {
-  encodedValues.add(bytes);
-  return bytes;
-}
 
 /** Throws INVALID or TOO_LARGE. The caller checks the names of the options. @internal */
 export function signalMessage(
@@ -87,11 +79,8 @@ export function signalMessage(
   }
   const { idempotencyKey = '', submit } = options;
   if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
-  const value = encodePayload(given, `the contents of signal ${shown(name)}`, codec);
-  const form =
-    isBytes(given) && !encodedValues.has(given) && payloadOf(given) === undefined
-      ? { isBytes: true }
-      : value.length > 0 && { isEncoded: true };
+  const value = encodePayload(given, `the contents of signal ${shown(name)}`, codec, ways.signal);
+  const form = isRawBytes(given, codec) ? { isBytes: true } : value.length > 0 && { isEncoded: true };
   const traceparent = checkedTraceparent(options.traceparent);
   const fields = { name, value, idempotencyKey, traceparent: traceparent || null, ...form };
   if (typeof target !== 'object' || target === null) {

@@ -1,10 +1,13 @@
 /** The parts that send signals and wait for replies, and the `ask` that joins them. */
+
 import { abortable, checkSignal } from '../../base/abortable.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import { type DeclaredTask, formatOf } from '../../model/declared-task.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, type Payload } from '../../model/payload.js';
 import { failAfter } from '../../runtime/waiting.js';
+import { formatOfId } from './known-classes.js';
 import { Replies } from './replies.js';
 import type { RunSources } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
@@ -39,22 +42,25 @@ export class Signals {
   async ask(
     make: () => SignalMessage | Promise<SignalMessage>,
     { timeoutMs = Number.POSITIVE_INFINITY, signal }: ReplyOptions,
-    task?: string,
+    task?: DeclaredTask,
   ): Promise<unknown> {
     if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)) {
       throw invalid(`timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds`);
     }
     checkSignal(signal);
-    const { clock, codec } = this.#sources;
+    const { clock } = this.#sources;
     const over = new AbortController();
     let accepted: AcceptedSignal | undefined;
     const ask = async (): Promise<unknown> => {
       const isRoutine = task !== undefined;
       accepted = await this.sender.deliver(make(), { isRoutine, wantsReply: true, patientUntil: over.signal });
-      if (isRoutine && accepted.processor !== undefined) throw keyTaken(task, accepted.id, accepted.processor);
+      if (isRoutine && accepted.processor !== undefined) throw keyTaken(task.name, accepted.id, accepted.processor);
       const reply = (await this.replies.wait(accepted.ticket, Number.POSITIVE_INFINITY, over.signal, true))!;
       const { bytes } = await this.replies.load(reply);
-      return reply.step.isBytes ? bytes : decodePayload(bytes, `the contents of the reply of run ${reply.id}`, codec);
+      if (reply.step.isBytes) return Buffer.from(bytes);
+      const format =
+        task === undefined ? await formatOfId(this.#sources, reply.id) : formatOf(task, this.#sources.codec);
+      return decodePayload(bytes, `the contents of the reply of run ${reply.id}`, format);
     };
     const late = (): TaskdError => {
       const problem = accepted

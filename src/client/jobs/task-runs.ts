@@ -1,4 +1,5 @@
 /** Submits the runs of tasks, through `Runs`. */
+
 import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
@@ -16,6 +17,7 @@ import {
 import type { Submission } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import type { Submitted, UnsuccessfulRun } from '../../model/run.js';
+import type { Decoding, KnownClasses } from './known-classes.js';
 import type { Runs } from './runs.js';
 import { keyTaken } from './shared-keys.js';
 import { checkManyRuns, type Outcome } from './submit-many.js';
@@ -40,10 +42,12 @@ export class TaskRuns {
   readonly #runs: Runs;
   readonly #schedulers: Schedulers;
   readonly #codec: PayloadCodec | undefined;
+  readonly #classes: KnownClasses;
   /** Resolves when the last call that waits for a schema has passed its runs on. Undefined if none waits. */
   #line: Promise<unknown> | undefined;
 
-  constructor(runs: Runs, schedulers: Schedulers, codec: PayloadCodec | undefined) {
+  constructor(runs: Runs, schedulers: Schedulers, { codec, classes }: Required<Decoding>) {
+    this.#classes = classes;
     this.#runs = runs;
     this.#schedulers = schedulers;
     this.#codec = codec;
@@ -60,6 +64,7 @@ export class TaskRuns {
   }
 
   #submit(task: DeclaredTask, args: unknown, options: TaskSubmitOptions | undefined): Promise<Submitted> {
+    this.#classes.add(task);
     const submission = submissionOf(task, args, options, this.#codec);
     return this.#inOrder(submission, (checked) => this.#runs.submit(task.app, checked));
   }
@@ -96,6 +101,7 @@ export class TaskRuns {
     if (!Array.isArray(list))
       throw invalid(`client.submitMany got ${shown(list)}: give an array with the arguments of each run`);
     checkManyRuns(list.length);
+    this.#classes.add(task);
     const { signal } = options;
     const refusals = new Map<number, Outcome>();
     const refuse = (index: number, reason: unknown): undefined =>

@@ -1,13 +1,21 @@
 /** Sends signals to the flows of tasks: `client.signal` and `client.ask`. */
+
 import { invalid } from '../../base/errors.js';
-import { checkOptions, isBytes } from '../../base/options.js';
-import { checkTask, type DeclaredTask, partsOf, submissionOf, type TaskRunId } from '../../model/declared-task.js';
+import { checkOptions } from '../../base/options.js';
+import {
+  checkTask,
+  type DeclaredTask,
+  encodeArguments,
+  partsOf,
+  submissionOf,
+  type TaskRunId,
+} from '../../model/declared-task.js';
 import type { SentSignal } from '../../model/generated/answers/outcomes.js';
 import type { Submission } from '../../model/job-definition.js';
-import { encodePayload, type PayloadCodec } from '../../model/payload.js';
+import type { PayloadCodec } from '../../model/payload.js';
 import { signalPayload } from '../../model/task-signals.js';
+import type { Decoding, KnownClasses } from './known-classes.js';
 import {
-  asEncoded,
   type ReplyOptions,
   replyNames,
   type SignalMessage,
@@ -29,8 +37,10 @@ const askNames = { ...taskSignalNames, ...replyNames };
 export class TaskSignals {
   readonly #signals: Signals;
   readonly #codec: PayloadCodec | undefined;
+  readonly #classes: KnownClasses;
 
-  constructor(signals: Signals, codec: PayloadCodec | undefined) {
+  constructor(signals: Signals, { codec, classes }: Required<Decoding>) {
+    this.#classes = classes;
     this.#signals = signals;
     this.#codec = codec;
   }
@@ -58,7 +68,7 @@ export class TaskSignals {
   ): Promise<unknown> {
     checkTask(task, 'client.ask', "to ask by a run's id or key, use client.runs.ask");
     checkOptions(options, 'client.ask', askNames);
-    return this.#signals.ask(() => this.#message(task, args, name, value, options), options, task.name);
+    return this.#signals.ask(() => this.#message(task, args, name, value, options), options, task);
   }
 
   /** Reads all its arguments before it waits for a schema. */
@@ -77,6 +87,7 @@ export class TaskSignals {
         "declare one, or give the run's id to client.runs.signal or client.runs.ask",
       );
     }
+    this.#classes.add(task);
     const [payload, submit] = await Promise.all([
       promised(() => signalPayload(task, name, value, this.#codec)),
       promised(() => encodedSubmission(task, args, this.#codec)),
@@ -85,8 +96,7 @@ export class TaskSignals {
       throw noKey('has no idempotencyKey for these arguments', 'let its function return a key for them');
     }
     const target = { app: task.app, idempotencyKey: submit.idempotencyKey };
-    const given = isBytes(value) ? payload : asEncoded(payload);
-    return this.#signals.message(target, name, given, { idempotencyKey, traceparent, submit });
+    return this.#signals.message(target, name, payload, { idempotencyKey, traceparent, submit });
   }
 }
 
@@ -97,5 +107,5 @@ const promised = async <V>(make: () => V | Promise<V>): Promise<V> => make();
 function encodedSubmission(task: DeclaredTask, args: unknown, codec?: PayloadCodec): Submission | Promise<Submission> {
   const submission = submissionOf(task, args, undefined, codec);
   if (submission instanceof Promise || submission.arguments !== args) return submission;
-  return { ...submission, arguments: encodePayload(args, 'the arguments', codec, task.name) };
+  return { ...submission, arguments: encodeArguments(task, args, codec) };
 }

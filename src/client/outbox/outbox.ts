@@ -17,7 +17,6 @@ import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { TaskdClient } from '../client.js';
-import { codecOf } from '../logger-option.js';
 import { checkDatabase, type Database } from './database.js';
 import { OutboxRelay } from './outbox-relay.js';
 import { OutboxTable, type RefusedRow } from './outbox-table.js';
@@ -59,7 +58,7 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
     checkOptions(options, 'an outbox', outboxOptions);
     checkCodecOption(options.codec);
     this.#table = new OutboxTable(options.table ?? 'taskd_outbox');
-    this.#codec = codecOf(options, this.#clock);
+    this.#codec = options.codec;
     this.sql = this.#table.definition;
   }
 

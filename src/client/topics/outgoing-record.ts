@@ -1,7 +1,10 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { isBytes, nearestName, shown } from '../../base/options.js';
-import { whyNoJson } from '../../model/json-losses.js';
-import { checkAwaited, holdLosses } from '../../model/payload.js';
+import { ways } from '../../model/payload.js';
+import { noClasses } from '../../model/values/classes.js';
+import { asShown, payloadOf } from '../../model/values/encoded.js';
+import { toJson } from '../../model/values/to-json.js';
+import { joinPayload, splitPayload, typesHeader } from '../../model/values/trailer.js';
 import { type NewRecord, type RecordHeader, recordProblem } from '../../storage/batch/record.js';
 import type { Delay } from './delayed.js';
 
@@ -21,21 +24,15 @@ export interface OutgoingRecord extends Delay {
 }
 
 /**
- * Encodes `value` as JSON in UTF-8. Throws INVALID for a function, a cycle, a bigint or a promise. If JSON changes a part
- * of it, such as a `Date` or a `Map`, the producer that sends it as a record's value logs a warning.
+ * Encodes `value` as JSON in UTF-8, as a task's arguments are. If it has types such as `Date` or `Map`, the record gets
+ * the header `taskd.types`, from which `record.json()` restores them. Throws INVALID for a function, a getter of a class,
+ * a cycle or a promise.
  */
 export function json(value: unknown): Uint8Array {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    throw invalid(`the value can't be written as JSON (${whyNoJson(value, error)}): pass plain data`);
-  }
-  if (text === undefined) throw invalid(`a ${typeof value} can't be written as JSON: pass plain data`);
-  checkAwaited(value, text, 'the value');
+  if (value === undefined) throw invalid("undefined can't be written as JSON: pass plain data");
+  const { json: text, types } = toJson(value, 'the value', noClasses, ways.arguments);
   const bytes = Buffer.from(text, 'utf8');
-  holdLosses(bytes, value);
-  return bytes;
+  return asShown(bytes, types === '' ? bytes : joinPayload(bytes, types));
 }
 
 const fieldNames: ReadonlySet<string> = new Set<keyof OutgoingRecord>([
@@ -97,9 +94,18 @@ export function newRecord(record: OutgoingRecord): NewRecord {
       return { name, value: bytesOf(of, `header "${name}"`) };
     });
   }
+  if (value !== undefined) setTypes(made, value);
   const problem = recordProblem(made);
   if (problem !== undefined) throw new TaskdError(ErrorCode.TOO_LARGE, problem);
   return made;
+}
+
+/** Headers that were copied from another record have the types of its value. They stay only with bytes, which may be that. */
+function setTypes(record: { headers?: RecordHeader[] }, value: string | Uint8Array): void {
+  if (typeof value !== 'string' && payloadOf(value) === undefined) return;
+  if (record.headers !== undefined) record.headers = record.headers.filter(({ name }) => name !== typesHeader);
+  const types = typeof value === 'string' ? '' : splitPayload(value).types;
+  if (types !== '') (record.headers ??= []).push({ name: typesHeader, value: Buffer.from(types) });
 }
 
 function bytesOf(given: unknown, what: string): Uint8Array {

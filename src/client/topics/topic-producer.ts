@@ -7,7 +7,6 @@ import { type Delivered, Producer } from '../../link/producer/producer.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from '../../link/producer/producer-options.js';
 import { type BrokerNetwork, recheckMs, type TopicMetadata } from '../../link/topic-directory.js';
 import { delayLevelFor, delayTopicName, lastDelayLevel } from '../../model/delay-level.js';
-import { type CheckedJson, checkedJsonOf, reportLosses } from '../../model/payload.js';
 import { within } from '../../runtime/waiting.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import { type NewRecord, recordLength } from '../../storage/batch/record.js';
@@ -73,7 +72,6 @@ const clockChangeMs = 1_000;
 export class TopicProducer {
   readonly #network: BrokerNetwork;
   readonly #producer: Producer;
-  readonly #json: CheckedJson;
   readonly #settings: ProducerSettings;
   readonly #targets = new Map<string, Target>();
   readonly #levels = new Map<number, Target>();
@@ -90,7 +88,6 @@ export class TopicProducer {
     onClosed: (producer: TopicProducer) => void = () => {},
   ) {
     this.#network = network;
-    this.#json = checkedJsonOf(network.runtime);
     this.#onClosed = onClosed;
     this.#settings = producerSettings(options);
     this.#producer = new Producer(network.runtime, network.callers, network.topics, options);
@@ -109,7 +106,6 @@ export class TopicProducer {
     try {
       checkNotMisplaced(misplaced, 'send', 'two', 'put settings such as delayMs into the record');
       const made = newRecord(record);
-      if (made.value !== undefined) reportLosses(made.value, 'the records', this.#json, topic);
       const { topics } = this.#network;
       const since = topics.clock.now();
       const sinceMs = since.monoMs;

@@ -3,10 +3,13 @@
  * value's types, written in JSON's four white space characters. So every JSON parser sees only the body, and the types
  * follow the payload into jobs, artifacts and the history. docs/internals/payloads.md has the format.
  */
-import { asEncoded, payloadOf } from './encoded.js';
+import { asShown, payloadOf } from './encoded.js';
 
 /** The types of a payload whose value is bytes. */
 export const bytesTypes = '"bytes"';
+
+/** A topic's record has no trailer, because programs read its value as lines of text. This header has its types. */
+export const typesHeader = 'taskd.types';
 
 export interface PayloadParts {
   readonly body: Uint8Array;
@@ -69,7 +72,10 @@ function unspelled(payload: Uint8Array, start: number, size: number): Buffer | u
   return bytes;
 }
 
-/** Returns the body, as users see it in `run.arguments`. If they pass it back to taskd, it stands for the whole payload. */
-export function shownPayload(payload: Uint8Array): Uint8Array {
-  return hasTrailer(payload) ? asEncoded(splitPayload(payload).body, payload) : asEncoded(payload);
+/** Returns the body, as users see it in `run.arguments`. See `asShown`. */
+export function shownPayload(given: Uint8Array): Uint8Array {
+  if (given.length === 0) return asShown(new Uint8Array(0), payloadOf(given) ?? given);
+  // Received bytes may be a view of a larger buffer, which has the bytes of other runs.
+  const payload = new Uint8Array(payloadOf(given) ?? given);
+  return asShown(hasTrailer(payload) ? splitPayload(payload).body.slice() : payload, payload);
 }

@@ -8,7 +8,6 @@ import { thrownMessage } from '../../base/thrown.js';
 import { TaskdClient } from '../../client/client.js';
 import { type ClientNetwork, connect } from '../../client/client-network.js';
 import { type ClusterEntry, formatConnectionString } from '../../discovery/connection-string.js';
-import { quietJson } from '../../model/payload.js';
 import { isSlowAnswer } from '../../net/rpc/interruptions.js';
 import { formatAddress } from '../../runtime/net.js';
 import { nodeRuntime } from '../../runtime/node/node-runtime.js';
@@ -102,7 +101,7 @@ async function reach(cluster: ClusterEntry, patience: Patience): Promise<TaskdCl
     await network?.close();
     throw error;
   });
-  const client = new TaskdClient({ ...options, codec: quietJson }, network!).workDuringUpgrade();
+  const client = new TaskdClient({ ...options }, network!).workDuringUpgrade();
   const user = process.env['USER'] ?? process.env['USERNAME'];
   client.shardLog.via = `taskctl ${user ? `${user}@` : ''}${hostname()}`;
   return client;

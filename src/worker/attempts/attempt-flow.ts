@@ -154,7 +154,7 @@ export class AttemptFlow {
         ? `restart was called in the function of a step: ${returnRestart}`
         : this.#problemWith('restart');
       if (problem !== '') throw invalid(problem);
-      return restartWith(args, attempt.task, attempt.stepHost!.codec);
+      return restartWith(args, attempt.task, attempt.format);
     };
     const promise = StepPromise.create(
       (resolve, reject) =>

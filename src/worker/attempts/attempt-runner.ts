@@ -11,7 +11,7 @@
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
-import { checkedJsonOf, type PayloadCodec, resultsName, resultValue } from '../../model/payload.js';
+import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { compensationMsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js';
@@ -59,7 +59,6 @@ export class AttemptRunner {
   readonly #ended: (attempt: Attempt) => void;
   readonly #signals: () => LoopSignals | undefined;
   readonly #timers: Timers;
-  readonly #codec: PayloadCodec | undefined;
   readonly #retryRule: RetryRule | undefined;
   #ruleWarnedMs = Number.NEGATIVE_INFINITY;
   readonly #kind: HandlerKind<Attempt> = {
@@ -74,12 +73,11 @@ export class AttemptRunner {
     core: LeaseCore<Attempt>,
     events: WorkerEmitter,
     artifacts: AttemptArtifacts,
-    { codec, retryRule }: AttemptRules,
+    { retryRule }: AttemptRules,
     signals: () => LoopSignals | undefined,
     ended: (attempt: Attempt) => void,
   ) {
     this.#signals = signals;
-    this.#codec = codec ?? checkedJsonOf(runtime);
     this.#retryRule = retryRule;
     this.artifacts = artifacts;
     this.#runtime = runtime;
@@ -260,7 +258,7 @@ export class AttemptRunner {
     }
     let report: Report;
     try {
-      report = attempt.reportOf(value, this.#codec);
+      report = attempt.reportOf(value);
     } catch (error) {
       this.#failed(attempt, error);
       return;
@@ -279,11 +277,7 @@ export class AttemptRunner {
   #completed(attempt: Attempt, report: Report, value: unknown): void {
     if (!this.finish(attempt, report)) return;
     if (value instanceof Restart) this.#events.suspended(attempt);
-    else
-      this.#events.completed(
-        attempt,
-        attempt.isHosted ? resultValue(value as Uint8Array, this.#codec, resultsName, attempt.processorName) : value,
-      );
+    else this.#events.completed(attempt, attempt.isHosted ? resultValue(value as Uint8Array, attempt.format) : value);
   }
 
   #failed(attempt: Attempt, thrown: unknown): void {

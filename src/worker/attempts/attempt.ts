@@ -1,13 +1,21 @@
+import { asBuffer } from '../../base/bytes.js';
 import { invalid } from '../../base/errors.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
 import { describeThrown } from '../../base/thrown.js';
 import { type DeclaredTask, isTask } from '../../model/declared-task.js';
 import type { Labels } from '../../model/labels.js';
-import { lossMessages, subjectOf } from '../../model/loss-warnings.js';
-import { CheckedJson, encodePayload, type PayloadCodec, parsePayload, payloadText } from '../../model/payload.js';
-import { roundedIntegers } from '../../model/rounded-integers.js';
+import {
+  decodePayload,
+  encodePayload,
+  type PayloadFormat,
+  parsePayload,
+  ways,
+  withResult,
+} from '../../model/payload.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
 import type { OutputValue } from '../../model/run-output.js';
+import { type Classes, noClasses } from '../../model/values/classes.js';
+import { hasTrailer } from '../../model/values/trailer.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type HandlerScope, inScope } from '../../runtime/node/scope.js';
 import { isTracing, Span } from '../../runtime/node/tracing.js';
@@ -22,7 +30,7 @@ import { stableId } from '../steps/step-keys.js';
 import { AttemptFlow } from './attempt-flow.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred } from './deferred.js';
-import { DispatchedLease } from './dispatched-lease.js';
+import { DispatchedLease, mapUpstream } from './dispatched-lease.js';
 import { type Report, resultReport } from './report.js';
 import { Restart, returnRestart } from './restart.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
@@ -48,6 +56,7 @@ const noBytes = new Uint8Array(0);
 export class Attempt extends DispatchedLease {
   /** The scope of the processor's code outside steps. */
   readonly scope: HandlerScope = { handler: this };
+  /** Arguments without types, for a function. Otherwise they are in `#bytes`. */
   #text = '';
   #bytes: Uint8Array = noBytes;
   #controller: AbortController | undefined;
@@ -79,14 +88,16 @@ export class Attempt extends DispatchedLease {
   declare isHeld?: true;
   /** The task that is executed, if it has `schema` or `signals`. */
   declare task?: DeclaredTask;
+  /** The classes that the task lists. */
+  classes: Classes = noClasses;
   /** The schema has accepted the arguments unchanged, and the journal doesn't say so yet. */
   declare acceptsArguments?: true;
   /** Absent until the attempt calls `used`. */
   declare corrections?: Corrections;
 
   /** Copies `dispatch.arguments`, which may point into a reused receive buffer. Without `sink`, log lines are dropped. */
-  constructor(dispatch: taskd.Dispatch, shard: number, processor?: Processor, sink?: LogSink, codec?: PayloadCodec) {
-    super(dispatch, shard, processor, codec);
+  constructor(dispatch: taskd.Dispatch, shard: number, processor?: Processor, sink?: LogSink) {
+    super(dispatch, shard, processor);
     this.#sink = sink;
     this.setArguments(dispatch.arguments);
     if (dispatch.journal != null) this.#flow = new AttemptFlow(this, dispatch.journal);
@@ -94,9 +105,25 @@ export class Attempt extends DispatchedLease {
 
   setArguments(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    if (typeof this.processor === 'function') this.#text = payloadText(bytes);
+    if (typeof this.processor === 'function' && !hasTrailer(bytes)) this.#text = asBuffer(bytes).toString();
     // Don't use `slice` to copy: the bytes are a Buffer, and `slice` of a Buffer returns a view.
     else this.#bytes = new Uint8Array(bytes);
+  }
+
+  /** The payload of the arguments, if it has types. */
+  get typedArguments(): Uint8Array | undefined {
+    return hasTrailer(this.#bytes) ? this.#bytes : undefined;
+  }
+
+  get format(): PayloadFormat {
+    return this.stepHost?.codec ?? this.classes;
+  }
+
+  /** See `TaskContext.after`. */
+  upstream(): TaskContext['after'] {
+    return mapUpstream(this.related, (run) =>
+      withResult(run, 'value', run.value as Uint8Array, this.format, 'the results of an upstream job'),
+    );
   }
 
   /** The span to which later attempts of the run must be attached. Empty if the run has a trace context, or no span. */
@@ -152,7 +179,7 @@ export class Attempt extends DispatchedLease {
       return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
     }
     const encode = (): OutputValue => {
-      const bytes = encodePayload(value, 'the emitted values', this.stepHost!.codec, this.processorName);
+      const bytes = encodePayload(value, 'the emitted values', this.format, ways.output);
       return { value: bytes, ...origin?.next(caller) };
     };
     return this.openOutput().emit(encode, () => caller !== undefined || (execution?.mayWaitForOutput ?? true));
@@ -227,9 +254,9 @@ export class Attempt extends DispatchedLease {
   }
 
   /** Call this after `returned`. Returns the report of a success or a restart. Throws if the attempt has failed instead. */
-  reportOf(value: unknown, codec: PayloadCodec | undefined): Report {
+  reportOf(value: unknown): Report {
     const flow = this.#flow;
-    if (flow === undefined) return resultReport(value, codec, this.processorName);
+    if (flow === undefined) return resultReport(value, this.format);
     const { signalsRead, artifacts = [] } = flow;
     if (value instanceof Restart) {
       const leftArtifacts = [...(this.argumentsArtifact === '' ? [] : [this.argumentsArtifact]), ...artifacts];
@@ -238,7 +265,7 @@ export class Attempt extends DispatchedLease {
     }
     if (flow.hasCalledRestart)
       throw invalid(`the processor has called restart, but returned another value: ${returnRestart}`);
-    const report = resultReport(value, codec, this.processorName);
+    const report = resultReport(value, this.format);
     if (signalsRead !== undefined) report.signalsRead = signalsRead;
     return report;
   }
@@ -350,21 +377,14 @@ export class Attempt extends DispatchedLease {
   #callProcessor(): unknown {
     const processor = this.processor;
     const context = copyable(new AttemptContext(this), contextTraps);
-    if (typeof processor === 'function') return processor(this.parseArguments(this.#text, context), context);
+    if (typeof processor === 'function') return processor(this.#arguments(), context);
     if (processor !== undefined) return processor.run(this.#bytes, context);
     throw new Error(`this worker has no processor "${this.processorName}"`);
   }
 
-  /** Throws INVALID if the text is not JSON. A rounded integer is noted in the log of each run, and once in the worker's. */
-  parseArguments(text: string, context: TaskContext): unknown {
-    const args = parsePayload(text, 'the arguments');
-    const losses = roundedIntegers(text);
-    if (losses === undefined) return args;
-    const subject = subjectOf('the arguments', this.processorName);
-    for (const message of lossMessages(losses, subject)) context.log(message);
-    const codec = this.stepHost?.codec;
-    if (codec instanceof CheckedJson) codec.report(losses, subject, { run: this.runId, processor: this.processorName });
-    return args;
+  #arguments(): unknown {
+    const what = 'the arguments';
+    return this.#bytes.length === 0 ? parsePayload(this.#text, what) : decodePayload(this.#bytes, what);
   }
 }
 
@@ -430,7 +450,7 @@ export class AttemptContext extends SignalContext implements TaskContext {
     this.part = related.part;
     this.parts = related.parts;
     this.caller = related.caller;
-    this.after = related.after;
+    this.after = source.upstream();
   }
 
   /**
@@ -439,6 +459,13 @@ export class AttemptContext extends SignalContext implements TaskContext {
    */
   static attemptOf(context: TaskContext): Attempt {
     return (context as AttemptContext).taskdAttempt;
+  }
+
+  /** Call this before the task's code gets the context. */
+  static listClasses(context: TaskContext, classes: Classes): void {
+    const attempt = AttemptContext.attemptOf(context);
+    attempt.classes = classes;
+    if (context.after !== undefined) Object.assign(context, { after: attempt.upstream() });
   }
 
   /** Unlike a private field, a getter can be read through the view that `copyable` returns. */

@@ -1,4 +1,3 @@
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
 import { byInput, linksOf } from '../../model/run-links.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { HeldLease } from '../lease-core.js';
@@ -39,17 +38,14 @@ export class DispatchedLease extends HeldLease {
   readonly shard: number;
   /** The digest of the artifact that contains the arguments, or empty. */
   readonly argumentsArtifact: string;
-  /** What the scheduler has sent about the run's key, fire and related runs. */
+  /** What the scheduler has sent about the run's key, fire and related runs. The results in `after` are payloads. */
   related: Related = unrelated;
-  /** The results in `related.after`, still encoded. Set only for processors that take bytes. */
-  afterBytes: Readonly<Record<string, Uint8Array>> | undefined;
   /** Only if the worker stands in for one outside the process. */
   declare adoption?: AttemptAdoption;
   /** See `Dispatch.budgets`. */
   declare budgets?: readonly string[];
 
-  /** `codec` decodes the results of upstream jobs (`after`), unless the processor's own thread or process does that. */
-  constructor(dispatch: taskd.Dispatch, shard: number, processor: Processor | undefined, codec?: PayloadCodec) {
+  constructor(dispatch: taskd.Dispatch, shard: number, processor: Processor | undefined) {
     super(dispatch.run, dispatch.token, dispatch.guarded, ownSlots(processor));
     this.number = dispatch.number;
     this.attempt = dispatch.attempt;
@@ -67,9 +63,7 @@ export class DispatchedLease extends HeldLease {
     this.argumentsArtifact = dispatch.argumentsArtifact;
     if (dispatch.budgets.length > 0) this.budgets = dispatch.budgets;
     const { links } = dispatch;
-    if (links != null) this.related = relatedOf(shard, links, this.isHosted, codec);
-    if (links?.inputs?.length && typeof processor === 'object')
-      this.afterBytes = byInput(links, (_, { result }) => new Uint8Array(result));
+    if (links != null) this.related = relatedOf(shard, links);
   }
 
   /** True if the processor runs in a thread or process of a `ProcessorPool`. */
@@ -82,22 +76,20 @@ export class DispatchedLease extends HeldLease {
   }
 }
 
-/**
- * Converts a dispatch's links (the run's key, fire and related runs) to fields of the processor's context. If
- * `isEncoded` is true, the results of upstream jobs (`after`) are left as bytes.
- */
-function relatedOf(
-  shard: number,
-  links: taskd.RunLinks.$Properties,
-  isEncoded: boolean,
-  codec?: PayloadCodec,
-): Related {
+/** Converts a dispatch's links (the run's key, fire and related runs) to fields of the processor's context. */
+function relatedOf(shard: number, links: taskd.RunLinks.$Properties): Related {
   if (!links.inputs?.length) return linksOf(shard, links);
   const after = byInput(links, (runId, { result, fireMs }) => {
     // Copy the result, because it points into a reused receive buffer.
     const bytes = new Uint8Array(result);
-    const value = isEncoded ? bytes : resultValue(bytes, codec, 'the results of an upstream job');
-    return { runId, value, ...(fireMs == null ? {} : { fireMs }) };
+    return { runId, value: bytes, ...(fireMs == null ? {} : { fireMs }) };
   });
   return { ...linksOf(shard, links), after };
+}
+
+type Upstream = NonNullable<Related['after']>[string];
+
+/** Returns `after` with what `change` makes of a copy of each run. */
+export function mapUpstream({ after }: Pick<Related, 'after'>, change: (run: Upstream) => Upstream): Related['after'] {
+  return after && Object.fromEntries(Object.entries(after).map(([job, run]) => [job, change({ ...run })]));
 }

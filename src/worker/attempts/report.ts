@@ -4,7 +4,7 @@ import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { describeThrown, isRetryError, retryErrorKey, throttledIn } from '../../base/thrown.js';
 import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
-import { encodePayload, type PayloadCodec, resultsName } from '../../model/payload.js';
+import { encodePayload, type PayloadFormat, resultsName, ways } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { PayingStep } from '../steps/journal-link.js';
@@ -63,11 +63,11 @@ export const detached: unique symbol = Symbol('detached');
  * Returns the report of a successful attempt. Throws `NonRetryable` if the result can't be encoded or is too large,
  * because another attempt would have the same result.
  */
-export function resultReport(value: unknown, codec?: PayloadCodec, processor?: string): Report {
+export function resultReport(value: unknown, format?: PayloadFormat): Report {
   // `return new NonRetryable(…)` means `throw`. A plain object with such a name is an ordinary result.
   if (typeof value === 'object' && value !== null && retryErrorKey in value) throw value;
   try {
-    const result = encodePayload(value, resultsName, codec, processor);
+    const result = encodePayload(value, resultsName, format, ways.result);
     // The zeros are placeholders, which `AttemptRunner.finish` overwrites. That is faster than adding the fields later.
     return { run: 0, token: 0, ranMs: 0, outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result };
   } catch (error) {

@@ -2,7 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { withCompleted } from '../../model/completed-payload.js';
 import { type DeclaredTask, partsOf } from '../../model/declared-task.js';
-import { encodeForSchema, encodePayload, type PayloadCodec } from '../../model/payload.js';
+import { encodePayload, type PayloadFormat } from '../../model/payload.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 
 /** What a processor returns to restart its run. */
@@ -21,11 +21,11 @@ export const returnRestart = 'write return restart(args) in the processor';
 export function restartWith(
   args: unknown,
   task: DeclaredTask | undefined,
-  codec?: PayloadCodec,
+  format: PayloadFormat,
 ): Restart | Promise<Restart> {
   const what = 'the arguments of restart';
   const schema = task && (partsOf(task).processor['schema'] as StandardSchema | undefined);
-  if (schema === undefined) return new Restart(encodePayload(args, what, codec, task?.name));
-  const sending = { schema, bytes: encodeForSchema(args, what, codec), codec, what, processor: task!.name };
-  return withCompleted(sending, (_, stored) => new Restart(stored), invalid);
+  const bytes = encodePayload(args, what, format);
+  if (schema === undefined) return new Restart(bytes);
+  return withCompleted({ schema, bytes, format, what }, (_, stored) => new Restart(stored), invalid);
 }

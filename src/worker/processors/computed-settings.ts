@@ -1,11 +1,11 @@
 /** Calls the functions with which a task computes the key, the labels and the budgets of a run that lacks them. */
 
 import type { Logger } from '../../base/logger.js';
-import { type DeclaredTask, partsOf } from '../../model/declared-task.js';
+import { type DeclaredTask, formatOf, partsOf } from '../../model/declared-task.js';
 import { computables, failureWarning } from '../../model/lack-marks.js';
-import { decodePayload, type PayloadCodec } from '../../model/payload.js';
+import { argumentBytes, type PayloadCodec } from '../../model/payload.js';
 import { type RunPolicy, runPolicyOf } from '../../model/policy.js';
-import { withParsed } from '../../model/schema-check.js';
+import { arrivalOf, withParsed } from '../../model/schema-check.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { Clock } from '../../runtime/clock.js';
 import { failureReport } from '../attempts/report.js';
@@ -29,10 +29,10 @@ export function preparingWith(
     const compute = (args: unknown): Prepared => computedBy(task, args, settings, logger);
     try {
       const { schema, bytes: takesBytes } = partsOf(task).processor;
-      if (takesBytes === true) return compute(bytes);
-      const args = decodePayload(bytes, 'the arguments', codec);
-      if (schema === undefined) return compute(args);
-      const prepared = withParsed(schema as StandardSchema, args, compute, mismatch);
+      if (takesBytes === true) return compute(argumentBytes(bytes, codec));
+      const arrival = arrivalOf(bytes, 'the arguments', formatOf(task, codec));
+      if (schema === undefined) return compute(arrival.value);
+      const prepared = withParsed(schema as StandardSchema, arrival, compute, mismatch);
       return 'then' in prepared ? inTime(clock, prepared, signal) : prepared;
     } catch (error) {
       return refusalFor(error);

@@ -1,5 +1,7 @@
 /** Turns a task's code into the `Processor` that an attempt calls in the current thread. */
-import { decodePayload, type PayloadCodec } from '../../model/payload.js';
+import { partsOf } from '../../model/declared-task.js';
+import { argumentBytes, decodePayload, type PayloadCodec } from '../../model/payload.js';
+import type { Classes } from '../../model/values/classes.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { batched } from './batch-call.js';
 import { around, type Middleware } from './middleware.js';
@@ -20,7 +22,8 @@ export function inlineProcessor(name: string, code: TaskCode, shared: SharedOpti
   const single = code.batch ? batched(name, code.run!) : code.run!;
   const run = withSchemas(code, single);
   const defaults = code.batch ? {} : stepDefaultsOf(shared, code);
-  return decodingWith(codec, withStepDefaults(defaults, around(middleware, code.bytes ? { bytes: true, run } : run)));
+  const processor = withStepDefaults(defaults, around(middleware, code.bytes ? { bytes: true, run } : run));
+  return decodingWith(codec, code.task && partsOf(code.task).classes, processor);
 }
 
 function withSchemas({ schema, signals, task }: TaskCode, run: JsonProcessor): JsonProcessor {
@@ -34,8 +37,16 @@ function withSchemas({ schema, signals, task }: TaskCode, run: JsonProcessor): J
   };
 }
 
-/** Makes a processor decode its arguments with `codec`. Without a codec, returns the processor itself. */
-function decodingWith(codec: PayloadCodec | undefined, processor: Processor): Processor {
-  if (codec === undefined || typeof processor !== 'function') return processor;
-  return { bytes: true, run: (bytes, context) => processor(decodePayload(bytes, 'the arguments', codec), context) };
+/** Makes a processor take its arguments as a payload. A function that needs only JSON is returned as it is. */
+function decodingWith(codec: PayloadCodec | undefined, classes: Classes | undefined, processor: Processor): Processor {
+  const format = codec ?? classes;
+  if (format === undefined && typeof processor === 'function') return processor;
+  return {
+    bytes: true,
+    run: (payload, context) => {
+      if (classes !== undefined) AttemptContext.listClasses(context, classes);
+      if (typeof processor !== 'function') return processor.run(argumentBytes(payload, format), context);
+      return processor(decodePayload(payload, 'the arguments', format), context);
+    },
+  };
 }

@@ -2,6 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { asEncoded } from '../../model/values/encoded.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { ReportedFailure, resultReport } from '../attempts/report.js';
 import { Restart } from '../attempts/restart.js';
@@ -64,22 +65,22 @@ export function aroundFile(
 /** Wraps a processor in a thread or process, whose result arrives encoded. @internal */
 export function aroundHost(
   middleware: readonly Middleware[],
-  codec: PayloadCodec | undefined,
   run: (bytes: Uint8Array, context: TaskContext) => Promise<Uint8Array | Restart>,
 ): typeof run {
   if (middleware.length === 0) return run;
-  const encoded = (value: unknown): Uint8Array => resultReport(value, codec).result!;
   return async (bytes, context) => {
+    const { format } = AttemptContext.attemptOf(context);
+    const encoded = (value: unknown): Uint8Array => asEncoded(resultReport(value, format).result!);
     let original: Uint8Array | undefined;
-    const value = await callChain(middleware, resultValue(bytes, codec), context, async () => {
+    const value = await callChain(middleware, resultValue(bytes, format), context, async () => {
       const ending = await run(bytes, context);
-      return ending instanceof Restart ? ending : resultValue((original = ending), codec);
+      return ending instanceof Restart ? ending : resultValue((original = ending), format);
     });
     if (value instanceof Restart) return value;
     const result = encoded(value);
     if (original === undefined || Buffer.compare(result, original) === 0) return result;
-    // The processor may have returned bytes that only look like JSON. Keep them, unless the middleware changed the value.
-    return Buffer.compare(result, encoded(resultValue(original, codec))) === 0 ? original : result;
+    // The result may have classes that only its own thread lists. Keep them, unless the middleware changed the value.
+    return Buffer.compare(result, encoded(resultValue(original, format))) === 0 ? original : result;
   };
 }
 

@@ -2,10 +2,9 @@
 
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
-import { isCodec, type PayloadCodec, payloadText } from '../../model/payload.js';
+import { decodePayload, isCodec, type PayloadCodec } from '../../model/payload.js';
 import { isStandardSchema } from '../../model/schema-check.js';
 import { programFile } from '../../runtime/node/program-file.js';
-import { AttemptContext } from '../attempts/attempt.js';
 import { errorOf } from '../attempts/error-copy.js';
 import { LoadFailure } from '../attempts/report.js';
 import { inlineProcessor } from './inline-processor.js';
@@ -105,7 +104,7 @@ export function importingProcessor(
         (error: unknown): Promise<Processor> => Promise.reject(new LoadFailure(errorOf(error))),
       );
       if (typeof processor !== 'function') return processor.run(bytes, context);
-      return processor(AttemptContext.attemptOf(context).parseArguments(payloadText(bytes), context), context);
+      return processor(decodePayload(bytes, 'the arguments'), context);
     }),
   };
 }

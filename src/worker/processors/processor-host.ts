@@ -4,7 +4,7 @@
  */
 
 import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
-import { CheckedJson, type PayloadCodec, resultValue } from '../../model/payload.js';
+import type { PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, timedWaits } from '../../model/result-waits.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -20,17 +20,8 @@ import type { PayingStep } from '../steps/journal-link.js';
 import { RemoteJournal } from './host-journal.js';
 import { HostLog } from './host-log.js';
 import { RemoteOutput } from './host-output.js';
-import type { Related } from './processor.js';
 import { loadCodec, loadProcessor } from './processor-file.js';
-import type {
-  HostAwaits,
-  HostLines,
-  HostLoss,
-  HostMessage,
-  HostReport,
-  HostRun,
-  HostWentOn,
-} from './processor-pool.js';
+import type { HostAwaits, HostLines, HostMessage, HostReport, HostRun, HostWentOn } from './processor-pool.js';
 
 const [url = '', name = '', codecUrl = ''] = sideArguments();
 let present: Attempt | undefined;
@@ -75,9 +66,6 @@ const answer = listenToParent((received) => {
 const clock = new NodeClock();
 const log = new HostLog(clock, (leaseToken, lines) => {
   answer({ kind: 'taskd log', leaseToken, lines } satisfies HostLines);
-});
-const json = new CheckedJson(clock, {
-  warn: (_, text) => answer({ kind: 'taskd loss', leaseToken: present?.token ?? -1, text } satisfies HostLoss),
 });
 watchOutput(
   (stream, text) => log.output.add(stream, text),
@@ -136,7 +124,7 @@ async function run({
     attempt = new Attempt(taskd.Dispatch.create(given), shard, processor, log);
     attempt.deadline = deadline;
     attempt.app = app;
-    attempt.related = decoded(context, codec ?? json);
+    attempt.related = context;
     attempt.flow.start = journal;
     attempt.flow.defaults = stepDefaults;
     const ownOutput = new RemoteOutput(token, answer);
@@ -145,7 +133,7 @@ async function run({
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
-    const report = await execute(attempt, span, codec ?? json);
+    const report = await execute(attempt, span, codec);
     if (attempt.accepted) report.accepted = attempt.accepted;
     return { report, throttle: attempt.flow.throttle };
   } catch (error) {
@@ -181,18 +169,9 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
       clock.defer(() => answer({ kind: 'taskd went on', leaseToken, busyMs, warning } satisfies HostWentOn));
     attempt.stepHost = { clock, codec, linkOf, wentOn };
     callHandler(attempt, {
-      call: () => attempt.execute(span).then((value) => attempt.reportOf(value, codec)),
+      call: () => attempt.execute(span).then((value) => attempt.reportOf(value)),
       returned: (_, report) => resolve(report as Report),
       threw: (_, error) => reject(error),
     });
   });
-}
-
-function decoded(related: Related, codec: PayloadCodec | undefined): Related {
-  if (related.after === undefined) return related;
-  const inputs = Object.entries(related.after).map(
-    ([job, run]) =>
-      [job, { ...run, value: resultValue(run.value as Uint8Array, codec, 'the results of an upstream job') }] as const,
-  );
-  return { ...related, after: Object.fromEntries(inputs) };
 }

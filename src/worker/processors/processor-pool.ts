@@ -12,8 +12,10 @@
 import { BoundedMap } from '../../base/bounded-map.js';
 import { checkInteger } from '../../base/option-values.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
-import { CheckedJson, type PayloadCodec } from '../../model/payload.js';
+import type { PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, type ResultWait, timedWaits } from '../../model/result-waits.js';
+import type { Classes } from '../../model/values/classes.js';
+import { asEncoded } from '../../model/values/encoded.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { coreCount, libraryScript } from '../../runtime/node/program-file.js';
@@ -103,13 +105,6 @@ export interface HostWentOn {
   readonly warning: string | undefined;
 }
 
-/** A warning that JSON has emptied a value, for the worker's logger. */
-export interface HostLoss {
-  readonly kind: 'taskd loss';
-  readonly leaseToken: number;
-  readonly text: string;
-}
-
 export type HostMessage =
   | HostRun
   | StepsMessage
@@ -127,7 +122,6 @@ interface Host {
   reported: (answer: HostReport) => void;
   logged: (lines: readonly LogLine[]) => void;
   awaits: (waits: HostAwaits) => void;
-  warned: (text: string) => void;
   called: (call: JournalCall) => void;
   emitted: (call: OutputCall) => void;
   failed: (error: Error) => void;
@@ -176,6 +170,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
     options: FileProcessor,
     codec?: PayloadCodec,
     middleware: readonly Middleware[] = [],
+    classes?: Classes,
   ) {
     this.#clock = clock;
     this.#name = name;
@@ -185,7 +180,11 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
     this.#runIn = options.runIn === 'process' ? 'process' : 'thread';
     this.#stepDefaults = stepDefaultsOf(options);
     this.slots = new Slots(options.slots ?? coreCount());
-    this.run = aroundHost(middleware, codec, this.#run);
+    const run = aroundHost(middleware, this.#run);
+    this.run = (payload, context) => {
+      if (classes !== undefined) AttemptContext.listClasses(context, classes);
+      return run(payload, context);
+    };
   }
 
   /**
@@ -227,10 +226,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         host.reported = resolve;
         host.logged = (lines) => {
           for (const line of lines) source.write(line);
-        };
-        host.warned = (text) => {
-          const codec = source.stepHost?.codec;
-          if (codec instanceof CheckedJson) codec.relay(text);
         };
         host.awaits = ({ run, endless, timed }) => {
           endlessWaits.set(source, endless);
@@ -281,7 +276,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       if (report.outcome === taskd.Outcome.OUTCOME_UNDONE) source.flow.endWith(new Undone(source.flow.start));
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);
       source.flow.signalsRead = report.signalsRead ?? undefined;
-      return report.outcome === taskd.Outcome.OUTCOME_RESTARTED ? new Restart(report.result) : report.result;
+      return report.outcome === taskd.Outcome.OUTCOME_RESTARTED ? new Restart(report.result) : asEncoded(report.result);
     } catch (error) {
       if (!host.wasInterrupted || signal.aborted) throw error;
     } finally {
@@ -316,14 +311,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       arguments: [this.#url, this.#name, this.#codecUrl],
       onOutput: (stream, text) => output.add(stream, text),
       onMessage: (message) => {
-        const answer = (message ?? {}) as
-          | HostReport
-          | HostLines
-          | HostLoss
-          | HostAwaits
-          | HostWentOn
-          | JournalCall
-          | OutputCall;
+        const answer = (message ?? {}) as HostReport | HostLines | HostAwaits | HostWentOn | JournalCall | OutputCall;
         if (answer.kind === 'taskd went on') {
           afterReport(() => host.suspended.get(answer.leaseToken)?.wentOn(answer.busyMs, answer.warning));
         }
@@ -332,7 +320,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         else if (answer.kind === 'taskd journal') host.called(answer);
         else if (answer.kind === 'taskd output') host.emitted(answer);
         else if (answer.kind === 'taskd awaits') host.awaits(answer);
-        else if (answer.kind === 'taskd loss') host.warned(answer.text);
         else if (answer.kind === 'taskd report') {
           afterOutput(() => {
             host.reported(answer);
@@ -364,7 +351,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       reported: () => {},
       logged: () => {},
       awaits: () => {},
-      warned: () => {},
       called: () => {},
       emitted: () => {},
       failed: () => {},

@@ -85,7 +85,8 @@ export class ProcessorTable {
     const { run, file, runIn = 'inline', slots } = code;
     const defaults = stepDefaultsOf(this.#shared, code);
     if (runIn !== 'inline') {
-      return new ProcessorPool(this.#clock, name, { ...code, ...defaults, file: file! }, codec, middleware);
+      const classes = code.task && partsOf(code.task).classes;
+      return new ProcessorPool(this.#clock, name, { ...code, ...defaults, file: file! }, codec, middleware, classes);
     }
     const processor =
       run === undefined

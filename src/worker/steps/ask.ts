@@ -1,4 +1,6 @@
 import type { DeclaredTask } from '../../model/declared-task.js';
+import type { PayloadFormat } from '../../model/payload.js';
+import type { Classes } from '../../model/values/classes.js';
 import type { HandlerScope } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
 import type { EarlyThrottle, Report } from '../attempts/report.js';
@@ -43,6 +45,8 @@ export class Ask {
   /** Only for a `waitFor`: its name or its list. */
   declare signals?: string | readonly string[];
   declare isNote?: true;
+  /** Only for a call of a task: the classes that the task lists. */
+  declare classes?: Classes | undefined;
   /** Only for a step or a call that declares an undo. */
   declare undo?: Undo;
   /** Only for an undo: the id of its mark. */
@@ -63,6 +67,8 @@ export class Ask {
 export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
   readonly span?: Span;
   readonly task?: DeclaredTask;
+  readonly classes: Classes;
+  readonly format: PayloadFormat;
   readonly deadline: number | undefined;
   readonly isInterrupted: boolean;
   readonly scope: HandlerScope;
@@ -90,7 +96,7 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
 }
 
 /** What the parts of one execution share. */
-export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock' | 'codec'> {
+export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock'> {
   readonly attempt: ExecutingAttempt;
   readonly core: ExecutionCore<Ask>;
   readonly link: JournalLink;

@@ -6,13 +6,15 @@ import {
   type DeclaredTask,
   encodeArguments,
   isTask,
+  partsOf,
   submissionOf,
   submitNames,
 } from '../../model/declared-task.js';
 import { checkNoRival, checkUnusedName, otherKind } from '../../model/flow-rules.js';
 import type { Submission } from '../../model/job-definition.js';
-import { decodePayload, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { decodePayload, isJson, type PayloadFormat, resultValue } from '../../model/payload.js';
 import { signalSchema } from '../../model/task-signals.js';
+import { noClasses } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
@@ -95,8 +97,8 @@ export class Asks {
     try {
       this.#checkAllowed(kind, name);
       checkUnusedName(this.#names, name, wait);
-      const { codec } = this.#shared;
-      const step = kind === 'reply' ? replyStep(name, value, waitId, codec) : statusStep(name, value, codec);
+      const { format } = this.#shared.attempt;
+      const step = kind === 'reply' ? replyStep(name, value, waitId, format) : statusStep(name, value, format);
       ask.begin = () => step;
       ask.isNote = true;
       // The cancel goes to the next step or wait instead, so that a sender gets its reply.
@@ -174,7 +176,9 @@ export class Asks {
     try {
       if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
         ask.resolve(
-          ask.isNote || ask.undoes !== undefined ? undefined : valueOfOutcome(slot, outcome, this.#shared.codec),
+          ask.isNote || ask.undoes !== undefined
+            ? undefined
+            : valueOfOutcome(slot, outcome, this.#shared.attempt.format),
         );
       } else {
         // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
@@ -215,7 +219,7 @@ export class Asks {
 
   /** Checks the arguments, and sets `ask.begin`. */
   #prepare(ask: Ask, given: unknown, options: StepOptions | undefined): void {
-    const { attempt, clock, codec, spans } = this.#shared;
+    const { attempt, clock, spans } = this.#shared;
     const { kind, name } = ask;
     if (kind === 'step') {
       const work = stepWork(name, given, options, attempt.flow.defaults.stepRetry);
@@ -226,7 +230,7 @@ export class Asks {
     } else if (kind === 'call' && isTask(given)) {
       this.#prepareTaskCall(ask, given, ...(options as [unknown, TaskCallOptions?]));
     } else if (kind === 'call') {
-      const step = callStep(name, given as ChildRun, options, clock, codec);
+      const step = callStep(name, given as ChildRun, options, clock, attempt.format);
       const [parent, { traceparent }] = [spans?.active, given as ChildRun];
       ask.isCancellable = !step.isSpared;
       // Like `cancellable`, the undo also counts where a step has it.
@@ -252,7 +256,9 @@ export class Asks {
 
   /** The schema is checked only when the call begins, so that a stored call doesn't depend on it. */
   #prepareTaskCall(ask: Ask, task: DeclaredTask, args: unknown, options?: TaskCallOptions): void {
-    const { attempt, clock, codec, core, plan, spans } = this.#shared;
+    const { attempt, clock, core, plan, spans } = this.#shared;
+    const { codec } = attempt.stepHost!;
+    ask.classes = partsOf(task).classes;
     checkSubmitOptions(options, `call "${ask.name}"`, taskCallNames);
     this.#declareUndo(ask, options);
     const given = { ...options, ...(task.app !== attempt.app && { app: task.app }) };
@@ -345,11 +351,14 @@ export function stopFor(error: Error): AttemptStopped {
   return neverUnhandled(Object.assign(new AttemptStopped('lease-lost', error.message), { cause: error }));
 }
 
-export function valueOfOutcome({ kind, name }: Slot<Ask>, outcome: Step, codec: PayloadCodec | undefined): unknown {
+export function valueOfOutcome({ kind, name, ask }: Slot<Ask>, outcome: Step, format: PayloadFormat): unknown {
   if (outcome.kind === StepKind.STEP_KIND_DUE) return undefined;
   const bytes = outcome.value ?? new Uint8Array(0);
-  if (kind === 'call') return resultValue(bytes, codec, `the results of call "${name}"`);
-  return outcome.isBytes ? Buffer.from(bytes) : decodePayload(bytes, resultsOf(name), codec);
+  if (kind === 'call') {
+    const ofChild = isJson(format) && ask?.classes ? ask.classes.with(format ?? noClasses) : format;
+    return resultValue(bytes, ofChild, `the results of call "${name}"`);
+  }
+  return outcome.isBytes ? Buffer.from(bytes) : decodePayload(bytes, resultsOf(name), format);
 }
 
 function errorOfOutcome(slot: Slot<Ask>, failure: Step): unknown {

@@ -65,7 +65,7 @@ export class Execution {
 
   constructor(attempt: ExecutingAttempt) {
     const { link, start, defaults } = attempt.flow;
-    const { clock, codec } = attempt.stepHost!;
+    const { clock } = attempt.stepHost!;
     const core = (this.#core = new ExecutionCore<Ask>(start, () => this.#mayBegin()));
     core.isStrict = defaults.strictCancel === true;
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
@@ -75,7 +75,6 @@ export class Execution {
       core,
       link,
       clock,
-      codec,
       spans,
       broken: undefined,
       unsettled: new Set(),

@@ -1,7 +1,6 @@
 /** Turns the signal that has closed a wait into the message that `waitFor` gives. */
-import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import { thrownLine } from '../../base/user-code.js';
-import { decodePayload, isJson, type PayloadCodec, resultValue } from '../../model/payload.js';
+import { invalid } from '../../base/errors.js';
+import { decodePayload, type PayloadFormat, resultValue, withoutTypes } from '../../model/payload.js';
 import { signalSchema } from '../../model/task-signals.js';
 import type { Ask, Shared } from './ask.js';
 import type { Step } from './journal-link.js';
@@ -9,7 +8,7 @@ import { withReparsed } from './reparse.js';
 import type { SignalMessage } from './step-context.js';
 
 /** Fails if the code must not get the signal. The result is a promise only if the signal's schema is asynchronous. */
-export function messageOf({ attempt, codec }: Shared, ask: Ask, signal: Step): SignalMessage | Promise<SignalMessage> {
+export function messageOf({ attempt }: Shared, ask: Ask, signal: Step): SignalMessage | Promise<SignalMessage> {
   const signals = ask.signals!;
   const name = signal.signalName || [signals].flat()[0]!;
   if (typeof signals !== 'string' && !signals.includes(name)) {
@@ -25,31 +24,24 @@ export function messageOf({ attempt, codec }: Shared, ask: Ask, signal: Step): S
     const others = { name: hidden(name), sentMs: hidden(sentMs), reply: hidden(reply) };
     return Object.defineProperties({ value }, others) as SignalMessage;
   };
-  const value = decoded(name, signal, codec);
+  const what = `the contents of signal "${name}"`;
+  const value = decoded(signal, what, attempt.format);
   const schema = attempt.task && signalSchema(attempt.task, name);
   if (schema === undefined) return message(value);
   const remedy =
     'send it with client.signal, which checks it. To get past this one, catch the error and wait again. If an earlier execution has got it, the schema had changed its value: remove the rule that now fails';
   const refusal = (problem: string): Error => invalid(`${problem}: ${remedy}`);
   const accept = (): void => attempt.flow.acceptance.add({ waits: [ask.slot!.firstId] });
-  const stored = { what: `the contents of signal "${name}"`, wasAccepted: signal.isAccepted === true, accept, refusal };
+  const plain = (): Uint8Array | undefined => (signal.value ? withoutTypes(signal.value, attempt.format) : undefined);
+  const stored = { what, plain, wasAccepted: signal.isAccepted === true, accept, refusal };
   if (value !== undefined) return withReparsed(attempt, schema, value, message, stored);
   // A sender that leaves the value out, such as `taskctl`, also means null.
   const parse = async () => withReparsed(attempt, schema, undefined, message, { ...stored, wasAccepted: false });
   return parse().catch(() => withReparsed(attempt, schema, null, message, stored));
 }
 
-function decoded(name: string, { value, isBytes, isEncoded }: Step, codec: PayloadCodec | undefined): unknown {
+function decoded({ value, isBytes, isEncoded }: Step, what: string, format: PayloadFormat): unknown {
   const bytes = value ?? new Uint8Array(0);
   if (isBytes) return Buffer.from(bytes);
-  const what = `the contents of signal "${name}"`;
-  if (!isEncoded) return resultValue(bytes, codec, what);
-  try {
-    return decodePayload(bytes, what, codec);
-  } catch (error) {
-    const { cause } = error as Error;
-    const why = isJson(codec) ? 'it is not JSON' : thrownLine(cause);
-    const message = `signal "${name}" can't be decoded (${why}): give all clients and workers of the app the same codec`;
-    throw new TaskdError(ErrorCode.INVALID, message, { cause });
-  }
+  return isEncoded ? decodePayload(bytes, what, format) : resultValue(bytes, format, what);
 }

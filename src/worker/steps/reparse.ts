@@ -1,22 +1,20 @@
 /** Parses a stored value, which each execution of its run parses again: the arguments, or a signal. */
 
 import { type Change, changesBetween, placeName, snapshotOf } from '../../base/value-changes.js';
-import { LossWarnings, varyingText } from '../../model/loss-warnings.js';
-import { checkedBy, mismatchText } from '../../model/schema-check.js';
-import type { SchemaResult, StandardSchema } from '../../model/standard-schema.js';
+import { decodePayload } from '../../model/payload.js';
+import { type Arrival, checkedBy, mismatchText, withChecked } from '../../model/schema-check.js';
+import type { StandardSchema } from '../../model/standard-schema.js';
 import type { StepHost } from './journal-link.js';
 
 /** What a parse uses of its `Attempt`. */
 export interface ParsingAttempt {
   readonly processorName: string;
-  readonly stepHost: Pick<StepHost<never>, 'clock' | 'codec'> | undefined;
+  readonly stepHost: Pick<StepHost<never>, 'clock'> | undefined;
   note(text: string): void;
   warn(text: string, isLate?: boolean): void;
 }
 
-export interface StoredValue {
-  /** Names the value, in the plural. */
-  readonly what: string;
+export interface StoredValue extends Omit<Arrival, 'value'> {
   /** An earlier execution's schema has accepted the value, and has left it unchanged. */
   readonly wasAccepted: boolean;
   /** Called if this execution is the first whose schema does that. */
@@ -32,8 +30,9 @@ export function withReparsed<R>(
   use: (parsed: unknown) => R,
   stored: StoredValue,
 ): R | Promise<R> {
-  const input = snapshotOf(value);
-  const proceed = (result: SchemaResult<unknown>): R => {
+  const restored = snapshotOf(value);
+  return withChecked(schema, { value, plain: stored.plain, what: stored.what }, (result, plain) => {
+    const input = plain === undefined ? restored : decodePayload(plain, stored.what);
     if (result.issues) {
       const problem = mismatchText(stored.what, result.issues);
       if (!stored.wasAccepted) throw stored.refusal(problem);
@@ -42,13 +41,11 @@ export function withReparsed<R>(
     }
     const changes = changesBetween(input, result.value);
     if (changes.length === 0) {
-      if (!stored.wasAccepted) stored.accept();
+      if (!stored.wasAccepted && plain === undefined) stored.accept();
     } else if (hasNewPlace(attempt, schema, changes))
       warnIfVarying(attempt, schema, input, snapshotOf(result.value), stored);
     return use(result.value);
-  };
-  const result = checkedBy(schema, value);
-  return 'then' in result ? result.then(proceed) : proceed(result);
+  });
 }
 
 /** The places where each schema has changed a value. The first key is the clock, which stands for a worker or its thread. */
@@ -78,15 +75,23 @@ function warnIfVarying(
   output: unknown,
   { what }: StoredValue,
 ): void {
-  const { clock, codec } = attempt.stepHost!;
+  const { clock } = attempt.stepHost!;
   const compare = async (): Promise<void> => {
     const result = await checkedBy(schema, input);
     const changes = result.issues ? [] : changesBetween(output, result.value);
-    if (changes.length === 0) return;
-    const text = varyingText(what, attempt.processorName, changes);
-    if (codec instanceof LossWarnings) codec.relay(text);
-    else attempt.warn(text, true);
+    if (changes.length > 0) attempt.warn(varyingText(what, attempt.processorName, changes), true);
   };
   // A schema that throws will also fail an attempt, which reports that.
   clock.timer(secondParseMs, () => void compare().catch(() => {}));
+}
+
+const namedPlacesMax = 5;
+
+function varyingText(what: string, processor: string, changes: readonly Change[]): string {
+  const places = [...new Set(changes.map(({ path }) => placeName(path) || 'the whole value'))];
+  const named = places.slice(0, namedPlacesMax).join(', ');
+  const problem = `the schema for ${what} of "${processor}" gives another value for ${named} each time that it parses them`;
+  const remedy =
+    'pass the value yourself, generate it in a step, or make it the default of a field and use client.submit or client.signal, which store it';
+  return `${problem}, so it changes within a run: ${remedy}`;
 }

@@ -9,7 +9,7 @@
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
-import { checkedJsonOf, type PayloadCodec } from '../../model/payload.js';
+import type { PayloadCodec } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -134,7 +134,7 @@ export class SessionSteps implements StepHost<Attempt> {
     events: StepEvents,
   ) {
     this.clock = runtime.clock;
-    this.codec = codec ?? checkedJsonOf(runtime);
+    this.codec = codec;
     this.#runtime = runtime;
     this.#core = core;
     this.#session = session;

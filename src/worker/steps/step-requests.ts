@@ -1,7 +1,7 @@
 /** Checks the arguments of `step`, `sleep`, `waitFor`, `call`, `setStatus` and `reply`. Each function throws INVALID or TOO_LARGE. */
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkFunction, checkInteger, instantMs } from '../../base/option-values.js';
-import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
+import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { checkedUses } from '../../model/budgets.js';
 import {
   aheadMsMax,
@@ -12,7 +12,7 @@ import {
   type Submission,
   submissionNames,
 } from '../../model/job-definition.js';
-import { encodePayload, type PayloadCodec } from '../../model/payload.js';
+import { encodePayload, isRawBytes, type PayloadFormat, ways } from '../../model/payload.js';
 import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js';
 import { catalogue } from '../../model/setting-catalogue.js';
 import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/steps.js';
@@ -170,10 +170,10 @@ function waitEndMs(until: unknown, what: string, clock: Clock): number {
   throw invalid(`${what} is ${until}, which is a time before 1980: for a duration, use timeoutMs`);
 }
 
-export function statusStep(name: string, status: unknown, codec: PayloadCodec | undefined): Step {
-  const step = knownResult(name, status, 'the contents of the status', codec);
-  checkStatusSize(step.value!);
-  return { ...step, isStatus: true };
+export function statusStep(name: string, status: unknown, format: PayloadFormat): Step {
+  const value = encodePayload(status, 'the contents of the status', format, ways.output);
+  checkStatusSize(value);
+  return { kind: StepKind.STEP_KIND_RESULT, name, value, isStatus: true };
 }
 
 export function checkStatusSize({ length }: Uint8Array): void {
@@ -183,13 +183,15 @@ export function checkStatusSize({ length }: Uint8Array): void {
 }
 
 /** `wait` is the id of the entry that has opened the signal's wait. */
-export function replyStep(name: string, value: unknown, wait: number, codec: PayloadCodec | undefined): Step {
-  return { ...knownResult(name, value, 'the contents of the reply', codec), repliesTo: wait };
-}
-
-function knownResult(name: string, given: unknown, what: string, codec: PayloadCodec | undefined): Step {
-  const value = encodePayload(given, what, codec);
-  return { kind: StepKind.STEP_KIND_RESULT, name, value, ...(isBytes(given) && { isBytes: true }) };
+export function replyStep(name: string, reply: unknown, wait: number, format: PayloadFormat): Step {
+  const value = encodePayload(reply, 'the contents of the reply', format, ways.step);
+  return {
+    kind: StepKind.STEP_KIND_RESULT,
+    name,
+    value,
+    repliesTo: wait,
+    ...(isRawBytes(reply, format) && { isBytes: true }),
+  };
 }
 
 /** Returns the child for the `submission` of a task. Throws INVALID if the submission might get no run of its own. */
@@ -210,13 +212,13 @@ export function callStep(
   run: ChildRun,
   options: StepOptions | undefined,
   clock: Clock,
-  codec: PayloadCodec | undefined,
+  format: PayloadFormat,
 ): Step {
   checkOptions(run, `the run of call "${name}"`, childOptions, childRemedies);
   const { app, cancellable = options?.cancellable, undo: _undo, undoRetry: _undoRetry, ...submission } = run;
   checkBoolean(cancellable, `cancellable of call "${name}"`);
   if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
   if (app !== undefined) checkName(app, `the app of call "${name}"`);
-  const child = runSubmit(0, submission, clock, codec);
+  const child = runSubmit(0, submission, clock, format);
   return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child, isSpared: cancellable === false || null };
 }

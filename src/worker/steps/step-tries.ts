@@ -1,9 +1,8 @@
 /** Calls the functions of an execution's steps, and turns what they return or throw into entries of the journal. */
 
-import { isBytes } from '../../base/options.js';
 import { isRetryError, retryErrorKey } from '../../base/thrown.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
-import { encodePayload } from '../../model/payload.js';
+import { encodePayload, isRawBytes, ways } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inScope } from '../../runtime/node/scope.js';
 import { callHandler } from '../../runtime/node/who-awaits.js';
@@ -151,8 +150,9 @@ export class StepTries {
     if (meansThrow(given)) throw given;
     if (undoes !== undefined) return { kind: StepKind.STEP_KIND_RESULT, name, undoes, ranMs };
     try {
-      const value = encodePayload(given, resultsOf(name), this.#shared.codec);
-      return { kind: StepKind.STEP_KIND_RESULT, name, value, isBytes: isBytes(given), ranMs };
+      const { format } = this.#shared.attempt;
+      const value = encodePayload(given, resultsOf(name), format, ways.step);
+      return { kind: StepKind.STEP_KIND_RESULT, name, value, isBytes: isRawBytes(given, format), ranMs };
     } catch (error) {
       throw new NonRetryable((error as Error).message, { cause: error });
     }

@@ -101,7 +101,7 @@ export class Undoing {
     if (undo === undefined) return;
     const begin = (mark: number): Ask => {
       const result = this.#results.get(ask.kind === 'call' ? mark : name)!;
-      const fn = (info: StepInfo): unknown => undo.fn(valueOfOutcome(slot!, result, this.#shared.codec), info);
+      const fn = (info: StepInfo): unknown => undo.fn(valueOfOutcome(slot!, result, this.#shared.attempt.format), info);
       return this.#asks.addUndo(name, mark, { ...undo, fn, isCancellable: false, uses: undefined });
     };
     // The undo sees what middleware and tracing have given the code around its step.

@@ -2,7 +2,7 @@
 import { inEnglish } from '../../base/reason-sentences.js';
 import { stepList } from '../../client/jobs/step-list.js';
 import { isMarking } from '../../model/marks.js';
-import { resultValue } from '../../model/payload.js';
+import { type PayloadFormat, resultValue } from '../../model/payload.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { RunStep } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -47,7 +47,8 @@ function endOf(
   hasMarks: boolean,
 ): AttemptOutcome<unknown> {
   const { result, error: text } = shard.detailsOf(run);
-  if (run.state === RunState.SUCCEEDED) return { outcome: 'succeeded', value: resultValue(result, runs.codec) };
+  if (run.state === RunState.SUCCEEDED)
+    return { outcome: 'succeeded', value: resultValue(result, runs.of(run.run).format) };
   const own = ownEnding(run, runs.of(run.run).endings.get(run.run), hasMarks, text);
   const error = hasMarks && run.undoLeft !== undefined ? new Error(text, { cause: own.error }) : own.error;
   if (run.state === RunState.CANCELLED) return { outcome: 'cancelled', error };
@@ -82,23 +83,24 @@ function stepsOf({ shard, runs }: Parts, { run, state }: RunSnapshot): RunStep[]
   const entries = shard.entries(run);
   for (const entry of entries) entry.childRun = runs.shownId(entry.childRun);
   return stepList(entries, state === RunState.SUCCEEDED || state === RunState.CANCELLED).map(({ step, outcome }) => {
-    const value = outcome && resultValue(outcome.value, runs.codec);
+    const value = outcome && decoded(outcome, runs.of(run).format);
     return value === undefined ? step : { ...step, value };
   });
 }
 
+const decoded = ({ value, isBytes }: taskd.Step.$Properties, format: PayloadFormat): unknown =>
+  isBytes ? Buffer.from(value!) : resultValue(value!, format);
+
 function mailboxOf({ shard, runs, signals }: Parts, run: RunSnapshot): MailboxOutcome {
-  const { halt, replies: stored } = runs.of(run.run);
-  const decoded = ({ value, isBytes }: taskd.Step.$Properties): unknown =>
-    isBytes ? value : resultValue(value!, runs.codec);
+  const { halt, replies: stored, format } = runs.of(run.run);
   const { status } = shard.detailsOf(run);
   const replies = stored.map(({ signal, reply }) => {
     const { index, fields } = signals.sent.get(signal)!;
-    return { signal: index, name: fields.name!, value: decoded(reply) };
+    return { signal: index, name: fields.name!, value: decoded(reply, format) };
   });
   const unreadSignals = halt === undefined ? run.unreadSignals : shard.core.views.journal(run.run, 0, 0)!.inbox.length;
   return {
-    ...(status && { status: decoded(status) }),
+    ...(status && { status: decoded(status, format) }),
     ...(replies.length > 0 && { replies }),
     ...(unreadSignals && { unreadSignals }),
     ...(run.restarts && { restarts: run.restarts }),

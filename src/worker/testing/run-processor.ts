@@ -28,7 +28,7 @@ import { type AttemptOptions, checkAttemptOptions } from './attempt-options.js';
 import type { AttemptOutcome } from './attempt-outcome.js';
 import { testRunOf } from './run-handle.js';
 import { TestCluster } from './test-cluster.js';
-import { ownProcessor, type TestItem, testJson } from './tested-run.js';
+import { ownProcessor, type TestItem } from './tested-run.js';
 
 type AnyProcessor<A, R, O> =
   | Declaring<JsonProcessor<A, R> | ManagedProcessor<A, R> | FileProcessor | BytesProcessor<R>, 'bytes' | 'batch'>
@@ -104,7 +104,7 @@ export async function runProcessor(
 }
 
 async function itemOfTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<TestItem> {
-  const work = await submissionOf(task, args, { labels: given.labels }, given.codec ?? testJson);
+  const work = await submissionOf(task, args, { labels: given.labels }, given.codec);
   const ofTask = runSubmit(0, work, undefined, given.codec);
   const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
   const options = {

@@ -1,10 +1,13 @@
 /** Executes one lease of a unit test. It does what `AttemptRunner` and `SessionSteps` do in a worker, but waits less. */
+
 import { ErrorCode } from '../../base/errors.js';
+import { encodePayload, type PayloadFormat, ways } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../roles/scheduler/core/effects.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { Attempt } from '../attempts/attempt.js';
+import { mapUpstream } from '../attempts/dispatched-lease.js';
 import { failureReport, ReportedFailure, suspensionReport } from '../attempts/report.js';
 import type { StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
@@ -62,14 +65,14 @@ export class TestAttempt {
 
   start(): void {
     const { attempt } = this;
-    const { clock, runs } = this.#parts;
+    const { clock } = this.#parts;
     if (attempt.timeoutMs > 0) {
       attempt.deadline = clock.wallMs() + attempt.timeoutMs;
       this.#timers.push(clock.timer(attempt.timeoutMs, () => this.stop('timed-out')));
     }
     attempt
       .execute()
-      .then((value) => attempt.reportOf(value, runs.codec))
+      .then((value) => attempt.reportOf(value))
       .then(
         (report) => this.#end({ report }),
         (error: unknown) => this.#failed(error),
@@ -137,7 +140,9 @@ export class TestAttempt {
     });
     attempt.phase = LeasePhase.RUNNING;
     attempt.app = options.app ?? 'test';
-    attempt.related = tested.isChild ? { ...attempt.related, caller: runs.idOf(lease.links!.caller!) } : options;
+    attempt.related = tested.isChild
+      ? { ...attempt.related, caller: runs.idOf(lease.links!.caller!) }
+      : withEncodedUpstream(options, tested.format);
     attempt.outputHost = { linkOf: () => this.journal.outputLink(() => this.#isOpen) };
     const wentOn = (_: unknown, busyMs: number, error?: string): void => this.#parts.wake(lease, busyMs, error);
     attempt.stepHost = { clock, codec: runs.codec, linkOf: () => this.#link(), wentOn };
@@ -194,4 +199,10 @@ export class TestAttempt {
     this.#payments = new AttemptPayments(this.attempt, channel, events);
     return this.tested.payments.around(this.#payments, runs);
   }
+}
+
+function withEncodedUpstream(related: Attempt['related'], format: PayloadFormat): Attempt['related'] {
+  const encoded = (value: unknown): Uint8Array => encodePayload(value, 'the values in after', format, ways.result);
+  const after = mapUpstream(related, (run) => ({ ...run, value: encoded(run.value) }));
+  return after === undefined ? related : { ...related, after };
 }

@@ -5,7 +5,7 @@
  * until `tell` is called, unless one of its own entries follows them. So each wait suspends the run, as it may in production.
  */
 import type { ErrorCode } from '../../base/errors.js';
-import { isJson, resultValue } from '../../model/payload.js';
+import { resultValue } from '../../model/payload.js';
 import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../roles/scheduler/core/effects.js';
@@ -123,7 +123,7 @@ export class TestJournal {
   outputLink(isOpen: () => boolean): OutputLink {
     const { shard, runs } = this.#parts;
     const { outputs } = shard.core;
-    const lease = new taskd.LeaseOutput({ ...this.#lease, hasCodec: !isJson(runs.codec) });
+    const lease = new taskd.LeaseOutput({ ...this.#lease, hasCodec: runs.codec !== undefined });
     let refusal: Refusal | undefined;
     const add = (value: OutputValue): void => {
       if (refusal !== undefined || !isOpen()) return;
@@ -134,7 +134,7 @@ export class TestJournal {
       shard.write([{ type: taskd.RecordType.RUN_OUTPUT, value: taskd.RunOutput.encode(plan.record).finish() }]);
       this.#parts.decide();
       for (const { value: bytes, step, passage } of plan.part?.output?.values ?? [])
-        this.#tested.work.options.onOutput?.(resultValue(bytes!, runs.codec), {
+        this.#tested.work.options.onOutput?.(resultValue(bytes!, this.#tested.format), {
           ...(step && { step }),
           passage: passage!,
         });

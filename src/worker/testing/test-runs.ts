@@ -10,7 +10,7 @@ import type { Step, Uses } from '../steps/journal-link.js';
 import { type AttemptOptions, hasRetries } from './attempt-options.js';
 import { type MemoryShard, testAppId } from './memory-shard.js';
 import type { TestBudgets } from './test-payments.js';
-import { TestedRun, type TestWork, testJson } from './tested-run.js';
+import { TestedRun, type TestWork } from './tested-run.js';
 
 const { RecordType } = taskd;
 
@@ -34,7 +34,7 @@ export function withTestedSettings<W extends Pick<taskd.RunSubmit.$Properties, '
 }
 
 export class TestRuns implements TestBudgets {
-  readonly codec: PayloadCodec;
+  readonly codec: PayloadCodec | undefined;
   /** False if the first failure ends a run. */
   readonly retries: boolean;
   readonly areListed: boolean;
@@ -50,7 +50,7 @@ export class TestRuns implements TestBudgets {
   readonly #budgets = new Set<string>();
 
   constructor(shard: MemoryShard, options: AttemptOptions, declarations: readonly taskd.TaskDeclaration.$Properties[]) {
-    const { codec = testJson, runId = '0:1', budgets } = options;
+    const { codec, runId = '0:1', budgets } = options;
     this.#declarations = declarations;
     this.#shard = shard;
     this.#firstId = parseRunId(runId);

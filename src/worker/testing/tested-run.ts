@@ -1,13 +1,12 @@
 /** What a unit test knows of a run beside the scheduler's state: its code, its options, and what its attempts have thrown. */
+
 import { invalid } from '../../base/errors.js';
-import { codecOf } from '../../client/logger-option.js';
-import { isTask } from '../../model/declared-task.js';
+import { formatOf, isTask } from '../../model/declared-task.js';
 import { runSubmit } from '../../model/job-definition.js';
-import { encodePayload, type PayloadCodec } from '../../model/payload.js';
+import { encodePayload, type PayloadFormat } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { catalogue, periodMsMax } from '../../model/setting-catalogue.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { NodeClock } from '../../runtime/node/node-clock.js';
 import type { Attempt } from '../attempts/attempt.js';
 import { type Report, throttleOf } from '../attempts/report.js';
 import { inlineProcessor } from '../processors/inline-processor.js';
@@ -18,9 +17,6 @@ import type { Step, Uses } from '../steps/journal-link.js';
 import { type AttemptOptions, hasRetries } from './attempt-options.js';
 import { testAppId } from './memory-shard.js';
 import { PaymentRecord } from './test-payments.js';
-
-/** Warns on standard error of what JSON loses. */
-export const testJson: PayloadCodec = codecOf({}, new NodeClock());
 
 /** The name under which the scheduler knows the processor of the test's own runs. */
 export const ownProcessor = 'runProcessor';
@@ -90,6 +86,11 @@ export class TestedRun {
     return new TestedRun({ code, args: undefined, options, batch: code.batch && { uses: [] } });
   }
 
+  get format(): PayloadFormat {
+    const { code, options } = this.work;
+    return code.task ? formatOf(code.task, options.codec) : options.codec;
+  }
+
   get isChild(): boolean {
     return this.key === undefined;
   }
@@ -111,7 +112,7 @@ export class TestedRun {
   /** Each submission gets a run that is due at once, whatever the task's `delayMs`, `debounce` and `overlap`. */
   submission(args: unknown): taskd.RunSubmit.$Properties {
     const { options, batch, ofTask = {} } = this.work;
-    const { labels = {}, finishWithinMs, attempt = 1, attemptsMax = attemptsDefault, codec = testJson } = options;
+    const { labels = {}, finishWithinMs, attempt = 1, attemptsMax = attemptsDefault } = options;
     // The scheduler must know which attempt of an item is the last. Any other run may restart, and then needs all attempts.
     const attemptsLeft = Math.max(1, batch ? attemptsMax - attempt + 1 : attemptsMax);
     const submit = runSubmit(testAppId, {
@@ -127,7 +128,7 @@ export class TestedRun {
     return {
       ...{ ...submit, policy, priority: ofTask.priority ?? 0 },
       retry: { ...submit.retry, delaysMs: ofTask.retry?.delaysMs ?? [] },
-      arguments: encodePayload(args, 'the arguments', codec),
+      arguments: encodePayload(args, 'the arguments', this.format),
     };
   }
 }

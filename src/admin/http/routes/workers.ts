@@ -135,15 +135,14 @@ const takenRun = namedObject('TakenRun', {
 
 /** Returns the results of the upstream runs. Parses them from their raw bytes, so that large numbers stay exact. */
 function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after'] {
-  const { after } = context;
-  const { afterBytes } = AttemptContext.attemptOf(context);
+  const { after } = AttemptContext.attemptOf(context).related;
   if (after === undefined) return undefined;
   return Object.fromEntries(
-    Object.entries(after).map(([job, { runId, fireMs }]) => [
+    Object.entries(after).map(([job, { runId, value, fireMs }]) => [
       job,
       {
         runId,
-        ...payloadFields('value', afterBytes![job]!),
+        ...payloadFields('value', value as Uint8Array),
         ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }),
       },
     ]),

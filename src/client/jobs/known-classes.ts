@@ -1,0 +1,38 @@
+import { type DeclaredTask, partsOf } from '../../model/declared-task.js';
+import type { PayloadCodec, PayloadFormat } from '../../model/payload.js';
+import type { Run } from '../../model/run.js';
+import type { Classes } from '../../model/values/classes.js';
+import { RunLookup, type RunSources } from './run-lookup.js';
+
+/** The classes of the tasks that a client was given. It restores them in what their runs return and emit. @internal */
+export class KnownClasses {
+  readonly #byTask = new Map<string, Classes>();
+
+  get isEmpty(): boolean {
+    return this.#byTask.size === 0;
+  }
+
+  add(task: DeclaredTask): void {
+    const { classes } = partsOf(task);
+    if (classes !== undefined) this.#byTask.set(JSON.stringify([task.app, task.name]), classes);
+  }
+
+  of({ app, processor }: Pick<Run, 'app' | 'processor'>): Classes | undefined {
+    return this.isEmpty ? undefined : this.#byTask.get(JSON.stringify([app, processor]));
+  }
+}
+
+/** @internal */
+export interface Decoding {
+  readonly codec: PayloadCodec | undefined;
+  readonly classes?: KnownClasses;
+}
+
+/** @internal */
+export const formatOfRun = ({ codec, classes }: Decoding, run: Run): PayloadFormat => codec ?? classes?.of(run);
+
+/** Like `formatOfRun`. It asks for the run only if the answer depends on it. @internal */
+export async function formatOfId(sources: RunSources, id: string): Promise<PayloadFormat> {
+  if (sources.codec !== undefined || sources.classes?.isEmpty !== false) return sources.codec;
+  return formatOfRun(sources, await new RunLookup(sources, id).find(sources.schedulers.queryDeadline()));
+}

@@ -1,0 +1,234 @@
+/** Restores a value from its JSON and its types. It creates only built-in classes and listed ones. */
+// biome-ignore-all lint/style/noRestrictedGlobals: a date here is a user's value, and not the time
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { isPlain, isRecord } from '../../base/objects.js';
+import { thrownLine } from '../../base/user-code.js';
+import { builtInError, mainErrorFields } from './built-in-errors.js';
+import type { Classes } from './classes.js';
+import { lose } from './lost-parts.js';
+import { atPath, pathText, type ValuePath } from './value-path.js';
+
+/** Short types can select many parts. This bounds the work: for any payload, and for each character of its JSON. */
+const partsMax = { base: 4_000_000, perCharacter: 8 };
+
+/**
+ * Changes `json` in place. `length` is that of its text, and `types` are JSON text. Throws INVALID if they don't fit.
+ * `what` names the value.
+ */
+export function fromJson(json: unknown, types: string, what: string, classes: Classes, length = 0): unknown {
+  const reader = new Reader(what, classes, partsMax.base + partsMax.perCharacter * length);
+  try {
+    return reader.read(json, JSON.parse(types));
+  } catch (cause) {
+    const problem = `${what} don't fit the types that were sent with them${atPath(reader.path)} (${thrownLine(cause)})`;
+    throw new TaskdError(ErrorCode.INVALID, `${problem}: send them without types, or with the right ones`, { cause });
+  }
+}
+
+type Fields = Record<string, unknown>;
+
+function need(condition: unknown, wanted: string): asserts condition {
+  if (!condition) throw new TypeError(`expected ${wanted}`);
+}
+
+const isObject = (value: unknown): value is Fields => isRecord(value) && isPlain(value);
+
+function define(holder: object, key: string, value: unknown, enumerable: boolean): void {
+  Object.defineProperty(holder, key, { value, enumerable, writable: true, configurable: true });
+}
+
+const isoDate = /^(?:[+-]\d\d)?\d{4}-\d\d-\d\d(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/;
+
+function dateOf(json: unknown): Date {
+  if (json === null) return new Date(Number.NaN);
+  const date = typeof json === 'string' && isoDate.test(json) && new Date(json);
+  need(date && !Number.isNaN(date.getTime()), 'a date in ISO 8601');
+  return date;
+}
+
+function bytesOf(json: unknown): Buffer {
+  const text = isObject(json) && json['base64'];
+  const bytes = typeof text === 'string' && Buffer.from(text, 'base64');
+  need(bytes && 4 * Math.ceil(bytes.length / 3) === text.length, '{"base64": …}');
+  return bytes;
+}
+
+function copyOfBytes(bytes: unknown): Uint8Array {
+  need(Buffer.isBuffer(bytes), 'bytes');
+  return new Uint8Array(bytes);
+}
+
+function listOf<T>(json: unknown, wanted: string, fits: (item: unknown) => boolean = () => true): T[] {
+  need(Array.isArray(json) && json.every(fits), wanted);
+  return json;
+}
+
+function errorOf(json: unknown, [className, enumerable]: readonly unknown[]): Error {
+  need(isObject(json) && typeof json['name'] === 'string' && typeof json['message'] === 'string', 'an error');
+  const error = builtInError(className, json['message'], json['name']);
+  const shown = listOf(enumerable ?? [], 'names');
+  delete error.stack;
+  for (const key of Reflect.ownKeys(json) as string[]) {
+    const field = Object.getOwnPropertyDescriptor(json, key)!;
+    if (!mainErrorFields.includes(key) || shown.includes(key)) Object.defineProperty(error, key, field);
+    else if (key !== 'name' || error.name !== field.value) define(error, key, field.value, false);
+  }
+  return error;
+}
+
+const numberArrays = [
+  Int8Array,
+  Uint8ClampedArray,
+  Int16Array,
+  Uint16Array,
+  Int32Array,
+  Uint32Array,
+  Float32Array,
+  Float64Array,
+];
+const isNumber = (item: unknown): boolean => typeof item === 'number';
+const isBigint = (item: unknown): boolean => typeof item === 'bigint';
+const isPair = (item: unknown): boolean => Array.isArray(item) && item.length === 2;
+
+type Maker = (inner: unknown, details: readonly unknown[]) => unknown;
+
+const makers = new Map<unknown, Maker>(
+  Object.entries<Maker>({
+    Date: dateOf,
+    bytes: bytesOf,
+    Error: errorOf,
+    undefined: (json) => need(json == null, 'null, or no field'),
+    '-0': (json) => {
+      need(json === 0, '0');
+      return -0;
+    },
+    number: (json) => {
+      need(isNumber(json) || isBigint(json) || ['NaN', 'Infinity', '-Infinity'].includes(json as string), 'a number');
+      return Number(json);
+    },
+    bigint: (json) => {
+      // A number prints the digits that the JSON had, or else `parseExactly` has made it a bigint.
+      need(typeof json !== 'string' && /^-?\d+$/.test(String(json)) && !Array.isArray(json), 'an integer');
+      return BigInt(String(json));
+    },
+    URL: (json) => {
+      need(typeof json === 'string', 'a URL');
+      return new URL(json);
+    },
+    RegExp: (json) => {
+      const [, source, flags] = (typeof json === 'string' && /^\/(.+)\/(\w*)$/s.exec(json)) || [];
+      need(source, 'a regular expression');
+      return new RegExp(source, flags);
+    },
+    Set: (json) => new Set(listOf(json, 'an array')),
+    Map: (json) => new Map(listOf<[unknown, unknown]>(json, 'an array of pairs', isPair)),
+    Uint8Array: copyOfBytes,
+    ArrayBuffer: (bytes) => copyOfBytes(bytes).buffer,
+    DataView: (bytes) => new DataView(copyOfBytes(bytes).buffer),
+    BigInt64Array: (json) => new BigInt64Array(listOf<bigint>(json, 'integers', isBigint)),
+    BigUint64Array: (json) => new BigUint64Array(listOf<bigint>(json, 'integers', isBigint)),
+  }),
+);
+for (const made of numberArrays) makers.set(made.name, (json) => new made(listOf<number>(json, 'numbers', isNumber)));
+
+const noDetails: readonly unknown[] = [];
+
+class Reader {
+  /** The place of the part that is being read. */
+  readonly path: ValuePath = [];
+  readonly #what: string;
+  readonly #classes: Classes;
+  #partsLeft: number;
+
+  constructor(what: string, classes: Classes, partsLeft: number) {
+    this.#what = what;
+    this.#classes = classes;
+    this.#partsLeft = partsLeft;
+  }
+
+  read(json: unknown, types: unknown): unknown {
+    need(--this.#partsLeft >= 0, 'types that select fewer parts');
+    if (typeof types === 'string') return this.#named(json, types, noDetails);
+    if (types === null) return json;
+    if (Array.isArray(types)) return this.#named(this.read(json, types[1] ?? null), types[0], types.slice(2));
+    need(isRecord(types), 'types');
+    return Array.isArray(json) ? this.#items(json, types) : this.#fields(json, types);
+  }
+
+  #fields(json: unknown, types: Fields): Fields {
+    need(isObject(json), 'an object');
+    for (const key of Object.keys(types)) {
+      const own = types[key];
+      const isThere = Object.hasOwn(json, key);
+      this.path.push(key);
+      const value = this.read(isThere ? json[key] : undefined, own);
+      if (Array.isArray(own) && own[0] === 'lost') lose(json, key, value as () => never);
+      else if (isThere) json[key] = value;
+      else define(json, key, value, true);
+      this.path.pop();
+    }
+    return json;
+  }
+
+  #items(json: unknown[], types: Fields): unknown[] {
+    for (const [selector, own] of Object.entries(types)) {
+      for (const index of selector === '*' ? json.keys() : selector.split(',').map(Number)) {
+        need(Number.isInteger(index) && index >= 0 && index < json.length, `an item ${selector.slice(0, 40)}`);
+        this.path.push(index);
+        json[index] = this.read(json[index], own);
+        this.path.pop();
+      }
+    }
+    return json;
+  }
+
+  #named(inner: unknown, name: unknown, details: readonly unknown[]): unknown {
+    const make = makers.get(name);
+    if (make !== undefined) return make(inner, details);
+    need(typeof name === 'string', 'the name of a type');
+    const [label, members] = details;
+    const unlisted = (): string => `add ${label} to the classes of the task that reads it`;
+    switch (name) {
+      case 'lost': {
+        need(inner == null, 'null, or no field');
+        // In a list, this function takes the part's place. It throws when it is called.
+        return this.#thrower([...this.path], `it was ${label}`, 'return data in its place');
+      }
+      case 'lostMembers':
+        return this.#lose(
+          inner,
+          members,
+          label,
+          "return the values that you need in a plain object, or add your own class to the task's classes",
+        );
+      case 'instance': {
+        need(typeof inner === 'object' && inner !== null, 'an object');
+        const listed = this.#classes.named(label);
+        return listed ? Object.setPrototypeOf(inner, listed.prototype) : this.#lose(inner, members, label, unlisted());
+      }
+      case 'fromJSON': {
+        const listed = this.#classes.named(label);
+        return listed?.fromJSON ? listed.fromJSON(inner as never) : inner;
+      }
+      default:
+        return inner;
+    }
+  }
+
+  #lose(holder: unknown, members: unknown, label: unknown, remedy: string): unknown {
+    need(typeof holder === 'object' && holder !== null, 'an object');
+    for (const name of listOf<string>(members ?? [], 'names', (each) => typeof each === 'string')) {
+      need(--this.#partsLeft >= 0, 'types that select fewer parts');
+      if (!Object.hasOwn(holder, name))
+        lose(holder, name, this.#thrower([...this.path, name], `it was a member of ${label}`, remedy));
+    }
+    return holder;
+  }
+
+  #thrower(path: ValuePath, cause: string, remedy: string): () => never {
+    const what = this.#what;
+    return () => {
+      throw invalid(`${pathText(path)} in ${what} has not arrived, because ${cause}: ${remedy}`);
+    };
+  }
+}
