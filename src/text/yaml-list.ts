@@ -52,6 +52,8 @@ export interface EntryKind {
   readonly required: readonly string[];
   /** Settings that are allowed in the file but ignored. */
   readonly ignored?: readonly string[];
+  /** Settings whose readers also get null. Any other setting with null counts as absent. */
+  readonly nullable?: readonly string[];
   /** The settings that identify an entry in messages: for a job, its app and name. */
   readonly named: readonly string[];
 }
@@ -154,7 +156,7 @@ function readEntry(
   entry: unknown,
   at: number,
   path: string,
-  { noun, readers, required, ignored = [], named }: EntryKind,
+  { noun, readers, required, ignored = [], nullable = [], named }: EntryKind,
   lineOf: (key?: string) => number,
 ): ListEntry {
   if (!isMapping(entry)) {
@@ -173,7 +175,7 @@ function readEntry(
         `${place}: there is no setting ${JSON.stringify(key)}; valid settings: ${Object.keys(readers).join(', ')}`,
       );
     }
-    if (value === null) continue;
+    if (value === null && !nullable.includes(key)) continue;
     try {
       settings[key] = reader(value, (message) => notes.push(`${place}: ${key}: ${message}`));
     } catch (error) {

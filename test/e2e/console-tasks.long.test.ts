@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { browserMissing, startBrowser } from '../../scripts/support/browser.js';
 import { freePort, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { task, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, task, Worker } from '../../src/worker/worker.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 
@@ -115,4 +115,58 @@ t.test("an app's page shows its tasks", async (t) => {
     await row('send').waitFor();
     t.equal(await page.locator('tbody tr').count(), 2);
   });
+});
+
+t.test('edits in the console keep the types of arguments', async (t) => {
+  const { client, page, work, visit, button } = await open(t);
+  const check = (given: { to: string }): unknown => (given.to === 'nobody' ? Promise.reject(new NonRetryable('who?')) : given);
+  await work({ processors: { check } });
+  const typed = { due: new Date(0), tags: new Set([1n]), to: 'ada' };
+  const edited = { due: new Date(1_000), tags: new Set([1n]), to: 'bob' };
+  const edit = async (): Promise<void> => {
+    const field = page.getByRole('textbox', { name: 'Arguments' });
+    const text = await field.inputValue();
+    t.match(JSON.parse(text), { due: '1970-01-01T00:00:00.000Z', tags: [1] });
+    await field.fill(text.replace(':00.000', ':01.000').replace(/ada|nobody/, 'bob'));
+  };
+  /** Returns the result of the run that the dialog has started. */
+  const start = async (name: string): Promise<unknown> => {
+    const answer = page.waitForResponse((response) => response.request().method() === 'POST');
+    await page.getByRole('dialog').getByRole('button', { name }).click();
+    return (await client.runs.result((await (await answer).json()).id)).value;
+  };
+  const ask = async (submitting: Promise<{ id: string }>, name = 'Run again'): Promise<void> => {
+    const { id } = await submitting;
+    await client.runs.result(id);
+    await visit(`runs/${id}`);
+    await button(name).click();
+  };
+  const submit = (given: unknown) => client.runs.submit('post', { processor: 'check', arguments: given });
+
+  for (const given of [typed, Buffer.from('{"a": 1}'), Buffer.of(255), new URL('https://example.com/')]) {
+    await ask(submit(given));
+    t.strictSame(await start('Run'), given, 'Run again');
+  }
+  await ask(submit(typed));
+  await edit();
+  t.strictSame(await start('Run'), edited, 'Run again, edited');
+  await ask(submit({ ...typed, to: 'nobody' }), 'Edit and replay');
+  await edit();
+  t.strictSame(await start('Replay'), edited, 'a replay');
+
+  await client.jobs.put('post', 'bill', { processor: 'check', arguments: typed });
+  for (const given of [{ due: '2020-01-01' }, { due: new URL('https://example.com/') }]) {
+    await ask(client.jobs.run('post', 'bill', { arguments: given }));
+    t.strictSame(await start('Run'), given, "a job's run has its own types");
+  }
+  await visit('apps/post/jobs/bill');
+  await button('Run').click();
+  await edit();
+  t.strictSame(await start('Run'), edited, 'a run of a job');
+  await visit('apps/post/jobs/bill');
+  await page.getByRole('link', { name: 'Edit' }).click();
+  await edit();
+  await button('Save').click();
+  await button('Run').waitFor();
+  t.strictSame(client.decode((await client.jobs.get('post', 'bill')).arguments), edited, 'the form of a job');
 });

@@ -12,13 +12,14 @@ import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
 import { type Database, Outbox } from '../../src/client/outbox/outbox.js';
+import { taskd } from '../../src/net/wire/generated/messages.js';
 import { pastKeysMax } from '../../src/roles/scheduler/core/runs/outbox-keys.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { roleNames } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';
 import { ClusterKeeper } from '../../src/server/security/keeper.js';
 import { Protection } from '../../src/server/security/protection.js';
-import { Worker } from '../../src/worker/worker.js';
+import { task, Worker } from '../../src/worker/worker.js';
 import { poll } from '../support/poll.js';
 import { openPool, type Pool, startPostgres } from '../support/postgres.js';
 import t, { type Test } from '../support/tap.js';
@@ -87,6 +88,29 @@ function pausedRelay(pool: Pool, piece: string) {
   const running = outbox.relay({ query }, client);
   return relay;
 }
+
+t.test('rows carry types and bytes, and the rows of 0.5.0 keep their meaning', async (t) => {
+  const pool = await newDatabase(t, 'typed');
+  const typed = { due: new Date(0), tags: new Set([2n ** 70n]), file: Buffer.of(255) };
+  const values = [typed, { ...typed, text: 'x'.repeat(100_000) }, Buffer.from('{"a":1}'), Buffer.of(255), Buffer.of()];
+  for (const [i, value] of values.entries()) {
+    await outbox.submit(pool, 'typed', { processor: 'echo', arguments: value, idempotencyKey: `${i}` });
+  }
+  const echo = task({ app: 'typed', name: 'echo', run: (given: unknown) => given });
+  await outbox.submit(pool, echo, typed, { idempotencyKey: 'task' });
+  const old = { processor: 'echo', arguments: Buffer.from('{"due":"1970-01-01T00:00:00.000Z"}'), idempotencyKey: 'old' };
+  const insert = "INSERT INTO taskd_outbox (app, processor, submission) VALUES ('typed', 'echo', decode($1, 'base64'))";
+  await pool.query(insert, [Buffer.from(taskd.RunSubmit.encode(old).finish()).toString('base64')]);
+  await relayAll(pool);
+  const worker = new Worker({ servers, app: 'typed', tasks: [echo], logger: silentLogger });
+  t.teardown(() => worker.stop());
+  await worker.start();
+  const resultOf = async (key: string): Promise<unknown> =>
+    (await client.runs.result((await client.runs.withKey('typed', key))!.id)).value;
+  for (const [i, value] of values.entries()) t.strictSame(await resultOf(`${i}`), value);
+  t.strictSame(await resultOf('echo:task'), typed);
+  t.strictSame(await resultOf('old'), { due: '1970-01-01T00:00:00.000Z' });
+});
 
 t.test('10,000 transactions, a third rolled back, relays killed: each committed row is one run', async (t) => {
   const pool = await newDatabase(t, 'shop');

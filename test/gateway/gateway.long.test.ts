@@ -61,6 +61,19 @@ t.test('gateways', async (t) => {
     return lines;
   }
 
+  await t.test('a handler gets plain JSON, and its message is text', async (t) => {
+    const { url } = await open(t);
+    const executor = await executorAt(t, url, 'xxl-typed');
+    const iso = new Date(0).toISOString();
+    for (const [given, parameter] of [[{ due: new Date(0) }, `{"due":"${iso}"}`], [new Date(0), iso], [Buffer.from('a=1'), 'a=1']]) {
+      const { id } = await client.runs.submit('xxl-typed', { processor: 'mail', arguments: given });
+      const request = await executor.next('run');
+      t.equal(request.executorParams, parameter);
+      await executor.finish(url, request, 200, 'not JSON');
+      t.equal((await client.runs.result(id)).value, 'not JSON');
+    }
+  });
+
   await t.test('success, retry, timeout and cancel', async (t) => {
     const { url } = await open(t);
     const executor = await executorAt(t, url, 'xxl-a');

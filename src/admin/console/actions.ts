@@ -180,6 +180,9 @@ export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'labels' | 'sett
 /** The fields of a request that starts a run. */
 export interface Given {
   arguments?: unknown;
+  argumentsTypes?: null;
+  /** The run whose arguments were copied. The server keeps their types. */
+  typesFrom?: string;
   labels?: Labels | null;
   /** Only for a job. */
   worker?: string;

@@ -66,7 +66,7 @@ const translated = (key: TextKey | undefined, otherwise: string): string => (key
 /** The other fields are settings of a job, and have their titles from its form. */
 const labels: Readonly<Record<string, TextKey>> = {
   ...{ cron: 'schedule', rights: 'rights', expires: 'expires', revoked: 'auditRevoked', id: 'auditTokenId' },
-  ...{ argumentsBase64: 'auditBase64', argumentsArtifact: 'auditArtifact', shards: 'auditShards' },
+  ...{ argumentsBase64: 'auditBase64', argumentsTypes: 'auditTypes', argumentsArtifact: 'auditArtifact', shards: 'auditShards' },
   ...{ paused: 'auditPaused', pausedProcessors: 'auditPausedProcessors' },
   ...{ succeededMs: 'succeededMs', failedMs: 'failedMs', count: 'runs', per: 'budgetPer' },
   ...{ due: 'due', fire: 'fire', signal: 'auditSignal', value: 'value' },
@@ -98,7 +98,7 @@ function Value({ field, of, as: Tag }: { field: string; of: unknown; as: 'del' |
 }
 
 function valueText(field: string, value: unknown): string {
-  if (field === 'arguments' || field === 'value') return jsonText(value);
+  if (['arguments', 'argumentsTypes', 'value'].includes(field)) return jsonText(value);
   if (Array.isArray(value)) return value.map((each) => valueText(field, each)).join(text('listComma'));
   if (typeof value === 'number' && field.endsWith('Ms')) return durationText(value);
   if (value === true) return text('yes');

@@ -177,6 +177,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   auditIncomplete: '此列表可能不完整：{0}',
   auditRevoked: '吊销时间',
   auditTokenId: '访问令牌 ID',
+  auditTypes: '参数的类型',
   auditBase64: '参数（Base64）',
   auditArtifact: '参数所在的制品',
   auditShards: '分片数',

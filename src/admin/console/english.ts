@@ -176,6 +176,7 @@ export const english = {
   auditIncomplete: 'This list may be incomplete: {0}',
   auditRevoked: 'Revoked',
   auditTokenId: 'Access token id',
+  auditTypes: 'Types of the arguments',
   auditBase64: 'Arguments in Base64',
   auditArtifact: 'Artifact with the arguments',
   auditShards: 'Shards',

@@ -17,7 +17,7 @@ import { addedLabels, labelsField, parseArguments, parseField } from './settings
 import { text } from './texts.js';
 import { WorkerChoice } from './worker-pauses.js';
 
-type Arguments = Pick<Job, 'arguments' | 'argumentsBase64' | 'argumentsArtifact'>;
+type Arguments = Pick<Job, 'arguments' | 'argumentsTypes' | 'argumentsBase64' | 'argumentsArtifact'>;
 
 const textOf = (of: Arguments): string => (of.arguments === null ? '' : argumentsText(of.arguments));
 
@@ -27,10 +27,10 @@ function isSame(a: Arguments, b: Arguments): boolean {
   return textOf(a) === textOf(b) && a.argumentsBase64 === b.argumentsBase64;
 }
 
-/** False if the arguments are no longer stored, were not loaded from their artifact, are truncated, or are not JSON. */
+/** False if the arguments are no longer stored, were not loaded from their artifact, are truncated, or come from a codec. */
 export function hasEditableArguments(run: Run): boolean {
   if (run.isErased || ((run.warning ?? run.argumentsArtifact) !== undefined && run.arguments === null)) return false;
-  return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null);
+  return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null || run.argumentsTypes === 'bytes');
 }
 
 interface RunDialogProps {
@@ -105,6 +105,9 @@ export function RunDialog({ of, onClose, children }: RunDialogProps): VNode {
       // original run, and can differ from the job's.
       if (given !== before || of.job === null || of.id !== undefined)
         changed = { arguments: given.trim() === '' ? none : parseArguments(given) };
+      // Copied arguments keep the types of their run, and not those of its job.
+      if (of.id !== undefined && changed.arguments != null)
+        Object.assign(changed, of.argumentsTypes === undefined ? { argumentsTypes: null } : { typesFrom: of.id });
       if (labels !== storedLabels) {
         const isOfJob = of.job !== null && of.id === undefined;
         changed.labels = ((isOfJob ? addedLabels(labels, of.labels) : parseField('labels', labels)) ?? {}) as Labels;

@@ -1,4 +1,7 @@
 /** The payloads in the body of a request, with the types that the body has beside them. */
+import type { ControlClient } from '../operations/control-client.js';
+import { editedTypes, type FindOriginal } from '../operations/edited-arguments.js';
+import { parsedBytesMax } from '../../text/json.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { Sliced } from '../../base/sliced.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
@@ -27,6 +30,24 @@ export function payloadIn(name: 'arguments' | 'result' | 'value' | 'items', give
 export function flaggedValueIn(name: 'result' | 'value', given: unknown): { value: Uint8Array; isBytes?: true } {
   const isBytes = given instanceof GivenPayload && given.types === bytesTypes;
   return isBytes ? { value: checkedBytes(name, given.bytes), isBytes } : { value: payloadIn(name, given) };
+}
+
+/** Gives the arguments in `body` the types of the original that still fit them. */
+export async function keepTypes(
+  client: ControlClient,
+  body: { arguments?: unknown } | undefined,
+  find: FindOriginal,
+): Promise<void> {
+  const given = body?.arguments;
+  if (!(given instanceof GivenPayload)) return;
+  given.types = await editedTypes(client, find, { json: given.bytes, types: given.types }, parsedBytesMax);
+  if (given.types === '' && given.bytes.equals(nullJson)) body!.arguments = null;
+}
+
+/** Like `keepTypes`, but rejects if the run can't be read. */
+export async function keepTypesOfRun(client: ControlClient, body: { arguments?: unknown }, id: string): Promise<void> {
+  const run = await client.runs.get(id);
+  await keepTypes(client, body, () => run);
 }
 
 /** Gives the field `name` of `fields` its types. Returns false if they are not null, and there is no such field. */

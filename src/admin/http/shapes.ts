@@ -130,8 +130,18 @@ const submissionShape = namedObject('Submission', {
 
 export const submission: z.ZodType<SubmissionBody> = submissionShape;
 
-export const singleSubmission: z.ZodType<SubmissionBody & { readonly byHand?: boolean | undefined }> = submissionShape
+export const typesFrom: z.ZodOptional<z.ZodString> = text
+  .optional()
+  .describe('The id of a run of whose arguments these are a copy or an edit. They keep those of its types that still fit');
+
+interface SingleBody extends SubmissionBody {
+  readonly byHand?: boolean | undefined;
+  readonly typesFrom?: string | undefined;
+}
+
+export const singleSubmission: z.ZodType<SingleBody> = submissionShape
   .extend({
+    typesFrom,
     byHand: z.boolean().optional().describe('A person has asked for this run, so the audit trail lists it'),
   })
   .meta({ id: 'RunSubmission' });

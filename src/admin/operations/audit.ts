@@ -1,7 +1,8 @@
 /** The entries of the audit trail as JSON, for the HTTP API and `taskctl`. */
 import type { AuditEntry, AuditValue, JobVersion } from '../../client/audit/audit-entry.js';
 import { jobJson } from '../../text/job-views.js';
-import { jsonText, payloadValue } from '../../text/json.js';
+import { splitPayload } from '../../model/values/trailer.js';
+import { bodyValue, jsonText, payloadValue } from '../../text/json.js';
 import { isoInstant } from '../../text/shown-instants.js';
 
 type Fields = Record<string, unknown>;
@@ -64,7 +65,7 @@ function valueJson({
   return {
     ...(job && settingsJson(job)),
     ...plain,
-    ...(payload && { [payloadName]: payloadValue(payload) }),
+    ...(payload && payloadJson(payloadName, payload, job !== undefined)),
     ...(omitted && { omitted }),
     ...limits,
     ...retention,
@@ -76,6 +77,12 @@ function valueJson({
       ...{ expires: isoInstant(token.expiresMs), revoked: isoInstant(token.revokedMs) },
     }),
   };
+}
+
+/** A job shows its types too, so that a change of only these is seen. */
+function payloadJson(name: string, payload: Uint8Array, hasTypes: boolean): Fields {
+  const { types } = splitPayload(payload);
+  return { [name]: payloadValue(payload), ...(hasTypes && types !== '' && { argumentsTypes: bodyValue(Buffer.from(types)) }) };
 }
 
 function settingsJson(version: JobVersion): Fields {

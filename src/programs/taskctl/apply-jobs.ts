@@ -1,5 +1,6 @@
 /** Creates or changes the jobs that a job file defines. If one change fails, tries to undo the others. */
 
+import { editedArguments } from '../../admin/operations/edited-arguments.js';
 import { isDeepStrictEqual } from 'node:util';
 import type { ControlClient } from '../../admin/operations/control-client.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
@@ -64,10 +65,11 @@ export async function applyJobs(client: ControlClient, entries: readonly JobFile
 }
 
 async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> {
-  const { job, place, isFormat1 } = entry;
-  const { cron, zone = '', ...others } = job;
-  jobPut(0, entry.name, job);
+  const { edit, place, isFormat1 } = entry;
+  jobPut(0, entry.name, entry.job);
   const before = await findJob(client, entry.app, entry.name);
+  const job = { ...entry.job, ...(edit && { arguments: await editedArguments(client, () => before, edit) }) };
+  const { cron, zone = '', ...others } = job;
   const app = before?.app ?? (await appName(client, entry.app));
   const name = before?.name ?? newName('the job', entry.name);
   const processor =

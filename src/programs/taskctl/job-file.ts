@@ -3,6 +3,8 @@
  * `taskctl --json jobs get` prints them (`timeoutMs: 600000`). That command's output is therefore a valid job file.
  */
 
+import type { Edit } from '../../admin/operations/edited-arguments.js';
+import { joinPayload } from '../../model/values/trailer.js';
 import { isDeepStrictEqual } from 'node:util';
 import type { JobDialect } from '../../model/job.js';
 import type { JobDefinition } from '../../model/job-definition.js';
@@ -17,7 +19,7 @@ import {
   settingNames,
   withInstants,
 } from '../../text/job-settings.js';
-import { jsonText, payloadValue, utf8Text } from '../../text/json.js';
+import { jsonText, bodyValue, utf8Text } from '../../text/json.js';
 import { parseDigestText } from '../../text/quantities.js';
 import { inputName, readTextFile } from '../../text/text-file.js';
 import { parseChoice, parseSwitch } from '../../text/typed-text.js';
@@ -38,6 +40,8 @@ export interface JobFileEntry {
   readonly app: string;
   readonly name: string;
   readonly job: JobDefinition;
+  /** Set if the entry has its arguments as JSON. Their types depend on the stored job, so `job` lacks them. */
+  readonly edit?: Edit;
   /**
    * True if the entry says `dialect: format-1`. That is the cron dialect of jobs created by the first release of taskd.
    * Such an entry is accepted only if the job already exists with that dialect, and the entry changes neither its cron
@@ -136,11 +140,13 @@ const jobs: EntryKind = {
     'problem',
     'problemReason',
   ],
+  nullable: ['argumentsTypes'],
   readers: {
     app: name,
     name,
     processor: name,
     arguments: anything,
+    argumentsTypes: anything,
     argumentsBase64: base64,
     argumentsArtifact: one(parseDigestText),
     paused: one(parseSwitch),
@@ -158,6 +164,7 @@ interface JobSettings {
   readonly zone?: string;
   readonly dialect?: JobDialect;
   readonly arguments?: unknown;
+  readonly argumentsTypes?: unknown;
   readonly argumentsBase64?: Uint8Array;
   readonly argumentsArtifact?: string;
   readonly paused?: boolean;
@@ -213,12 +220,14 @@ function entryOf(entry: ListEntry): JobFileEntry {
     rest.argumentsBase64 !== undefined &&
     // Older releases printed JSON with a repeated key as a string.
     rest.arguments !== utf8Text(rest.argumentsBase64) &&
-    jsonText(rest.arguments) !== jsonText(payloadValue(rest.argumentsBase64))
+    jsonText(rest.arguments) !== jsonText(bodyValue(rest.argumentsBase64))
   ) {
     throw new InputError(`${place}: arguments and argumentsBase64 differ: remove the one you did not edit`);
   }
-  const payload =
-    rest.argumentsBase64 ?? (rest.arguments === undefined ? undefined : Buffer.from(jsonText(rest.arguments)));
+  const types = rest.argumentsTypes === undefined ? undefined : rest.argumentsTypes === null ? '' : jsonText(rest.argumentsTypes);
+  const raw = rest.argumentsBase64 && joinPayload(rest.argumentsBase64, types ?? '');
+  const json = raw === undefined && rest.arguments !== undefined ? Buffer.from(jsonText(rest.arguments)) : undefined;
+  const payload = raw ?? json;
   const job = {
     processor,
     ...clientOptions(values, names),
@@ -228,5 +237,5 @@ function entryOf(entry: ListEntry): JobFileEntry {
     ...(payload === undefined && rest.argumentsArtifact ? { argumentsArtifact: rest.argumentsArtifact } : {}),
     ...(paused === undefined ? {} : { paused }),
   };
-  return { app, name, job, isFormat1: dialect === 'format-1', place, notes };
+  return { app, name, job, ...(json && { edit: { json, types } }), isFormat1: dialect === 'format-1', place, notes };
 }

@@ -110,6 +110,27 @@ t.test('payloads in artifacts keep their types', async (t) => {
   }
 });
 
+t.test("an outbox's rows keep their types", async (t) => {
+  const { position } = (await ask('POST', '/apps/outbox/outbox/positions', { body: {} })).body;
+  const cases = Object.values(values);
+  const rows = cases.map(([sent, types], i) => ({ key: `${i}`, run: { processor: 'p', ...fields('arguments', sent, types) } }));
+  await ask('POST', '/apps/outbox/outbox/rows', { body: { position, rows } });
+  const take = await login(t, 'outbox');
+  for (const [sent, types, shown = sent] of cases) {
+    const { run, post } = await take();
+    t.equal(JSON.stringify(picked('arguments', run)), JSON.stringify(fields('arguments', shown, types)));
+    await post('reports');
+  }
+});
+
+t.test('the beginning of a large result is not taken for bytes', async (t) => {
+  const take = await login(t, 'cut');
+  const { id } = (await submit('cut', {})).body;
+  await (await take()).post('reports', { result: ['x'.repeat(1_100_000)] });
+  await get(`/runs/${id}?waitMs=30000`);
+  t.match(await get(`/runs/${id}?truncate=true`), { result: /^\["x+$/, resultTypes: undefined });
+});
+
 t.test('whole bytes are stored raw', async (t) => {
   const { id } = (await submit('raw', fields('arguments', base64('\xff'), 'bytes'))).body;
   const { body, types } = splitPayload((await client.runs.get(id)).arguments);

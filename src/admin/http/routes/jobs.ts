@@ -14,10 +14,10 @@ import { rawJobJson } from '../../../text/job-views.js';
 import { onAllowedDays } from '../../../timer/allowed-days.js';
 import { Calendar } from '../../../timer/calendar.js';
 import { planCron } from '../../../timer/cron-plan.js';
-import { payloadIn } from '../given-payload.js';
+import { keepTypes, keepTypesOfRun, payloadIn } from '../given-payload.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
-import { type Route, route } from '../route.js';
+import { type ApiCall, type Route, route } from '../route.js';
 import {
   cronDialect,
   type JobBody,
@@ -27,6 +27,7 @@ import {
   jobDefinition,
   newRun,
   startShape,
+  typesFrom,
 } from '../shapes.js';
 import { startOf, workOf } from '../work-body.js';
 
@@ -71,6 +72,9 @@ function changeOf({ arguments: args, attemptsMax, delaysMs, start, end, ...rest 
     ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
 }
+
+const keepTypesOfJob = ({ client, path, body }: ApiCall<unknown, { arguments?: unknown } | undefined>): Promise<void> =>
+  keepTypes(client, body, () => client.jobs.get(path['app']!, path['job']!));
 
 export const jobRoutes: readonly Route[] = [
   route({
@@ -132,8 +136,11 @@ export const jobRoutes: readonly Route[] = [
     body: jobDefinition,
     status: 200,
     answer: job,
-    handle: async ({ client, path, body }) =>
-      rawJobJson(await client.jobs.put(path['app']!, path['job']!, definitionIn(body))),
+    handle: async (call) => {
+      const { client, path, body } = call;
+      await keepTypesOfJob(call);
+      return rawJobJson(await client.jobs.put(path['app']!, path['job']!, definitionIn(body)));
+    },
   }),
   route({
     method: 'PATCH',
@@ -143,8 +150,11 @@ export const jobRoutes: readonly Route[] = [
     body: jobChange,
     status: 200,
     answer: job,
-    handle: async ({ client, path, body }) =>
-      rawJobJson(await client.jobs.update(path['app']!, path['job']!, changeOf(body))),
+    handle: async (call) => {
+      const { client, path, body } = call;
+      await keepTypesOfJob(call);
+      return rawJobJson(await client.jobs.update(path['app']!, path['job']!, changeOf(body)));
+    },
   }),
   route({
     method: 'DELETE',
@@ -161,6 +171,7 @@ export const jobRoutes: readonly Route[] = [
     summary: 'Run a job now, in addition to its schedule.',
     body: namedObject('RunJobRequest', {
       ...startShape('job'),
+      typesFrom,
       worker: z
         .string()
         .nullish()
@@ -168,8 +179,11 @@ export const jobRoutes: readonly Route[] = [
     }).optional(),
     status: 201,
     answer: newRun,
-    handle: ({ client, path, body, traceparent }) =>
-      client.jobs.run(path['app']!, path['job']!, { ...startOf(body), worker: body?.worker ?? undefined, traceparent }),
+    handle: async (call) => {
+      const { client, path, body, traceparent } = call;
+      await (body?.typesFrom === undefined ? keepTypesOfJob(call) : keepTypesOfRun(client, body, body.typesFrom));
+      return client.jobs.run(path['app']!, path['job']!, { ...startOf(body), worker: body?.worker ?? undefined, traceparent });
+    },
   }),
   route({
     method: 'GET',
@@ -199,7 +213,9 @@ export const jobRoutes: readonly Route[] = [
     answer: namedObject('BackfillResult', {
       runs: z.array(namedObject('BackfilledRun', { id: z.string(), fire: z.iso.datetime() })),
     }),
-    handle: async ({ client, path, body, traceparent }) => {
+    handle: async (call) => {
+      const { client, path, body, traceparent } = call;
+      await keepTypesOfJob(call);
       const period = { fromMs: Date.parse(body.from), toMs: Date.parse(body.to) };
       const runs = await client.jobs.backfill(path['app']!, path['job']!, period, { ...startOf(body), traceparent });
       return { runs: runs.map(({ id, fireMs }) => ({ id, fire: isoTime(fireMs) })) };

@@ -27,6 +27,7 @@ import {
 } from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
+import { keepTypes, keepTypesOfRun } from '../given-payload.js';
 import { startOf } from '../work-body.js';
 
 const pageMax = 1_000;
@@ -118,7 +119,10 @@ export const runRoutes: readonly Route[] = [
     body: singleSubmission,
     status: 201,
     answer: submitted,
-    handle: ({ client, path, body, traceparent }) => client.runs.submit(path['app']!, submissionOf(body, traceparent)),
+    handle: async ({ client, path, body: { typesFrom, ...body }, traceparent }) => {
+      if (typesFrom !== undefined) await keepTypesOfRun(client, body, typesFrom);
+      return client.runs.submit(path['app']!, submissionOf(body, traceparent));
+    },
   }),
   route({
     method: 'POST',
@@ -127,7 +131,10 @@ export const runRoutes: readonly Route[] = [
     summary: 'Check the settings of a run without submitting it. It does not check that its budgets exist.',
     body: namedObject('RunCheck', { run: singleSubmission }),
     status: 204,
-    handle: async ({ body }) => void runSubmit(0, submissionOf(body.run), new NodeClock()),
+    handle: async ({ body }) => {
+      const { typesFrom: _typesFrom, ...run } = body.run;
+      runSubmit(0, submissionOf(run), new NodeClock());
+    },
   }),
   route({
     method: 'POST',
@@ -218,8 +225,10 @@ export const runRoutes: readonly Route[] = [
     body: replayBody,
     status: 201,
     answer: newRun,
-    handle: async ({ client, path, body, traceparent }) =>
-      client.dead.replay(path['id']!, { ...startOf(body), fromStep: body?.fromStep, traceparent }),
+    handle: async ({ client, path, body, traceparent }) => {
+      await keepTypes(client, body, () => client.runs.get(path['id']!));
+      return client.dead.replay(path['id']!, { ...startOf(body), fromStep: body?.fromStep, traceparent });
+    },
   }),
   route({
     method: 'POST',

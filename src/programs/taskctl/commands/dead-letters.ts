@@ -33,7 +33,7 @@ import { addFailures } from './failures.js';
 import { addRunFilter, type RunFilterFlags } from './run-filter.js';
 import { argumentsHelp, runColumns, runFields } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
-import { type StartFlags, startOptions } from './setting-flags.js';
+import { editOptions, type StartFlags } from './setting-flags.js';
 
 interface ListFlags extends DeadFlags {
   readonly limit: number;
@@ -260,7 +260,7 @@ async function replayRuns(session: CommandContext, ids: readonly string[], flags
   const replayed: { readonly run: string; readonly replayOf: string }[] = [];
   // With --all, --label is a filter.
   const given = {
-    ...(all === undefined && startOptions(flags as StartFlags)),
+    ...(all === undefined && (await editOptions(client, flags as StartFlags, () => client.runs.get(ids[0]!)))),
     ...(fromStep !== undefined && { fromStep }),
   };
   let exitCode: ExitCode = ExitCode.OK;

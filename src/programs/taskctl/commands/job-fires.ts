@@ -10,7 +10,7 @@ import { isoInstant, shownInstant } from '../../../text/shown-instants.js';
 import { jobNames } from '../new-names.js';
 import { argumentsHelp } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
-import { labelOption, type StartFlags, startOptions } from './setting-flags.js';
+import { editOptions, labelOption, type StartFlags } from './setting-flags.js';
 
 interface FiresFlags {
   readonly from?: JobTime;
@@ -87,7 +87,7 @@ ${jobTimeHelp}`,
         if (to > nowMs) output.note('the period ends in the future: those fires are left to the schedule');
         if (flags.dryRun) return showFires(session, fires, job.zone);
         output.list(
-          await client.jobs.backfill(job.app, job.name, period, startOptions(flags)),
+          await client.jobs.backfill(job.app, job.name, period, await editOptions(client, flags, () => job)),
           [
             ['RUN', ({ id }) => id],
             ['FIRE', ({ fireMs }) => fireText(fireMs, job.zone, nowMs)],

@@ -1,3 +1,4 @@
+import { editedArguments } from '../../../admin/operations/edited-arguments.js';
 import type { Command } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
@@ -93,7 +94,9 @@ except that --args is called "arguments", and --label "labels":
     afterWithin: 12h
     rate: 10/1s
     uses: { mails: 20 }
-The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
+The output of "jobs ls --json" and "jobs get --json" is a valid file, too.
+New arguments keep the types of the old ones that still fit, such as dates. In
+a file, "argumentsTypes: null" makes them plain JSON.`,
     )
     .action(async (app: string | undefined, name: string | undefined, flags: PutFlags, command: Command) => {
       if (flags.file !== undefined) {
@@ -150,7 +153,9 @@ async function putOne(session: CommandContext, app: string, name: string, given:
     job = await withFlagNames(client.jobs.put(newApp, newName('the job', name), definitionOf(processor, flags)));
   } else {
     checkSchedule(before, flags);
-    job = await withFlagNames(client.jobs.update(before.app, before.name, changeOf(flags)));
+    const json = flags.args instanceof Uint8Array && flags.args;
+    const edited = json && { arguments: await editedArguments(client, () => before, { json }) };
+    job = await withFlagNames(client.jobs.update(before.app, before.name, { ...changeOf(flags), ...edited }));
   }
   output.one(output.isJson ? jobJson(job) : jobFields(job, nowMs));
   await noteUnknownUpstream(session, job, 'APP::JOB');

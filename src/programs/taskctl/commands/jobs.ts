@@ -13,7 +13,7 @@ import { addJobGraph } from './job-graph.js';
 import { addJobPut } from './job-put.js';
 import { argumentsHelp, showSubmitted } from './runs.js';
 import type { WithSession } from './session.js';
-import { labelOption, type StartFlags, startOptions } from './setting-flags.js';
+import { editOptions, labelOption, type StartFlags } from './setting-flags.js';
 
 interface SelectFlags extends BulkFlags {
   readonly name?: string;
@@ -56,7 +56,7 @@ export function addJobs(program: Command, withSession: WithSession): void {
             worker !== undefined &&
             !(await client.apps.stats(names[0])).workers.some(({ workerId }) => coversWorker(worker, workerId));
           const run = await client.jobs.run(...names, {
-            ...startOptions(flags),
+            ...(await editOptions(client, flags, () => client.jobs.get(...names))),
             ...(worker !== undefined && { worker }),
           });
           if (isAbsent)

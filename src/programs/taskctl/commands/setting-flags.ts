@@ -1,4 +1,6 @@
 /** Creates command-line flags from the table in job-settings.ts, and converts their values to client options. */
+import type { ControlClient } from '../../../admin/operations/control-client.js';
+import { editedArguments, type FindOriginal } from '../../../admin/operations/edited-arguments.js';
 import { type Command, Option } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import type { Labels } from '../../../model/labels.js';
@@ -74,4 +76,14 @@ export async function withFlagNames<T>(call: Promise<T>): Promise<T> {
     const message = cause.message.replace(/(?<!\S)[a-z]+[A-Z]\w+/g, (word) => flagsByOption.get(word) ?? word);
     throw new TaskdError(cause.code, message, { cause });
   }
+}
+
+/** Like `startOptions`, if `--args` replaces the arguments of a job or a run, whose types it keeps. */
+export async function editOptions(
+  client: ControlClient,
+  flags: StartFlags,
+  find: FindOriginal,
+): Promise<ReturnType<typeof startOptions>> {
+  const json = flags.args;
+  return { ...startOptions(flags), ...(json && { arguments: await editedArguments(client, find, { json }) }) };
 }

@@ -72,6 +72,7 @@ export const runOperations: readonly Operation[] = [
       ...origins,
       ...submission,
       traceparent,
+      typesFrom: { testedIn: 'admin/http/kept-types' },
       byHand: {
         value: true,
         at: 'Record.headers.name',
