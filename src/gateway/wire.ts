@@ -1,4 +1,5 @@
 /** The messages of XXL-JOB 2.2 to 3.4, with the variants of pyxxl, DotXxlJob and the Go executor. No other file knows their forms. */
+import { bytesTypes, splitPayload } from '../model/values/trailer.js';
 import { runArgumentsBytesMax } from '../base/limits.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { utf8Text } from '../text/json.js';
@@ -158,10 +159,11 @@ function textOf(message: unknown): string {
 
 // ---- to executors
 
-/** The handler's parameter: a string as it is, and any other value as JSON. Undefined if the bytes are not text. */
-export function parameterOf(bytes: Uint8Array): string | undefined {
-  const text = utf8Text(bytes);
-  const value = text === undefined ? undefined : parseJson(text);
+/** The handler's parameter: a string or bytes as they are, and any other value as JSON. Undefined if it is not text. */
+export function parameterOf(payload: Uint8Array): string | undefined {
+  const { body, types } = splitPayload(payload);
+  const text = utf8Text(body);
+  const value = text === undefined || types === bytesTypes ? undefined : parseJson(text);
   return typeof value === 'string' ? value : text;
 }
 

@@ -70,7 +70,7 @@ export function payloadOfJson(name: string, json: Buffer, types: string): Uint8A
   if (types === '') return asEncoded(json);
   const body = types === bytesTypes ? checkedBytes(name, json) : json;
   const isResult = name === 'result' || name === 'value';
-  if (types === bytesTypes && isResult && isPlainlyBytes(body)) return asEncoded(body);
+  if (types === bytesTypes && isResult && needsNoMark(body)) return asEncoded(body);
   const size = body.length + 4 * Buffer.byteLength(types);
   const payload = size > payloadBytesMax ? undefined : joinPayload(body, types);
   if (payload !== undefined && payload.length <= payloadBytesMax) return asEncoded(payload);
@@ -78,5 +78,6 @@ export function payloadOfJson(name: string, json: Buffer, types: string): Uint8A
   throw new TaskdError(ErrorCode.TOO_LARGE, `${problem}: store the data elsewhere, such as in an artifact`);
 }
 
-const isPlainlyBytes = (bytes: Buffer): boolean =>
+/** Like the library's `isPlainlyBytes`, which parses JSON, and so would take too much of a server's memory. */
+const needsNoMark = (bytes: Buffer): boolean =>
   bytes.length > 0 && !hasTrailer(bytes) && (!isUtf8(bytes) || atOnce(scanJson(bytes)) === 'invalid');

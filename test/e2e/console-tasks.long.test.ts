@@ -119,7 +119,8 @@ t.test("an app's page shows its tasks", async (t) => {
 
 t.test('edits in the console keep the types of arguments', async (t) => {
   const { client, page, work, visit, button } = await open(t);
-  const check = (given: { to: string }): unknown => (given.to === 'nobody' ? Promise.reject(new NonRetryable('who?')) : given);
+  const check = (given: { to: string }): unknown =>
+    given.to === 'nobody' ? Promise.reject(new NonRetryable('who?')) : given;
   await work({ processors: { check } });
   const typed = { due: new Date(0), tags: new Set([1n]), to: 'ada' };
   const edited = { due: new Date(1_000), tags: new Set([1n]), to: 'bob' };

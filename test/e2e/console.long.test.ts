@@ -1,5 +1,6 @@
 /** Uses the console as an administrator does, in Chromium, with a cluster that has tokens. */
 
+import { asEncoded } from '../../src/model/values/encoded.js';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -319,9 +320,9 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
 
 async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
   await client.jobs.put('mail', 'again', { processor: 'absent', arguments: [1] });
-  const empty = await client.jobs.run('mail', 'again', { arguments: new Uint8Array(0) });
+  const empty = await client.jobs.run('mail', 'again', { arguments: asEncoded(new Uint8Array(0)) });
   await client.runs.cancel(empty.id);
-  const binary = await client.runs.submit('mail', { processor: 'absent', arguments: Buffer.from([255]) });
+  const binary = await client.runs.submit('mail', { processor: 'absent', arguments: asEncoded(Buffer.of(255)) });
   const page = await openPage(t, cluster);
   await page.route(`**/runs/${encodeURIComponent(binary.id)}?truncate=true`, async (route) => {
     const waiting = { state: 'RETRY_WAIT', started: '2026-01-01T00:00:00Z' };
@@ -329,7 +330,7 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
   });
   await page.evaluate(`location.hash = '#/runs/${binary.id}'`);
   await shown(page, binary.id);
-  t.equal(await button(page, 'Run again').count(), 0, 'bytes are not submitted again as JSON');
+  t.equal(await button(page, 'Run again').count(), 0, "a codec's output is not submitted again as JSON");
   t.equal(await page.locator('dt:text-is("Duration")').count(), 0);
   await page.evaluate(`location.hash = '#/runs/${empty.id}'`);
   await button(page, 'Run again').click();

@@ -98,7 +98,11 @@ t.test('rows carry types and bytes, and the rows of 0.5.0 keep their meaning', a
   }
   const echo = task({ app: 'typed', name: 'echo', run: (given: unknown) => given });
   await outbox.submit(pool, echo, typed, { idempotencyKey: 'task' });
-  const old = { processor: 'echo', arguments: Buffer.from('{"due":"1970-01-01T00:00:00.000Z"}'), idempotencyKey: 'old' };
+  const old = {
+    processor: 'echo',
+    arguments: Buffer.from('{"due":"1970-01-01T00:00:00.000Z"}'),
+    idempotencyKey: 'old',
+  };
   const insert = "INSERT INTO taskd_outbox (app, processor, submission) VALUES ('typed', 'echo', decode($1, 'base64'))";
   await pool.query(insert, [Buffer.from(taskd.RunSubmit.encode(old).finish()).toString('base64')]);
   await relayAll(pool);
@@ -108,7 +112,7 @@ t.test('rows carry types and bytes, and the rows of 0.5.0 keep their meaning', a
   const resultOf = async (key: string): Promise<unknown> =>
     (await client.runs.result((await client.runs.withKey('typed', key))!.id)).value;
   for (const [i, value] of values.entries()) t.strictSame(await resultOf(`${i}`), value);
-  t.strictSame(await resultOf('echo:task'), typed);
+  t.strictSame(await resultOf('task'), typed);
   t.strictSame(await resultOf('old'), { due: '1970-01-01T00:00:00.000Z' });
 });
 

@@ -65,7 +65,11 @@ t.test('gateways', async (t) => {
     const { url } = await open(t);
     const executor = await executorAt(t, url, 'xxl-typed');
     const iso = new Date(0).toISOString();
-    for (const [given, parameter] of [[{ due: new Date(0) }, `{"due":"${iso}"}`], [new Date(0), iso], [Buffer.from('a=1'), 'a=1']]) {
+    for (const [given, parameter] of [
+      [{ due: new Date(0) }, `{"due":"${iso}"}`],
+      [new Date(0), iso],
+      [Buffer.from('a=1'), 'a=1'],
+    ]) {
       const { id } = await client.runs.submit('xxl-typed', { processor: 'mail', arguments: given });
       const request = await executor.next('run');
       t.equal(request.executorParams, parameter);

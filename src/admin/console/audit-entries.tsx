@@ -66,7 +66,12 @@ const translated = (key: TextKey | undefined, otherwise: string): string => (key
 /** The other fields are settings of a job, and have their titles from its form. */
 const labels: Readonly<Record<string, TextKey>> = {
   ...{ cron: 'schedule', rights: 'rights', expires: 'expires', revoked: 'auditRevoked', id: 'auditTokenId' },
-  ...{ argumentsBase64: 'auditBase64', argumentsTypes: 'auditTypes', argumentsArtifact: 'auditArtifact', shards: 'auditShards' },
+  ...{
+    argumentsBase64: 'auditBase64',
+    argumentsTypes: 'auditTypes',
+    argumentsArtifact: 'auditArtifact',
+    shards: 'auditShards',
+  },
   ...{ paused: 'auditPaused', pausedProcessors: 'auditPausedProcessors' },
   ...{ succeededMs: 'succeededMs', failedMs: 'failedMs', count: 'runs', per: 'budgetPer' },
   ...{ due: 'due', fire: 'fire', signal: 'auditSignal', value: 'value' },

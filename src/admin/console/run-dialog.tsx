@@ -30,7 +30,10 @@ function isSame(a: Arguments, b: Arguments): boolean {
 /** False if the arguments are no longer stored, were not loaded from their artifact, are truncated, or come from a codec. */
 export function hasEditableArguments(run: Run): boolean {
   if (run.isErased || ((run.warning ?? run.argumentsArtifact) !== undefined && run.arguments === null)) return false;
-  return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null || run.argumentsTypes === 'bytes');
+  return (
+    run.argumentsBytes === undefined &&
+    (run.argumentsBase64 === undefined || run.arguments === null || run.argumentsTypes === 'bytes')
+  );
 }
 
 interface RunDialogProps {

@@ -1,15 +1,16 @@
 /** The payloads in the body of a request, with the types that the body has beside them. */
-import type { ControlClient } from '../operations/control-client.js';
-import { editedTypes, type FindOriginal } from '../operations/edited-arguments.js';
-import { parsedBytesMax } from '../../text/json.js';
+
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import type { Sliced } from '../../base/sliced.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { asEncoded } from '../../model/values/encoded.js';
 import { bytesTypes } from '../../model/values/trailer.js';
+import { parsedBytesMax } from '../../text/json.js';
 import { JsonScanner } from '../../text/json-scanner.js';
 import { checkedBytes, payloadOfJson } from '../../text/payload-fields.js';
 import { RawJson } from '../../text/raw-json.js';
+import type { ControlClient } from '../operations/control-client.js';
+import { editedTypes, type FindOriginal } from '../operations/edited-arguments.js';
 
 const nullJson = Buffer.from('null');
 

@@ -132,7 +132,9 @@ export const submission: z.ZodType<SubmissionBody> = submissionShape;
 
 export const typesFrom: z.ZodOptional<z.ZodString> = text
   .optional()
-  .describe('The id of a run of whose arguments these are a copy or an edit. They keep those of its types that still fit');
+  .describe(
+    'The id of a run of whose arguments these are a copy or an edit. They keep those of its types that still fit',
+  );
 
 interface SingleBody extends SubmissionBody {
   readonly byHand?: boolean | undefined;

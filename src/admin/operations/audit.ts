@@ -1,7 +1,7 @@
 /** The entries of the audit trail as JSON, for the HTTP API and `taskctl`. */
 import type { AuditEntry, AuditValue, JobVersion } from '../../client/audit/audit-entry.js';
-import { jobJson } from '../../text/job-views.js';
 import { splitPayload } from '../../model/values/trailer.js';
+import { jobJson } from '../../text/job-views.js';
 import { bodyValue, jsonText, payloadValue } from '../../text/json.js';
 import { isoInstant } from '../../text/shown-instants.js';
 
@@ -82,7 +82,10 @@ function valueJson({
 /** A job shows its types too, so that a change of only these is seen. */
 function payloadJson(name: string, payload: Uint8Array, hasTypes: boolean): Fields {
   const { types } = splitPayload(payload);
-  return { [name]: payloadValue(payload), ...(hasTypes && types !== '' && { argumentsTypes: bodyValue(Buffer.from(types)) }) };
+  return {
+    [name]: payloadValue(payload),
+    ...(hasTypes && types !== '' && { argumentsTypes: bodyValue(Buffer.from(types)) }),
+  };
 }
 
 function settingsJson(version: JobVersion): Fields {

@@ -63,7 +63,8 @@ function kindOf(json: unknown): string {
   return Array.isArray(json) ? 'array' : typeof json === 'bigint' ? 'number' : typeof json;
 }
 
-const fieldOf = (json: unknown, key: string | number): unknown => (Object.hasOwn(Object(json), key) ? (json as Fields)[key] : undefined);
+const fieldOf = (json: unknown, key: string | number): unknown =>
+  Object.hasOwn(Object(json), key) ? (json as Fields)[key] : undefined;
 
 /** Each method returns the given types themselves if all of them are kept, and null if none is. */
 class Keeper {
@@ -105,7 +106,9 @@ class Keeper {
   }
 
   #fields(types: Fields, before: unknown, now: Fields): unknown {
-    const kept = Object.keys(types).map((key) => [key, this.keep(types[key], fieldOf(before, key), fieldOf(now, key))] as const);
+    const kept = Object.keys(types).map(
+      (key) => [key, this.keep(types[key], fieldOf(before, key), fieldOf(now, key))] as const,
+    );
     if (kept.every(([key, each]) => each === types[key])) return types;
     const left = kept.filter(([, each]) => each !== null);
     return left.length === 0 ? null : Object.fromEntries(left);
@@ -122,7 +125,9 @@ class Keeper {
       // A new item is like the others, if those are all alike.
       return isUniform ? this.keep(types['*'], before.length > 0 ? before[0] : item, item) : null;
     });
-    const isSame = isUniform ? kept.every((each) => each === types['*']) : isWhole && before.length === now.length && kept.every((each, i) => each === byIndex[i]);
+    const isSame = isUniform
+      ? kept.every((each) => each === types['*'])
+      : isWhole && before.length === now.length && kept.every((each, i) => each === byIndex[i]);
     return isSame ? types : this.#selected(kept);
   }
 
@@ -148,7 +153,10 @@ class Keeper {
       const id = this.#ids.of(types);
       groups.get(id)?.push(index) ?? groups.set(id, [index]);
     }
-    const entries = [...groups.values()].map((group) => [group.length === byIndex.length ? '*' : group.join(), byIndex[group[0]!]]);
+    const entries = [...groups.values()].map((group) => [
+      group.length === byIndex.length ? '*' : group.join(),
+      byIndex[group[0]!],
+    ]);
     return entries.length === 0 ? null : Object.fromEntries(entries);
   }
 
@@ -160,7 +168,13 @@ class Keeper {
 
 function fitsInNode(json: unknown, types: string): boolean {
   try {
-    fromJson(typeof json === 'object' ? structuredClone(json) : json, types, 'the arguments', noClasses, Number.POSITIVE_INFINITY);
+    fromJson(
+      typeof json === 'object' ? structuredClone(json) : json,
+      types,
+      'the arguments',
+      noClasses,
+      Number.POSITIVE_INFINITY,
+    );
     return true;
   } catch {
     return false;

@@ -8,10 +8,15 @@ const none = -1;
  * else if it has the most fields that only that one had, or else if it has taken its place.
  */
 export function matchedItems(before: readonly unknown[], now: readonly unknown[], ids: ValueIds): number[] {
-  const origins = equalItems(before.map((item) => ids.of(item)), now.map((item) => ids.of(item)));
+  const origins = equalItems(
+    before.map((item) => ids.of(item)),
+    now.map((item) => ids.of(item)),
+  );
   const owners = new Map<string, number>();
   const fieldsOf = (item: unknown): string[] =>
-    typeof item === 'object' && item !== null ? Object.entries(item).map(([key, value]) => `${ids.of(value)} ${key}`) : [];
+    typeof item === 'object' && item !== null
+      ? Object.entries(item).map(([key, value]) => `${ids.of(value)} ${key}`)
+      : [];
   for (const [index, item] of before.entries()) {
     for (const field of fieldsOf(item)) owners.set(field, owners.has(field) ? none : index);
   }
@@ -19,7 +24,11 @@ export function matchedItems(before: readonly unknown[], now: readonly unknown[]
   for (const [index, item] of now.entries()) {
     if (origins[index] !== none) continue;
     // An old item that is still there unchanged wasn't edited into this one.
-    origins[index] = mostFrequent(fieldsOf(item).map((field) => owners.get(field) ?? none).filter((owner) => owner !== none && !moved.has(owner)));
+    origins[index] = mostFrequent(
+      fieldsOf(item)
+        .map((field) => owners.get(field) ?? none)
+        .filter((owner) => owner !== none && !moved.has(owner)),
+    );
   }
   fillPlaces(origins, before.length);
   return origins;

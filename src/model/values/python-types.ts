@@ -1,5 +1,6 @@
 /** Knows which JSON Python can restore for each of its names. docs/internals/payloads.md lists them. */
 import { isRecord } from '../../base/objects.js';
+import { daysInMonth } from '../../timer/civil-date.js';
 
 /** A part of an edited value, with the types that are kept inside it. */
 export interface EditedPart {
@@ -13,7 +14,8 @@ type Details = readonly unknown[];
 /** Returns the details that still hold, or false if the JSON doesn't fit the name. */
 type Check = (part: EditedPart, details: Details) => Details | false;
 
-export const nameOf = (types: unknown): unknown => (Array.isArray(types) ? types[0] : typeof types === 'string' ? types : null);
+export const nameOf = (types: unknown): unknown =>
+  Array.isArray(types) ? types[0] : typeof types === 'string' ? types : null;
 
 /** Returns the details with which Python can restore `part` as `name`, or false. Any name of another language fits. */
 export function detailsInPython(name: unknown, part: EditedPart, details: Details): Details | false {
@@ -23,12 +25,14 @@ export function detailsInPython(name: unknown, part: EditedPart, details: Detail
 const decimal = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d{1,17})?|inf(?:inity)?|s?nan\d*)$/i;
 const uuid = /^[\da-f]{8}(?:-?[\da-f]{4}){4}[\da-f]{8}$/i;
 /** As Python 3.10 reads it. */
-const time = /^(?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{3}|\.\d{6})?)?(Z|[+-](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d)?)?$/;
-const duration = /^-?P(?=.)(?:[12]?\d{1,6}Y)?(?:\d{1,6}M)?(?:\d{1,6}W)?(?:\d{1,6}D)?(?:T(?=.)(?:\d{1,5}H)?(?:\d{1,6}M)?(?:\d{1,8}(?:\.\d{1,6})?S)?)?$/;
+const time =
+  /^(?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{3}|\.\d{6})?)?(Z|[+-](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d)?)?$/;
+const duration =
+  /^-?P(?=.)(?:[12]?\d{1,6}Y)?(?:\d{1,6}M)?(?:\d{1,6}W)?(?:\d{1,6}D)?(?:T(?=.)(?:\d{1,5}H)?(?:\d{1,6}M)?(?:\d{1,8}(?:\.\d{1,6})?S)?)?$/;
 
 function isDate(text: string): boolean {
-  const ms = /^(?!0000)\d{4}-\d\d-\d\d$/.test(text) ? Date.parse(text) : Number.NaN;
-  return !Number.isNaN(ms) && new Date(ms).toISOString().startsWith(text);
+  const [, year = 0, month = 0, day = 0] = /^(\d{4})-(\d\d)-(\d\d)$/.exec(text)?.map(Number) ?? [];
+  return year > 0 && month >= 1 && month <= 12 && day >= 1 && day <= daysInMonth(year, month);
 }
 
 const isDatetime = (text: string): boolean =>
@@ -91,7 +95,8 @@ const pairs: Check = ({ json, inner }, details) => {
 /** A model lists the paths of the fields that were not set or are lost. One that was edited is neither. */
 const model: Check = (part, [className, form, ...rest]) => {
   if (!isRecord(form)) return form === undefined ? [className] : [className, form, ...rest];
-  const left = (paths: unknown): unknown => (Array.isArray(paths) ? paths.filter((path) => Array.isArray(path) && part.isUnchanged(path)) : paths);
+  const left = (paths: unknown): unknown =>
+    Array.isArray(paths) ? paths.filter((path) => Array.isArray(path) && part.isUnchanged(path)) : paths;
   return [className, Object.fromEntries(Object.entries(form).map(([key, each]) => [key, left(each)])), ...rest];
 };
 
@@ -106,11 +111,25 @@ const isDict = when(({ json, inner }) => isRecord(json) || nameOf(inner) === 'pa
 const checks = new Map<unknown, Check>([
   ...[...textChecks.keys()].map((name) => [name, when(({ json }) => fitsText(name, json))] as const),
   // Without an offset, it is no instant in its zone.
-  ['datetime', ({ json }, details) => fitsText('datetime', json) && (time.exec((json as string).slice(11))?.[1] ? details : details.map((each, i) => (i === 0 ? null : each)))],
+  [
+    'datetime',
+    ({ json }, details) =>
+      fitsText('datetime', json) &&
+      (time.exec((json as string).slice(11))?.[1] ? details : details.map((each, i) => (i === 0 ? null : each))),
+  ],
   ['tuple', when(({ json }) => Array.isArray(json))],
   // A deque would drop the items beyond its limit.
   ['deque', ({ json }, details) => Array.isArray(json) && (json.length > Number(details[0]) ? [] : details)],
   ['bytearray', when(({ inner }) => inner === 'bytes')],
   ['unset', when((part) => part.isUnchanged([]))],
-  ...Object.entries({ set: isSet, frozenset: isSet, OrderedDict: isDict, Counter: isDict, defaultdict: isDict, keys, pairs, model }),
+  ...Object.entries({
+    set: isSet,
+    frozenset: isSet,
+    OrderedDict: isDict,
+    Counter: isDict,
+    defaultdict: isDict,
+    keys,
+    pairs,
+    model,
+  }),
 ]);

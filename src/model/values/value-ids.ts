@@ -4,11 +4,14 @@ export class ValueIds {
   readonly #ofObjects = new Map<object, number>();
 
   of(json: unknown): number {
-    if (typeof json !== 'object' || json === null) return this.#ofText(typeof json === 'string' ? `"${json}` : String(json));
+    if (typeof json !== 'object' || json === null)
+      return this.#ofText(typeof json === 'string' ? `"${json}` : String(json));
     let id = this.#ofObjects.get(json);
     if (id !== undefined) return id;
     const fieldText = ([key, each]: [string, unknown]): string => `${this.of(key)}:${this.of(each)}`;
-    id = this.#ofText(Array.isArray(json) ? `[${json.map((each) => this.of(each))}` : `{${Object.entries(json).map(fieldText).sort()}`);
+    id = this.#ofText(
+      Array.isArray(json) ? `[${json.map((each) => this.of(each))}` : `{${Object.entries(json).map(fieldText).sort()}`,
+    );
     this.#ofObjects.set(json, id);
     return id;
   }

@@ -1,8 +1,8 @@
 /** Creates or changes the jobs that a job file defines. If one change fails, tries to undo the others. */
 
-import { editedArguments } from '../../admin/operations/edited-arguments.js';
 import { isDeepStrictEqual } from 'node:util';
 import type { ControlClient } from '../../admin/operations/control-client.js';
+import { editedArguments } from '../../admin/operations/edited-arguments.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { argumentsOf } from '../../client/jobs/job-change.js';
 import { needing } from '../../link/needed-right.js';

@@ -3,13 +3,13 @@
  * `taskctl --json jobs get` prints them (`timeoutMs: 600000`). That command's output is therefore a valid job file.
  */
 
-import type { Edit } from '../../admin/operations/edited-arguments.js';
-import { joinPayload } from '../../model/values/trailer.js';
 import { isDeepStrictEqual } from 'node:util';
+import type { Edit } from '../../admin/operations/edited-arguments.js';
 import type { JobDialect } from '../../model/job.js';
 import type { JobDefinition } from '../../model/job-definition.js';
 import { catalogue } from '../../model/setting-catalogue.js';
 import { asEncoded } from '../../model/values/encoded.js';
+import { joinPayload } from '../../model/values/trailer.js';
 import { InputError } from '../../text/input-error.js';
 import {
   clientOptions,
@@ -19,7 +19,7 @@ import {
   settingNames,
   withInstants,
 } from '../../text/job-settings.js';
-import { jsonText, bodyValue, utf8Text } from '../../text/json.js';
+import { bodyValue, jsonText, utf8Text } from '../../text/json.js';
 import { parseDigestText } from '../../text/quantities.js';
 import { inputName, readTextFile } from '../../text/text-file.js';
 import { parseChoice, parseSwitch } from '../../text/typed-text.js';
@@ -224,7 +224,8 @@ function entryOf(entry: ListEntry): JobFileEntry {
   ) {
     throw new InputError(`${place}: arguments and argumentsBase64 differ: remove the one you did not edit`);
   }
-  const types = rest.argumentsTypes === undefined ? undefined : rest.argumentsTypes === null ? '' : jsonText(rest.argumentsTypes);
+  const types =
+    rest.argumentsTypes === undefined ? undefined : rest.argumentsTypes === null ? '' : jsonText(rest.argumentsTypes);
   const raw = rest.argumentsBase64 && joinPayload(rest.argumentsBase64, types ?? '');
   const json = raw === undefined && rest.arguments !== undefined ? Buffer.from(jsonText(rest.arguments)) : undefined;
   const payload = raw ?? json;

@@ -2,13 +2,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { NameServerClient } from '../../../src/admin/operations/name-servers.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
-import { NameServerClient } from '../../../src/discovery/name-server-client.js';
 import { control } from '../../../src/programs/taskctl/control.js';
-import { lines } from '../../../src/programs/taskctl/lines.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { NonRetryable, type TaskContext, Worker } from '../../../src/worker/worker.js';
+import { lines } from '../../support/fake-control-client.js';
 import { openHttpServer } from '../../support/http-server.js';
 import { poll } from '../../support/poll.js';
 import t from '../../support/tap.js';
@@ -61,7 +61,8 @@ async function putFile(content: unknown): Promise<void> {
 
 const path = '/apps/shop/jobs/bill';
 const send = async (method: string, to: string, body?: object) => (await ask(method, to, { body })).body;
-const putJob = (given: unknown = typed) => client.jobs.put('shop', 'bill', { processor: 'echo', arguments: given, cron: '0 0 1 1 *' });
+const putJob = (given: unknown = typed) =>
+  client.jobs.put('shop', 'bill', { processor: 'echo', arguments: given, cron: '0 0 1 1 *' });
 const stored = async (): Promise<unknown> => client.decode((await client.jobs.get('shop', 'bill')).arguments);
 const resultOf = async (id: string): Promise<unknown> => (await client.runs.result(id)).value;
 async function ended(processor: string, given: unknown = typed): Promise<string> {
@@ -83,17 +84,23 @@ t.test('each way to edit arguments keeps their types', async (t) => {
     backfill: async () => resultOf((await send('POST', `${path}/backfill`, { ...period, ...body })).runs[0].id),
     replay: async () => resultOf((await send('POST', `/runs/${await ended('check')}/replay`, body)).id),
     'a copy of a run': async () =>
-      resultOf((await send('POST', '/apps/shop/runs', { processor: 'echo', ...body, typesFrom: await ended('echo') })).id),
+      resultOf(
+        (await send('POST', '/apps/shop/runs', { processor: 'echo', ...body, typesFrom: await ended('echo') })).id,
+      ),
     'a copy of a run, in a job': async () => {
       await putJob(json);
       return resultOf((await send('POST', `${path}/run`, { ...body, typesFrom: await ended('echo') })).id);
     },
     'jobs put': () => taskctl('jobs', 'put', 'shop', 'bill', ...args).then(stored),
     'jobs put --file': () => putFile([{ app: 'shop', name: 'bill', processor: 'echo', ...body }]).then(stored),
-    'an edited export': async () => putFile({ ...(await taskctlJson('jobs', 'get', 'shop', 'bill')), ...body }).then(stored),
+    'an edited export': async () =>
+      putFile({ ...(await taskctlJson('jobs', 'get', 'shop', 'bill')), ...body }).then(stored),
     'jobs run': async () => resultOf((await taskctlJson('jobs', 'run', 'shop', 'bill', ...args)).id),
     'jobs backfill': async () =>
-      resultOf((await taskctlJson('jobs', 'backfill', 'shop', 'bill', '--from', period.from, '--to', period.to, ...args))[0].id),
+      resultOf(
+        (await taskctlJson('jobs', 'backfill', 'shop', 'bill', '--from', period.from, '--to', period.to, ...args))[0]
+          .id,
+      ),
     'dlq replay': async () => resultOf((await taskctlJson('dlq', 'replay', await ended('check'), ...args))[0].run),
   };
   for (const [name, way] of Object.entries(ways)) {
@@ -116,7 +123,11 @@ t.test('null says that the arguments are plain, or that there are none', async (
 
 t.test('bytes stay bytes while the edit is text or base64', async (t) => {
   await putJob(Buffer.from('{}'));
-  for (const [given, expected] of [['[1]', Buffer.from('[1]')], [{ base64: '/w==' }, Buffer.of(255)], [{ a: 1 }, { a: 1 }]]) {
+  for (const [given, expected] of [
+    ['[1]', Buffer.from('[1]')],
+    [{ base64: '/w==' }, Buffer.of(255)],
+    [{ a: 1 }, { a: 1 }],
+  ]) {
     await send('PATCH', path, { arguments: given });
     t.strictSame(await stored(), expected);
   }
@@ -139,7 +150,14 @@ t.test('arguments in an artifact keep their types, or the edit is refused', asyn
 t.test('an exported job is put again with its types', async (t) => {
   const proto = Object.defineProperty({}, '__proto__', { value: new Date(iso), enumerable: true });
   const bytes = ['{"a": 1}', 'text', '', [255]].map((each) => Buffer.from(each as string));
-  for (const given of [typed, new Map([[1, new URL('https://example.com/')]]), 2n ** 70n, new Date(Number.NaN), proto, ...bytes]) {
+  for (const given of [
+    typed,
+    new Map([[1, new URL('https://example.com/')]]),
+    2n ** 70n,
+    new Date(Number.NaN),
+    proto,
+    ...bytes,
+  ]) {
     const before = await putJob(given);
     const exported = await taskctl('jobs', 'get', 'shop', 'bill', '--json');
     const { argumentsTypes } = await send('GET', path);
@@ -155,7 +173,13 @@ t.test('taskctl and the audit trail show plain JSON', async (t) => {
   await putJob();
   const { id } = await taskctlJson('jobs', 'run', 'shop', 'bill', '--args', JSON.stringify(json));
   await client.runs.result(id);
-  const commands = [['runs', 'get', id], ['runs', 'steps', id], ['runs', 'watch', id], ['jobs', 'get', 'shop', 'bill'], ['audit', 'ls']];
+  const commands = [
+    ['runs', 'get', id],
+    ['runs', 'steps', id],
+    ['runs', 'watch', id],
+    ['jobs', 'get', 'shop', 'bill'],
+    ['audit'],
+  ];
   for (const command of commands) {
     for (const text of [await taskctl(...command), await taskctl(...command, '--json')]) {
       t.notMatch(text, /[\t\r]|\\[tr]|\\x0[9d]|\\u000[9d]/, command.join(' '));
@@ -163,7 +187,13 @@ t.test('taskctl and the audit trail show plain JSON', async (t) => {
     }
   }
   const run = await taskctlJson('runs', 'get', id);
-  t.match(run, { arguments: json, result: json, status: json, argumentsTypes: { due: 'Date' }, resultTypes: { due: 'Date' } });
+  t.match(run, {
+    arguments: json,
+    result: json,
+    status: json,
+    argumentsTypes: { due: 'Date' },
+    resultTypes: { due: 'Date' },
+  });
   t.match(run, { statusTypes: { due: 'Date' } });
   t.notMatch(await taskctl('runs', 'get', id), /Date/);
 });

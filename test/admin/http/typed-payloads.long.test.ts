@@ -113,7 +113,10 @@ t.test('payloads in artifacts keep their types', async (t) => {
 t.test("an outbox's rows keep their types", async (t) => {
   const { position } = (await ask('POST', '/apps/outbox/outbox/positions', { body: {} })).body;
   const cases = Object.values(values);
-  const rows = cases.map(([sent, types], i) => ({ key: `${i}`, run: { processor: 'p', ...fields('arguments', sent, types) } }));
+  const rows = cases.map(([sent, types], i) => ({
+    key: `${i}`,
+    run: { processor: 'p', ...fields('arguments', sent, types) },
+  }));
   await ask('POST', '/apps/outbox/outbox/rows', { body: { position, rows } });
   const take = await login(t, 'outbox');
   for (const [sent, types, shown = sent] of cases) {

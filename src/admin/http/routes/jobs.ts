@@ -182,7 +182,11 @@ export const jobRoutes: readonly Route[] = [
     handle: async (call) => {
       const { client, path, body, traceparent } = call;
       await (body?.typesFrom === undefined ? keepTypesOfJob(call) : keepTypesOfRun(client, body, body.typesFrom));
-      return client.jobs.run(path['app']!, path['job']!, { ...startOf(body), worker: body?.worker ?? undefined, traceparent });
+      return client.jobs.run(path['app']!, path['job']!, {
+        ...startOf(body),
+        worker: body?.worker ?? undefined,
+        traceparent,
+      });
     },
   }),
   route({

@@ -8,6 +8,7 @@ import { NodeClock } from '../../../runtime/node/node-clock.js';
 import { pageSize } from '../../../runtime/paging.js';
 import type { ControlClient } from '../../operations/control-client.js';
 import { runJson } from '../../operations/runs.js';
+import { keepTypes, keepTypesOfRun } from '../given-payload.js';
 import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
@@ -27,7 +28,6 @@ import {
 } from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
-import { keepTypes, keepTypesOfRun } from '../given-payload.js';
 import { startOf } from '../work-body.js';
 
 const pageMax = 1_000;

@@ -1,5 +1,5 @@
-import { editedArguments } from '../../../admin/operations/edited-arguments.js';
 import type { Command } from 'commander';
+import { editedArguments } from '../../../admin/operations/edited-arguments.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import type { JobChange } from '../../../client/jobs/job-change.js';

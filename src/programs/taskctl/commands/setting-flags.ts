@@ -1,7 +1,8 @@
 /** Creates command-line flags from the table in job-settings.ts, and converts their values to client options. */
+
+import { type Command, Option } from 'commander';
 import type { ControlClient } from '../../../admin/operations/control-client.js';
 import { editedArguments, type FindOriginal } from '../../../admin/operations/edited-arguments.js';
-import { type Command, Option } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import type { Labels } from '../../../model/labels.js';
 import { clientOptions, jobSettings, optionName, parseLabel } from '../../../text/job-settings.js';

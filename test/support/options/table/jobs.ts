@@ -92,7 +92,13 @@ export const jobOperations: readonly Operation[] = [
     library: ({ jobs }, options, { app, job }) => jobs.run(app, job, options),
     taskctl: 'jobs run {app} {job}',
     python: 'run_job {app} {job}',
-    rows: { arguments: args, labels, traceparent, worker: { value: 'web-2' }, typesFrom: { testedIn: 'admin/http/kept-types' } },
+    rows: {
+      arguments: args,
+      labels,
+      traceparent,
+      worker: { value: 'web-2' },
+      typesFrom: { testedIn: 'admin/http/kept-types' },
+    },
   },
   {
     id: 'restoreJob',

@@ -1,20 +1,27 @@
-import { noClasses } from '../../src/model/values/classes.js';
-import { parseExactly } from '../../src/model/values/exact-json.js';
-import { fromJson } from '../../src/model/values/from-json.js';
-import { keptTypes } from '../../src/model/values/kept-types.js';
-import { cases } from '../support/cases.js';
-import fc from '../support/seeded-check.js';
-import t from '../support/tap.js';
+import { noClasses } from '../../../src/model/values/classes.js';
+import { parseExactly } from '../../../src/model/values/exact-json.js';
+import { fromJson } from '../../../src/model/values/from-json.js';
+import { keptTypes } from '../../../src/model/values/kept-types.js';
+import { cases } from '../../support/cases.js';
+import fc from '../../support/seeded-check.js';
+import t from '../../support/tap.js';
 
 const [d1, d2, d3] = ['2020-01-01T00:00:00.000Z', '2021-02-03T04:05:06.000Z', '2022-03-04T00:00:00.000Z'];
 const text = (json: unknown): string => JSON.stringify(json);
 function kept(before: unknown, types: unknown, now: unknown, given?: unknown): unknown {
-  return JSON.parse(keptTypes({ json: text(before), types: text(types) }, text(now), given === undefined ? given : text(given)) || 'null');
+  return JSON.parse(
+    keptTypes({ json: text(before), types: text(types) }, text(now), given === undefined ? given : text(given)) ||
+      'null',
+  );
 }
 
 type Row = [before: unknown, types: unknown, now: unknown, expected: unknown];
 const due = { due: 'Date' };
-const rows = [{ id: 1, due: d1 }, { id: 2, due: null }, { id: 3, due: d2 }];
+const rows = [
+  { id: 1, due: d1 },
+  { id: 2, due: null },
+  { id: 3, due: d2 },
+];
 const [first, second, third] = rows as [object, object, object];
 const rowTypes = { '0,2': due };
 const money = ['fromJSON', null, 'Money'];
@@ -45,16 +52,31 @@ const edits: Record<string, Row> = {
   'an inserted row': [rows, rowTypes, [{ id: 0, due: d3 }, ...rows], { '1,3': due }],
   'a removed row': [rows, rowTypes, [second, third], { 1: due }],
   'swapped rows': [rows, rowTypes, [second, first, third], { '1,2': due }],
-  'an inserted and an edited row': [rows, rowTypes, [{ id: 0, due: d3 }, { id: 1, due: d3 }, second, third], { '1,3': due }],
+  'an inserted and an edited row': [
+    rows,
+    rowTypes,
+    [{ id: 0, due: d3 }, { id: 1, due: d3 }, second, third],
+    { '1,3': due },
+  ],
   'a row that is edited in all fields': [rows, rowTypes, [first, second, { id: 4, due: d3 }], rowTypes],
   'text that looks like a date': [[d1, d2], { 0: 'Date' }, [d3, d1, d2], { 1: 'Date' }],
   'equal items': [[d1, d1], { 0: 'Date' }, [0, d1, d1], { 1: 'Date' }],
   'a new row like all others': [[first], { '*': due }, [third, first], { '*': due }],
-  __proto__: [JSON.parse(`{"__proto__":"${d1}","a":1}`), JSON.parse('{"__proto__":"Date","a":"bigint"}'), JSON.parse(`{"__proto__":"${d2}"}`), JSON.parse('{"__proto__":"Date"}')],
+  __proto__: [
+    JSON.parse(`{"__proto__":"${d1}","a":1}`),
+    JSON.parse('{"__proto__":"Date","a":"bigint"}'),
+    JSON.parse(`{"__proto__":"${d2}"}`),
+    JSON.parse('{"__proto__":"Date"}'),
+  ],
   'a Decimal': [['4.50', '1'], { '*': 'Decimal' }, ['5E+2', '4,50'], { 0: 'Decimal' }],
   'a UUID': ['00000000-0000-0000-0000-000000000001', 'UUID', '17', null],
   'a day that February lacks': [['2020-01-01'], { '*': 'date' }, ['2020-02-29', '2021-02-29'], { 0: 'date' }],
-  'a datetime without its offset': [d1, ['datetime', null, 'Europe/Berlin'], '2020-01-01T10:00', ['datetime', null, null]],
+  'a datetime without its offset': [
+    d1,
+    ['datetime', null, 'Europe/Berlin'],
+    '2020-01-01T10:00',
+    ['datetime', null, null],
+  ],
   'a time': [['10:00:00'], { '*': 'time' }, ['23:59', '24:00'], { 0: 'time' }],
   'a timedelta': [['P1D'], { '*': 'timedelta' }, ['-PT1.5S', 'P', '1 day'], { 0: 'timedelta' }],
   'a list in a set': [[1], 'set', [1, [2]], null],
@@ -62,7 +84,12 @@ const edits: Record<string, Row> = {
   'a key that is no number': [{ 1: 0 }, ['keys', null, 'literal'], { 1: 0, x: 0 }, ['keys', null, { 1: 'literal' }]],
   'a deque beyond its limit': [[1], ['deque', null, 1], [1, 2], 'deque'],
   'a field that was unset': [{ a: 1, b: 1 }, { a: 'unset', b: 'unset' }, { a: 2, b: 1 }, { b: 'unset' }],
-  'a field that a model had not set': [{ a: 1, b: 1 }, ['model', null, 'M', { unset: [['a'], ['b']] }], { a: 2, b: 1 }, ['model', null, 'M', { unset: [['b']] }]],
+  'a field that a model had not set': [
+    { a: 1, b: 1 },
+    ['model', null, 'M', { unset: [['a'], ['b']] }],
+    { a: 2, b: 1 },
+    ['model', null, 'M', { unset: [['b']] }],
+  ],
 };
 
 t.test('an edit keeps the types that still fit, with and without the stale types', async (t) => {
@@ -86,7 +113,12 @@ t.test('new arguments with the same types are not taken for moved rows', async (
 
 t.test('many rows are followed, and types that multiply are refused', async (t) => {
   const many = Array.from({ length: 20_000 }, (_, id) => ({ id, due: id === 0 ? null : d1 }));
-  const from = (start: number): object => ({ [many.slice(1).map((_, i) => start + i).join()]: due });
+  const from = (start: number): object => ({
+    [many
+      .slice(1)
+      .map((_, i) => start + i)
+      .join()]: due,
+  });
   t.same(kept(many, from(1), [0, ...many.map((row) => ({ ...row, n: 1 }))]), from(2));
   const wide = { '*': ['instance', null, 'x'.repeat(100_000)] };
   t.throws(() => kept([{}], wide, Array(1_000).fill({})), /too large or too deep to be kept/);
@@ -94,7 +126,10 @@ t.test('many rows are followed, and types that multiply are refused', async (t) 
 
 t.test('no edit makes the types unfit', async (t) => {
   const known = Object.values(edits);
-  const part = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constantFrom(...known.flatMap(([before, , now]) => [before, now])));
+  const part = fc.oneof(
+    fc.jsonValue({ maxDepth: 2 }),
+    fc.constantFrom(...known.flatMap(([before, , now]) => [before, now])),
+  );
   const edit = fc.oneof(part, fc.array(part, { maxLength: 4 }), fc.record({ due: part, a: part }));
   const unfit = fc.check(
     fc.property(fc.constantFrom(...known), edit, fc.boolean(), ([before, types], now, isStale) => {
