@@ -1,6 +1,7 @@
 /** The messages of XXL-JOB 2.2 to 3.4, with the variants of pyxxl, DotXxlJob and the Go executor. No other file knows their forms. */
-import { bytesTypes, splitPayload } from '../model/values/trailer.js';
+
 import { runArgumentsBytesMax } from '../base/limits.js';
+import { bytesTypes, splitPayload } from '../model/values/trailer.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { utf8Text } from '../text/json.js';
 import type { Report } from '../worker/attempts/report.js';

@@ -68,6 +68,14 @@ t.test('arguments, variables, folder and input arrive as they were given', async
   t.equal(await firstLine(id), `[a b][$(id)][; rm x][][7][*]${folder}`);
 });
 
+t.test('a command gets the plain JSON of dates, sets and large integers', async (t) => {
+  const command = script('plain.sh', 'printf "[%s]" "$@" "$DAY"; cat');
+  const [date, iso] = [new Date(0), '1970-01-01T00:00:00.000Z'];
+  const args = new Set([2n ** 64n, new URL('https://example.com/')]);
+  const { value } = await run({ command, args, env: { DAY: date }, input: date, cwd: undefined });
+  t.match(value, { stdout: `[18446744073709551616][https://example.com/][${iso}]${iso}` });
+});
+
 t.test('the exit code decides about success and retries', async (t) => {
   const command = script('exit.sh', 'echo "the disk is full" >&2; exit $1');
   t.match(await run({ command, args: [3] }), { state: 'DEAD', attempt: 2, error: /exited with 3\nthe disk is full$/ });

@@ -1,6 +1,5 @@
 /** Uses the console as an administrator does, in Chromium, with a cluster that has tokens. */
 
-import { asEncoded } from '../../src/model/values/encoded.js';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +8,7 @@ import { browserMissing, startBrowser } from '../../scripts/support/browser.js';
 import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { formatSearchCursor } from '../../src/client/jobs/search-merge.js';
+import { asEncoded } from '../../src/model/values/encoded.js';
 import { NonRetryable, type TaskContext, Worker } from '../../src/worker/worker.js';
 import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.js';
 import { poll } from '../support/poll.js';
