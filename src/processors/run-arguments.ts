@@ -1,6 +1,5 @@
 /** What the built-in processors share: checking a run's arguments, and building its error or result. */
 import type { z } from 'zod';
-import { parsePayload } from '../model/payload.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { withSpelling } from '../text/json-numbers.js';
 import { isMissing } from '../text/type-errors.js';
@@ -53,7 +52,7 @@ export function parseRunArguments(json: string, textFields: readonly string[]): 
   type Fields = Record<string, Record<string, unknown> | undefined>;
   let value: Fields | undefined;
   try {
-    value = parsePayload(json, 'the arguments') as Fields | undefined;
+    value = json === '' ? undefined : (JSON.parse(json) as Fields);
   } catch {
     throw finalFailure('the arguments are not JSON: submit them as a JSON object');
   }

@@ -76,7 +76,7 @@ t.test('a signal that fails its schema or its codec never reaches the code', asy
   t.equal(caught.outcome, 'succeeded');
   t.match(
     log,
-    [/signal "add" can't be decoded .*bad magic.*same codec/, 'got INVALID', 'got INVALID'],
+    [/can't decode the contents of signal "add" .*bad magic.*same codec/, 'got INVALID', 'got INVALID'],
     'it warns once',
   );
 });
@@ -120,8 +120,8 @@ t.test('a wrong restart or status is never silent', async (t) => {
   await run(failing, { onLog: (line: string) => lines.push(line) });
   t.match(lines, [/has thrown without waiting for "taskd.status #1"/]);
   t.match(await run(({ restart }) => void restart()), refused(/called restart, but returned another value/));
-  t.match(await run(({ restart }) => void restart(1n)), refused(/called restart, but returned another value/));
-  t.match(await run(({ restart }) => restart(1n).catch(() => 'caught')), { value: 'caught' });
+  t.match(await run(({ restart }) => void restart(Symbol())), refused(/called restart, but returned another value/));
+  t.match(await run(({ restart }) => restart(Symbol()).catch(() => 'caught')), { value: 'caught' });
   t.match(await run(({ step, restart }) => step('s', () => restart())), refused(/in the function of a step/));
   const log: string[] = [];
   await run(

@@ -38,7 +38,7 @@ t.test('a submit has the settings of the task, computed from what the schema ret
     t.strictSame(await client.submit(send, { to: 'ada' }), { id, isDuplicate: true });
     await work(stage, [send]);
     const result = await client.run(send, { to: 'bob' }, { runAtMs: stage.now() });
-    t.strictSame(result, { to: 'bob', tenant: 'own', at: '1970-01-01T00:00:00.000Z' });
+    t.strictSame(result, { to: 'bob', tenant: 'own', at: new Date(0) });
   }),
 );
 
@@ -100,7 +100,7 @@ t.test('a cancel during the check of a call starts no child', (t) =>
 t.test('arguments are checked as they will arrive, and nothing is stored', (t) =>
   onStage(async ({ client }) => {
     const remind = task({ app, name: 'remind', schema: z.object({ at: z.date() }) });
-    await t.rejects(client.submit(remind, { at: new Date() }), invalid(/^task "remind": .*schema: at: /));
+    await t.rejects(client.submit(remind, { at: new Date('soon') }), invalid(/^task "remind": .*schema: at: /));
     await t.rejects(client.run(remind, {} as never), invalid(/schema: at: /));
     const free = task<number>({ app, name: 'free' });
     await t.rejects(client.submit(free, 1, { delay: 5 } as never), invalid(/did you mean delayMs/));

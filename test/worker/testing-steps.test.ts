@@ -22,7 +22,7 @@ t.test('a processor is executed again after each wait, and its steps are not', a
     { signals: [{ name: 'packed', value: 7, afterMs: 31 * day }], children: { print: (box) => `box ${box}` } },
   );
   t.same(seen, ['start', 'charge', 'start', 'start', 'start']);
-  t.match(ended, { outcome: 'succeeded', value: ['1970-01-01T00:00:00.000Z', 'box 7'] });
+  t.match(ended, { outcome: 'succeeded', value: [new Date(0), 'box 7'] });
   t.same(
     ended.steps!.map(({ name, kind, state, startedMs, endedMs, value }) => [
       name,
@@ -32,7 +32,7 @@ t.test('a processor is executed again after each wait, and its steps are not', a
       value,
     ]),
     [
-      ['charge', 'step', 'succeeded', 0, '1970-01-01T00:00:00.000Z'],
+      ['charge', 'step', 'succeeded', 0, new Date(0)],
       ['cool off', 'sleep', 'succeeded', 30, undefined],
       ['packed', 'waitFor', 'succeeded', 1, 7],
       ['label', 'call', 'succeeded', 0, 'box 7'],

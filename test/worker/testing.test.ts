@@ -11,9 +11,9 @@ t.test('arguments and result are encoded as in a real run', async (t) => {
   const outcome = await runProcessor(greet, { name: 'you', at: new Date() }, { attempt: 2, job: 'daily', dueMs: 7 });
   const value = {
     text: 'hello you',
-    kind: 'string',
+    kind: 'object',
     seen: [2, 'daily', 7, null, '0:1', false],
-    at: new Date(0).toJSON(),
+    at: new Date(0),
   };
   t.same(outcome, { outcome: 'succeeded', value });
   t.same(await runProcessor(() => {}), { outcome: 'succeeded', value: undefined });

@@ -102,7 +102,7 @@ t.test('whatever a processor throws, the worker sends a report', async (t) => {
   t.equal(of('later').retryAfterMs, 1_500);
   t.equal(of('odd').error, 'text');
   t.match(of('trap').error, /trapped/);
-  t.match(of('cyclic').error, /can't be written as JSON/);
+  t.match(of('cyclic').error, /can't have a cycle/);
   t.equal(of('long').error.length, 4_096);
   t.ok(of('revoked').error);
   t.match(of('far').error, /RetryAfter has the delay 1e\+300: .* up to 7 days/);

@@ -20,7 +20,7 @@ t.test('each started event is followed by one end event, with the thrown error i
     odd: async () => {
       throw 'text';
     },
-    unwritable: () => 1n,
+    unwritable: () => Symbol(),
     deaf: () => new Promise(() => {}),
   });
   const told: unknown[][] = [];
@@ -40,7 +40,7 @@ t.test('each started event is followed by one end event, with the thrown error i
   const failures = new Map(take().map(([event, id, error]) => [id, { event, error: error as Error }]));
   t.equal(failures.get('3:102')!.error, thrown, 'the same object, not a copy');
   t.match(failures.get('3:104'), { event: 'failed', error: { message: 'text', cause: 'text' } });
-  t.match(failures.get('3:106')!.error.message, /can't be written as JSON/);
+  t.match(failures.get('3:106')!.error.message, /can't have a symbol/);
   owner.session.push({ dispatches: [{ ...dispatch(109, 'deaf'), timeoutMs: 100 }, dispatch(111, 'deaf')] });
   await clock.settle();
   owner.session.push({ cancels: [111] });

@@ -58,7 +58,7 @@ const taken = (run: object, context: object, taskdAttempt: object) => ({
         dueMs: 2,
         traceparent: '',
         ...context,
-        taskdAttempt: { flow: { start: origin }, ...taskdAttempt },
+        taskdAttempt: { flow: { start: origin }, related: {}, ...taskdAttempt },
       },
     },
   ],
@@ -84,8 +84,8 @@ testRows('a taken run has its links and the state of its journal, if it has any'
   {
     fakes: taken(
       { isAhead: true, batch: 5 },
-      { ...links, deadline: 9, after: { a: { runId: '1:1', fireMs: 3 }, b: { runId: '1:2' } } },
-      { afterBytes: { a: Buffer.from('false'), b: Buffer.of() } },
+      { ...links, deadline: 9 },
+      { related: { after: { a: { runId: '1:1', fireMs: 3, value: Buffer.from('false') }, b: { runId: '1:2', value: Buffer.of() } } } },
     ),
     json: {
       runs: [

@@ -3,6 +3,7 @@ import { TaskdClient } from '../../../src/client/client.js';
 import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { BatchClass as Classes } from '../../../src/storage/batch/header.js';
+import { splitPayload } from '../../../src/model/values/trailer.js';
 import t from '../../support/tap.js';
 import { first, open, second } from './fake-network.js';
 
@@ -23,7 +24,8 @@ t.test("submit stores one record, whose offset is the run's id", async (t) => {
   t.equal(record.runAtMs ?? undefined, undefined);
   t.equal(Buffer.from(record.arguments).toString(), '{"to":"a"}');
   await client.runs.submit('shop', { processor: 'mail', arguments: Uint8Array.of(1, 2) });
-  t.same([...taskd.RunSubmit.decode(network.sent[1]!.record.value!).arguments], [1, 2], 'bytes are sent unchanged');
+  const { body, types } = splitPayload(taskd.RunSubmit.decode(network.sent[1]!.record.value!).arguments);
+  t.same([[...body], types], [[1, 2], '"bytes"']);
   t.equal(
     network.names().filter((name) => name === 'scheduler.resolveApp').length,
     1,
@@ -63,9 +65,8 @@ t.test('invalid options are refused before anything is sent', async (t) => {
     [{ processor: '' }, /processor is not specified/],
     [{ processor: 'x'.repeat(129) }, /129 bytes; at most 128/],
     [{ processor: 'a\nb' }, /control character/],
-    [{ arguments: Buffer.alloc(2 ** 26 + 1) }, /67108865 bytes; at most 67108864/],
-    [{ arguments: 1n }, /can't be written as JSON/],
-    [{ arguments: () => 1 }, /can't be written as JSON/],
+    [{ arguments: 'x'.repeat(2 ** 26 - 1) }, /67108865 bytes; at most 67108864/],
+    [{ arguments: () => 1 }, /can't have a function/],
     [{ delayMs: -1 }, /delayMs is -1/],
     [{ delayMs: 1.5 }, /whole number/],
     [{ delayMs: 1, runAtMs: 1 }, /both given/],

@@ -2,6 +2,7 @@ import type { TaskdClient } from '../../../src/client/client.js';
 import { keptBytesMax, keptRunsMax } from '../../../src/client/jobs/own-runs.js';
 import { replayRulesNewest } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { asEncoded } from '../../../src/model/values/encoded.js';
 import t from '../../support/tap.js';
 import { type FakeNetwork, open } from './fake-network.js';
 import { scripted } from './scripted-runs.js';
@@ -72,7 +73,7 @@ t.test('the kept arguments are not used for another, an erased or a restarted ru
 });
 
 t.test('a client that awaits too few of its runs keeps none, until it awaits one', async (t) => {
-  const large = new Uint8Array(64 * 1024);
+  const large = asEncoded(new Uint8Array(64 * 1024));
   for (const [count, given] of [[keptRunsMax], [keptBytesMax / large.length, large]] as const) {
     const { client, network } = open(handlers);
     const ids = await submit(client, count + 2, given);

@@ -2,6 +2,7 @@
 import { ErrorCode, type TaskdClient } from '../../../src/client/client.js';
 import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
+import { asEncoded } from '../../../src/model/values/encoded.js';
 import t from '../../support/tap.js';
 
 const app = 'a';
@@ -38,7 +39,7 @@ t.test('a replay takes new arguments of any size, and passes them on to the next
     t.match(await entryOfLast(), { action: 'run.start', after: { payload: { length: 6 } } });
     await runs.erase(last.id);
     t.match(await entryOfLast(), { action: 'run.erase' });
-    const none = await dead.replay(await ended(client, {}), { arguments: new Uint8Array(0) });
+    const none = await dead.replay(await ended(client, {}), { arguments: asEncoded(new Uint8Array(0)) });
     t.equal((await runs.result(none.id)).value, 'none');
   }),
 );

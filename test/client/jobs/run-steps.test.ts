@@ -81,17 +81,15 @@ t.test("a signal is stored and confirmed in its run's shard, with a value of any
   await runs.signal('4:1', 'paid');
   await runs.signal('4:1', 'paid', false, options);
   await runs.signal('4:1', 'paid', 'x'.repeat(100_000), options);
-  await runs.signal('4:1', 'paid', Buffer.from('raw'));
   const signal = { shard: 4, run: 1, name: 'paid' };
   t.same(records(taskd.RunSignal), [
     signal,
     { ...signal, ...options, value: '#false', isEncoded: true },
     { ...signal, ...options, valueArtifact: 'uploaded', isEncoded: true },
-    { ...signal, value: 'raw', isBytes: true },
   ]);
   t.match(
     requests('scheduler.appSettings'),
-    [40, 41, 42, 43].map((atLeast) => ({ shard: 4, atLeast })),
+    [40, 41, 42].map((atLeast) => ({ shard: 4, atLeast })),
   );
 });
 

@@ -40,12 +40,12 @@ t.test('a forgotten await is refused, instead of being stored as {}', (t) =>
   onStage(async ({ client, worker }) => {
     const load = async () => 1;
     const submit = (given: unknown) => client.runs.submit('a', { processor: 'p', arguments: given });
-    await t.rejects(submit(load()), { message: /the arguments can't be a Promise: await it/ });
-    await t.rejects(submit({ order: { user: load() } }), { message: /a Promise at "user": await it/ });
+    await t.rejects(submit(load()), { message: /the arguments can't have a Promise: await it/ });
+    await t.rejects(submit({ order: { user: load() } }), { message: /a Promise at order\.user: await it/ });
     await t.rejects(client.runs.map('a', { processor: 'p', items: [load()] }), {
-      message: /item 0 can't be a Promise/,
+      message: /item 0 can't have a Promise/,
     });
-    t.throws(() => json({ user: load() }), { message: /a Promise at "user"/ });
+    t.throws(() => json({ user: load() }), { message: /a Promise at user/ });
     await worker({ p: (args) => ((args as { isList?: true }).isList ? [load()] : { done: {}, later: load() }) });
     t.match(await client.runs.result((await submit({ isList: true })).id), { state: 'DEAD', error: /Promise\.all/ });
     t.match(

@@ -73,7 +73,7 @@ t.test('an invalid record or topic is refused immediately, with the limit', asyn
   await t.rejects(send({ headers }), { code: ErrorCode.TOO_LARGE, message: /64/ });
   await t.rejects(producer.sendAll('some', [{ value: 'x' }, { key: 7 } as never]), { code: ErrorCode.INVALID });
   t.throws(() => json(() => 1), { code: ErrorCode.INVALID });
-  t.throws(() => json(1n), { code: ErrorCode.INVALID });
+  t.throws(() => json(undefined), { code: ErrorCode.INVALID });
 });
 
 t.test('compressed records arrive unchanged', async (t) => {

@@ -31,7 +31,7 @@ t.test('a stored step is not done again, and gives the decoded value each time',
   t.equal((await journal.run(flow)).known, 3);
   journal.signal('packed', 7);
   t.match((await journal.run(flow)).value, { name: 'packed', value: 7 });
-  const values = ['1970-01-01T00:00:00.000Z', Buffer.from('12')];
+  const values = [new Date(0), Buffer.from('12')];
   t.strictSame(seen, [...values, ...values]);
   t.equal(new Set(keys).size, 2);
   t.match(keys[0], /^[0-9a-f]{8}-[0-9a-f]{4}-5[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
@@ -385,7 +385,7 @@ t.test('bad input is refused with cause and remedy', async (t) => {
     [({ waitFor }) => waitFor('x'.repeat(257)), /has 257 characters; at most 256/],
     [({ step }) => step('😀'.slice(0, 1), one), /half of a character/],
     [({ step }) => step('a', Promise.resolve() as never), /instead of a function: write/],
-    [({ step }) => step('a', () => 1n), /results of step "a" can't be written as JSON.*pass plain data/],
+    [({ step }) => step('a', () => Symbol()), /results of step "a" can't have a symbol: leave it out/],
     [({ step }) => step('a', one, { retries: 3 } as never), /no option retries: write retry:/],
     [({ step }) => step('a', one, { retry: { attemptsMax: 0 } }), /attemptsMax is 0/],
     [({ step }) => step('a', one, { cancellable: 0 } as never), /cancellable of step "a" is 0: give true or false/],

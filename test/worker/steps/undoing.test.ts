@@ -59,7 +59,7 @@ t.test('a mark is taken back before the attempt ends, if its try has had no effe
 });
 
 t.test("a result that can't be stored leaves the try unknown", async (t) => {
-  for (const result of [1n, 'refused']) {
+  for (const result of [Symbol(), 'refused']) {
     const journal = new FakeJournal();
     journal.refuses = ({ value }) =>
       String(value).includes('refused') ? { code: ErrorCode.TOO_LARGE, message: 'too large' } : undefined;
