@@ -36,6 +36,38 @@ function orders(about: string, optionsOf?: (order: Order) => SubmitOptions): Loa
   };
 }
 
+function unawaited(about: string, argumentsOf: (n: number) => number | { readonly n: number }): Load {
+  return {
+    about,
+    inFlight: 512,
+    turnRuns: 4_096,
+    async open(client) {
+      const waiting = new Map<number, () => void>();
+      return {
+        async work(given) {
+          const n: number = given.n ?? given;
+          waiting.get(n)!();
+          waiting.delete(n);
+        },
+        run: (n) =>
+          new Promise((resolve) => {
+            waiting.set(n, resolve);
+            // A rejection ends the process.
+            void client.runs.submit(app, { processor, arguments: argumentsOf(n) });
+          }),
+      };
+    },
+  };
+}
+
+const dates = Array.from({ length: 10 }, (_, i) => new Date(1.8e12 + i * 123_456_789));
+
+/** A row of 1 KB. */
+function rowWith(times: readonly unknown[]): (n: number) => { n: number } {
+  const fields = Object.fromEntries(times.map((time, i) => [`changed${i}At`, time]));
+  return (n) => ({ n, note: 'x'.repeat(580), ...fields });
+}
+
 const optionsWith = (key: string, n: number): SubmitOptions => ({
   idempotencyKey: `order-${n}`,
   key,
@@ -45,26 +77,12 @@ const optionsWith = (key: string, n: number): SubmitOptions => ({
 });
 
 export const loads: Readonly<Record<string, Load>> = {
-  empty: {
-    about: 'runs that do nothing, and that nobody awaits',
-    inFlight: 512,
-    turnRuns: 4_096,
-    async open(client) {
-      const waiting = new Map<unknown, () => void>();
-      return {
-        async work(n) {
-          waiting.get(n)!();
-          waiting.delete(n);
-        },
-        run: (n) =>
-          new Promise((resolve) => {
-            waiting.set(n, resolve);
-            // A rejection ends the process.
-            void client.runs.submit(app, { processor, arguments: n });
-          }),
-      };
-    },
-  },
+  empty: unawaited('runs that do nothing, and that nobody awaits', (n) => n),
+  texts: unawaited(
+    'the same with 1 KB of arguments, in which ten dates are strings',
+    rowWith(dates.map((each) => each.toISOString())),
+  ),
+  dates: unawaited('the same with ten Dates', rowWith(dates)),
   awaited: orders('1 KB of arguments, and each result awaited'),
   options: orders('the same with 1,000 ordered keys, idempotency, labels and a budget', ({ customer, n }) =>
     optionsWith(customer, n),

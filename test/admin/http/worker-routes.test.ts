@@ -85,7 +85,14 @@ testRows('a taken run has its links and the state of its journal, if it has any'
     fakes: taken(
       { isAhead: true, batch: 5 },
       { ...links, deadline: 9 },
-      { related: { after: { a: { runId: '1:1', fireMs: 3, value: Buffer.from('false') }, b: { runId: '1:2', value: Buffer.of() } } } },
+      {
+        related: {
+          after: {
+            a: { runId: '1:1', fireMs: 3, value: Buffer.from('false') },
+            b: { runId: '1:2', value: Buffer.of() },
+          },
+        },
+      },
     ),
     json: {
       runs: [

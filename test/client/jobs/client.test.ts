@@ -1,9 +1,9 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { replayRulesNewest } from '../../../src/model/replay-rules.js';
+import { splitPayload } from '../../../src/model/values/trailer.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { BatchClass as Classes } from '../../../src/storage/batch/header.js';
-import { splitPayload } from '../../../src/model/values/trailer.js';
 import t from '../../support/tap.js';
 import { first, open, second } from './fake-network.js';
 

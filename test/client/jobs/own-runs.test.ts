@@ -1,8 +1,8 @@
 import type { TaskdClient } from '../../../src/client/client.js';
 import { keptBytesMax, keptRunsMax } from '../../../src/client/jobs/own-runs.js';
 import { replayRulesNewest } from '../../../src/model/replay-rules.js';
-import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { asEncoded } from '../../../src/model/values/encoded.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 import { type FakeNetwork, open } from './fake-network.js';
 import { scripted } from './scripted-runs.js';

@@ -1,8 +1,8 @@
 /** Runs that start from a dead letter or a job, with arguments and labels of their own. */
 import { ErrorCode, type TaskdClient } from '../../../src/client/client.js';
+import { asEncoded } from '../../../src/model/values/encoded.js';
 import { NonRetryable, type TaskContext } from '../../../src/worker/worker.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
-import { asEncoded } from '../../../src/model/values/encoded.js';
 import t from '../../support/tap.js';
 
 const app = 'a';
