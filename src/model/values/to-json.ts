@@ -58,6 +58,19 @@ const tagOf = (value: object): string => Object.prototype.toString.call(value).s
 const isError = (value: object): value is Error =>
   value instanceof Error || kinds.isNativeError(value) || tagOf(value) === 'DOMException';
 
+const padded = (length: number): string[] =>
+  Array.from({ length: 10 ** length }, (_, i) => String(i).padStart(length, '0'));
+const [two, three] = [padded(2), padded(3)];
+
+/** Like `Date.prototype.toJSON`, which takes three times as long. */
+function isoText(date: Date): string | null {
+  const year = date.getUTCFullYear();
+  if (!(year >= 1_000 && year <= 9_999)) return Number.isNaN(year) ? null : date.toISOString();
+  const day = `${year}-${two[date.getUTCMonth() + 1]}-${two[date.getUTCDate()]}`;
+  const time = `${two[date.getUTCHours()]}:${two[date.getUTCMinutes()]}:${two[date.getUTCSeconds()]}`;
+  return `${day}T${time}.${three[date.getUTCMilliseconds()]}Z`;
+}
+
 /** Each method returns what `JSON.stringify` is to get, and sets `types`. Plain data is returned without a copy. */
 class Writer {
   /** The types of the part that was written last. */
@@ -169,7 +182,7 @@ class Writer {
 
   #date(date: Date): unknown {
     this.types = '"Date"';
-    return Number.isNaN(date.getTime()) ? null : date.toISOString();
+    return isoText(date);
   }
 
   #bytes(bytes: Uint8Array): unknown {
