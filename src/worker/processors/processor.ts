@@ -216,7 +216,7 @@ export interface StepDefaults {
 // biome-ignore lint/suspicious/noExplicitAny: arguments are what the submitter sent; the processor says what it expects
 export type JsonProcessor<A = any, R = unknown, C = TaskContext> = (args: A, context: C) => R | Promise<R>;
 
-/** A processor that gets its arguments as bytes instead of JSON. */
+/** A processor that gets the stored bytes of its arguments, such as their JSON. Bytes that were submitted arrive as sent. */
 export interface BytesProcessor<R = unknown, C = TaskContext> extends StepDefaults {
   /** Tells the worker not to decode the arguments. */
   readonly bytes: true;
