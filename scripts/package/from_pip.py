@@ -15,7 +15,7 @@ assert f'taskd-server=={version("taskd-server")} ; extra == "server"' in require
     "the extra has another version"
 )
 assert b"<script" in build_opener(ProxyHandler({})).open(os.environ["TASKD_HTTP"]).read(), "the console is missing"
-assert version("taskd-server") in subprocess.check_output(["taskd", "--version"], text=True)
+assert version("taskd-server").replace(".dev0", "-dev") in subprocess.check_output(["taskd", "--version"], text=True)
 
 os.environ["TASKD_SERVER"] = sys.argv[1]
 for taskctl in (["taskctl"], [sys.executable, "-m", "taskd", "taskctl"]):

@@ -30,9 +30,13 @@ async function tenants(t: Test, { app, client: { runs, budgets }, idOf, endOf, t
   t.has(await budgets.get(app, 'plan'), { per: 'tenant', ownValues: 1, ...rate(10) });
   t.has(await budgets.get(app, 'plan', { for: 'acme' }), { own: rate(20), spent: 12, waiting: 1 });
   t.has(await budgets.get(app, 'plan', { for: 'globex' }), { spent: 7, waiting: 1 });
-  const held = await Promise.all(
-    ['step over budget', 'run over budget', 'throttled'].map(async (name) => runs.get(await idOf(app, name))),
-  );
+  const read = () =>
+    Promise.all(
+      ['step over budget', 'run over budget', 'throttled'].map(async (name) => runs.get(await idOf(app, name))),
+    );
+  let held = await read();
+  // The worker attaches again when the shard gets the newest rules.
+  await poll(async () => (held = await read()).every(({ waitReason }) => !waitReason?.code.endsWith('Worker')));
   t.has(
     held.map(({ waitReason }) => waitReason),
     [

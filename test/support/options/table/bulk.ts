@@ -82,7 +82,7 @@ function onJobs(action: string, command: string, record: string): Operation {
 }
 
 const ofDead: Rows = {
-  failure: { value: '000000000009', at: 'ListRunsRequest.failure', as: 9 },
+  failure: { value: '000000000009', at: 'SearchRunsRequest.filter.failure', as: 9 },
   diedUntil: { testedIn: 'admin/http/failures' },
 };
 
