@@ -1,4 +1,4 @@
-import { shareClass } from './package-copies.js';
+import { shareErrorClass } from './package-copies.js';
 
 /**
  * All error codes. Their numbers are part of the wire format: only add new ones, and never reuse a number. Clients must
@@ -147,7 +147,7 @@ export class TaskdError extends Error {
     return errorCodeName(this.code);
   }
 }
-shareClass('TaskdError', TaskdError);
+shareErrorClass('TaskdError', TaskdError);
 
 /** Returns an INVALID error. @internal */
 export function invalid(message: string): TaskdError {

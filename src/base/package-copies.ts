@@ -26,3 +26,12 @@ export function shareClass(name: string, shared: { readonly prototype: object })
     },
   });
 }
+
+/** taskd's own classes of errors, by name. A copy of such an error keeps its class. */
+export const sharedErrorClasses: Map<string, new (...args: never[]) => Error> = sharedValue('errorClasses', new Map());
+
+/** Like `shareClass`. Not for the errors that tell code that it was stopped: the copy of one would say so falsely. */
+export function shareErrorClass(name: string, shared: new (...args: never[]) => Error): void {
+  shareClass(name, shared);
+  if (!sharedErrorClasses.has(name)) sharedErrorClasses.set(name, shared);
+}

@@ -43,6 +43,22 @@ export function throttledIn(thrown: unknown): object | undefined {
   return undefined;
 }
 
+/** The frame that names its step, for each error that a step has failed with. */
+const stepFrames = new WeakMap<object, string>();
+
+/** Makes `describeThrown` name the step after the frames of `error`. Returns that line. */
+export function failedInStep(error: unknown, step: string): string {
+  const frame = `    at step ${JSON.stringify(step)}`;
+  if (typeof error === 'object' && error !== null) stepFrames.set(error, frame);
+  return frame;
+}
+
+/** The lines of a stack that are frames. User code may have overwritten `stack` with anything. */
+export function framesOf(error: unknown): string[] {
+  const stack = isError(error) ? textOf(error, 'stack') : '';
+  return stack.split('\n', 1_000).filter((line) => /^\s+at /.test(line));
+}
+
 /** The message of an error, or any other value as a string. For values from user code, use `describeThrown`. */
 export function thrownMessage(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
@@ -62,9 +78,20 @@ export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 1
   return `${text.slice(0, lengthMax - 1)}…`;
 }
 
-function describe(thrown: unknown, frames: number, lengthMax: number, seen: Set<unknown>): string {
+/** Divides a text from `describeThrown` into the error's own lines, and the texts of its cause and its `errors`. */
+export function partsOfDescription(text: string): { own: string; cause: string; errors: string[] } {
+  const [own = '', ...labelled] = text.split(/\n {2}(?=\[(?:cause|errors \d+)\]: )/);
+  const texts = (label: string): string[] =>
+    labelled
+      .filter((part) => part.startsWith(`[${label}`))
+      .map((part) => part.slice(part.indexOf(' ', part.indexOf(']')) + 1).replaceAll('\n  ', '\n'));
+  return { own, cause: texts('cause')[0] ?? '', errors: texts('errors') };
+}
+
+/** `outer` has the frames of the error that contains this one. */
+function describe(thrown: unknown, frames: number, lengthMax: number, seen: Set<unknown>, outer = ''): string {
   try {
-    if (isError(thrown)) return describeError(thrown, frames, lengthMax, seen);
+    if (isError(thrown)) return describeError(thrown, frames, lengthMax, seen, outer);
     if (typeof thrown === 'string' && thrown !== '') return withoutUrlLogins(thrown).slice(0, lengthMax + 1);
     return shown(thrown, lengthMax);
   } catch {
@@ -72,23 +99,24 @@ function describe(thrown: unknown, frames: number, lengthMax: number, seen: Set<
   }
 }
 
-function describeError(error: Error, frames: number, lengthMax: number, seen: Set<unknown>): string {
+function describeError(error: Error, frames: number, lengthMax: number, seen: Set<unknown>, outer: string): string {
   if (seen.has(error)) return '[the same error again]';
   seen.add(error);
   const name = textOf(error, 'name') || 'Error';
   const message = withoutUrlLogins(textOf(error, 'message')).slice(0, lengthMax);
   const lines = [message === '' ? name : `${name}: ${message}`];
-  if (frames > 0) {
-    // Keep only lines that look like stack frames, because user code may have overwritten `stack`.
-    const stack = textOf(error, 'stack').split('\n', 1_000);
-    lines.push(...stack.filter((line) => /^\s+at /.test(line)).slice(0, frames));
-  }
+  const shownFrames = framesOf(error).slice(0, frames);
+  const stack = shownFrames.join('\n');
+  // A `StepFailed` has the frames of its cause.
+  if (stack !== outer) lines.push(...shownFrames);
+  const step = stepFrames.get(error);
+  if (step !== undefined && frames > 0 && !lines.includes(step)) lines.push(step);
   const errors = fieldOf(error, 'errors');
   const fields = Object.keys(error).filter((key) => !own.has(key) && !(key === 'errors' && Array.isArray(errors)));
   if (fields.length > 0) lines[0] += ` ${shown(pick(error, fields), lengthMax)}`;
   const cause = fieldOf(error, 'cause');
   const nested = (label: string, value: unknown): void => {
-    lines.push(`  [${label}]: ${describe(value, frames, lengthMax, seen).replaceAll('\n', '\n  ')}`);
+    lines.push(`  [${label}]: ${describe(value, frames, lengthMax, seen, stack).replaceAll('\n', '\n  ')}`);
   };
   if (cause !== undefined && seen.size <= causesMax) nested('cause', cause);
   if (Array.isArray(errors)) {

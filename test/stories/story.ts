@@ -15,7 +15,7 @@ export interface Failing {
   /** How many of the first calls throw. */
   readonly fails?: number | 'always';
   /** Default: `Declined`, a class of the user's. `RetryAfter` asks for 3 hours, and `Throttled` for one. */
-  readonly error?: 'NonRetryable' | 'RetryAfter' | 'Throttled' | 'TimeoutError' | 'AbortError';
+  readonly error?: 'NonRetryable' | 'RetryAfter' | 'Throttled' | 'TimeoutError' | 'AbortError' | 'TypeError';
 }
 
 /** Its function notes `undo NAME`, with its own idempotency key, and the result that it got under the same name. */

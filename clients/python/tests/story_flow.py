@@ -284,6 +284,7 @@ def _fail_if_due(op: Json, calls: int) -> None:
         "Throttled": taskd.Throttled(HOUR),
         "TimeoutError": asyncio.TimeoutError("no"),
         "AbortError": AbortError("no"),
+        "TypeError": TypeError("no"),
     }[op.get("error")]
 
 
@@ -297,4 +298,8 @@ def _error_text(error: BaseException | None) -> str:
             return error.code or "INVALID"
         case Declined() if (str(error), error.code) != ("no", 51):
             return "a damaged copy of Declined"
+        case TypeError():
+            return "TypeError"
+        case _ if type(error).__name__ == "TypeError":
+            return "a TypeError without its class"
     return type(error).__name__

@@ -1,6 +1,9 @@
 /** The fields of an error, as HTTP workers send and get them. They are stored like those of the library's errors. */
 import { z } from 'zod';
-import { type ErrorCopy, namedCopy } from '../../worker/attempts/error-copy.js';
+import type { ErrorCopy } from '../../model/copied-error.js';
+import { noClasses } from '../../model/values/classes.js';
+import { parseExactly } from '../../model/values/exact-json.js';
+import { copyOfThrown } from '../../worker/attempts/error-copy.js';
 import type { Step } from '../../worker/steps/journal-link.js';
 import { storedError } from '../../worker/steps/step-errors.js';
 
@@ -17,11 +20,12 @@ export const errorFields: z.ZodType<ErrorFields | undefined> = z
 
 /** Returns the `errorCopy` of a step or a report. */
 export function errorCopyOf(fields: ErrorFields | undefined): string {
-  return fields === undefined ? '' : JSON.stringify(namedCopy(errorWith(fields, causesMax)));
+  return fields === undefined ? '' : copyOfThrown(errorWith(fields, causesMax), noClasses, 'journal');
 }
 
 export function errorFieldsOf(failure: Step): ErrorFields {
-  return flattened(namedCopy(storedError(failure)));
+  const copy = copyOfThrown(storedError(failure, noClasses), noClasses, 'journal');
+  return flattened(parseExactly(copy, true) as ErrorCopy);
 }
 
 function errorWith({ cause, ...fields }: ErrorFields, causesLeft: number): Error {

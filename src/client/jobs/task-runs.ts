@@ -3,7 +3,7 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { shareClass } from '../../base/package-copies.js';
+import { shareErrorClass } from '../../base/package-copies.js';
 import type { Schedulers } from '../../link/schedulers.js';
 import {
   checkSubmitOptions,
@@ -33,7 +33,7 @@ export class RunFailed extends Error {
     this.run = run;
   }
 }
-shareClass('RunFailed', RunFailed);
+shareErrorClass('RunFailed', RunFailed);
 
 const abortableNames = { ...submitNames, signal: true } as const;
 

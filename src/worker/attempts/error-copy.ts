@@ -1,10 +1,16 @@
-/** Turns thrown values into errors, and copies errors for another thread or process, a journal, or a child's caller. */
+/** Turns thrown values into errors, and copies errors for another thread or process, a journal, or a run's caller. */
 
 import { isError, withoutCredentials, withoutUrlLogins } from '../../base/credentials.js';
 import { errorCopyLengthMax } from '../../base/limits.js';
 import { isPlain } from '../../base/objects.js';
+import { sharedErrorClasses } from '../../base/package-copies.js';
 import { shortened } from '../../base/shortened.js';
 import { describeThrown } from '../../base/thrown.js';
+import { type ErrorCopy, errorKey, isNestedError } from '../../model/copied-error.js';
+import { ways } from '../../model/payload.js';
+import { builtInClassOf } from '../../model/values/built-in-errors.js';
+import type { Classes } from '../../model/values/classes.js';
+import { toJson } from '../../model/values/to-json.js';
 import { errorTextMax } from './run-error.js';
 
 const fieldsMax = 200;
@@ -12,16 +18,15 @@ const fieldsMax = 200;
 const depthMax = 16;
 /** The fields on which code usually branches. They are copied even if they are inherited or not enumerable. */
 const mainKeys = ['name', 'message', 'code', 'status', 'statusCode'];
-/** An error in a field of another error is stored as an object with only this key. */
-const errorKey = '$error';
-const keptFirst = [...mainKeys, 'fields', 'cause', errorKey];
+const keptFirst = [...mainKeys, 'fields', 'cause', 'base', 'classes', errorKey];
 
-/** The parts of an error that are plain data, without credentials. Its JSON fits `errorCopyLengthMax`. */
-export interface ErrorCopy {
-  /** Includes a `cause` that is no error. */
-  readonly fields: Readonly<Record<string, unknown>>;
-  readonly cause?: ErrorCopy;
-}
+/**
+ * Who reads a copy:
+ * - 'worker': the listeners, middleware and retry rule of this worker, which must see the error's own name.
+ * - 'journal': the same task. An error that sets no name gets the name of its class.
+ * - 'caller': the same, but the reader may list classes that this task doesn't. So the copy names those too.
+ */
+export type CopyReader = 'worker' | 'journal' | 'caller';
 
 /**
  * Converts a thrown value to an error. An error is returned unchanged, even if it comes from another realm, such as a
@@ -43,71 +48,160 @@ interface Budget {
   length: number;
 }
 
+/** Makes a value that a payload can carry, without credentials, cycles or the internals of libraries. */
 class Copier {
-  readonly #namesClasses: boolean;
+  readonly #classes: Classes;
+  readonly #reader: CopyReader;
   /** The objects that contain the current value. */
   readonly #parents: unknown[] = [];
 
-  constructor(namesClasses: boolean) {
-    this.#namesClasses = namesClasses;
+  constructor(classes: Classes, reader: CopyReader) {
+    this.#classes = classes;
+    this.#reader = reader;
   }
 
-  error(error: object, budget?: Budget): ErrorCopy {
+  thrown(thrown: unknown): ErrorCopy {
+    const error = errorOf(thrown);
+    const copy = this.#error(error);
+    const { cause, ...fields } = copy.fields;
+    if (error === thrown || typeof cause !== 'object' || cause === null) return copy;
+    // Some libraries throw plain objects, whose fields the catching code expects on the error.
+    if (isPlain(cause)) return { fields: { ...cause, ...copy.fields } };
+    if (this.#classes.nameOf(cause) === undefined) return copy;
+    return { fields: { ...fields, ...cause }, instance: cause };
+  }
+
+  #error(error: object, budget?: Budget): ErrorCopy {
     const { cause, ...fields } = this.#fields(error, [...mainKeys, 'cause', 'errors', ...ownKeys(error)], budget);
-    if (this.#namesClasses && fields['name'] === 'Error') fields['name'] = String(error.constructor?.name || 'Error');
-    if (cause === undefined) return { fields };
-    return isNestedError(cause) ? { fields, cause: cause[errorKey] } : { fields: { ...fields, cause } };
-  }
-
-  #fields(object: object, keys: readonly string[], budget: Budget | undefined): Record<string, unknown> {
-    const fields: Record<string, unknown> = {};
-    this.#parents.push(object);
-    for (const key of new Set(keys)) {
-      const value = this.#field(object, key, budget);
-      if (value !== undefined) fields[key] = value;
+    if (this.#reader !== 'worker' && fields['name'] === 'Error') {
+      fields['name'] = String(error.constructor?.name || 'Error');
     }
-    this.#parents.pop();
-    return fields;
+    const base = [...sharedErrorClasses].find(([, own]) => error instanceof own)?.[0] ?? builtInClassOf(error);
+    const classes = this.#classNames(error, base);
+    const instance = this.#remade(error, budget);
+    const kind = {
+      ...(base !== 'Error' && { base }),
+      ...(classes.length > 0 && { classes }),
+      ...(instance !== undefined && { instance }),
+    };
+    if (isNestedError(cause)) return { fields, ...kind, cause: cause[errorKey] };
+    return { fields: cause === undefined ? fields : { ...fields, cause }, ...kind };
   }
 
-  /** Returns undefined for a field that is left out. */
-  #field(object: object, key: string, outer: Budget | undefined): unknown {
+  /** The names of the classes of `value` that extend `base`, the nearest first. */
+  #classNames(value: object, base: string): string[] {
+    const names: string[] = [];
+    for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) {
+      const own = String(at.constructor?.name);
+      const name = this.#classes.nameOf(Object.create(at));
+      if (name !== undefined && this.#classes.named(name)!.prototype === at) names.push(name);
+      else if (own === base || own === 'Error' || own === 'Object') break;
+      else if (this.#reader === 'caller' && this.#classes.named(own) === undefined) names.push(own);
+    }
+    return names;
+  }
+
+  /** Returns undefined unless the value's listed class has `toJSON` and `fromJSON`, and these work. */
+  #remade(value: object, budget: Budget | undefined): unknown {
+    const listed = this.#classes.named(this.#classes.nameOf(value));
+    if (listed?.fromJSON === undefined) return undefined;
     try {
-      const given: unknown = Reflect.get(object, key);
-      if (given === undefined || this.#parents.includes(given)) return undefined;
-      // Validation errors have their messages under the names of the fields, as in `errors.password`.
-      const isMessage = key === 'message' || (this.#parents.at(-2) as AggregateError | undefined)?.errors === object;
-      const value = isMessage && typeof given === 'string' ? withoutUrlLogins(given) : withoutCredentials(key, given);
-      const budget = outer ?? { length: 8 * errorCopyLengthMax };
-      budget.length -= key.length + (typeof value === 'string' ? Math.min(value.length, errorTextMax) : 8);
-      if (typeof value !== 'object') return copyOfPrimitive(value);
-      if (value === null) return null;
-      if (budget.length < 0 || this.#parents.length >= depthMax) return undefined;
-      if (isError(value)) return { [errorKey]: this.error(value, key === 'cause' ? outer : budget) };
-      if (Array.isArray(value)) return this.#items(value, budget);
-      if (Object.prototype.toString.call(value) === '[object Date]') return (value as { toJSON(): string }).toJSON();
-      if (isPlain(value)) return this.#fields(value, ownKeys(value), budget);
-      // Maps, bytes and the like have no fields that JSON would keep.
-      if (Symbol.toStringTag in value) return undefined;
-      // An instance of a class may lead into the internals of a library, so don't follow its references.
-      const keys = [...mainKeys, ...ownKeys(value)].filter((each) => typeof Reflect.get(value, each) !== 'object');
-      return this.#fields(value, keys, budget);
+      const form = this.#field([(value as { toJSON(): unknown }).toJSON()], '0', budget, value);
+      const instance = listed.fromJSON(form as never);
+      lengthOf(instance, this.#classes);
+      return instance;
     } catch {
-      // A getter has thrown, or the value is a revoked proxy.
       return undefined;
     }
   }
 
-  #items(array: readonly unknown[], budget: Budget): unknown[] {
-    const items: unknown[] = [];
-    // Leave half of the budget for the fields after a long array.
-    const rest = budget.length / 2;
-    this.#parents.push(array);
-    for (let i = 0; i < array.length && --budget.length > rest; i++)
-      items.push(this.#field(array, String(i), budget) ?? null);
-    this.#parents.pop();
-    return items;
+  #fields(object: object, keys: readonly string[], budget: Budget | undefined): Record<string, unknown> {
+    const fields: Record<string, unknown> = {};
+    for (const key of new Set(keys)) {
+      const value = this.#field(object, key, budget);
+      if (value !== undefined) fields[key] = value;
+    }
+    return fields;
   }
+
+  /** Returns undefined for a field that is left out. `parent` is the object for which `holder` stands. */
+  #field(holder: object, key: string, outer: Budget | undefined, parent: object = holder): unknown {
+    this.#parents.push(parent);
+    try {
+      const given: unknown = Reflect.get(holder, key);
+      if (given === undefined || this.#parents.includes(given)) return undefined;
+      // Validation errors have their messages under the names of the fields, as in `errors.password`.
+      const isMessage = key === 'message' || (this.#parents.at(-2) as AggregateError | undefined)?.errors === holder;
+      const value = isMessage && typeof given === 'string' ? withoutUrlLogins(given) : withoutCredentials(key, given);
+      const budget = outer ?? { length: 8 * errorCopyLengthMax };
+      budget.length -= key.length + (typeof value === 'string' ? Math.min(value.length, errorTextMax) : 8);
+      if (typeof value === 'string') return value.slice(0, errorTextMax);
+      if (typeof value === 'function' || typeof value === 'symbol') return undefined;
+      if (typeof value !== 'object' || value === null) return value;
+      if (budget.length < 0 || this.#parents.length >= depthMax) return undefined;
+      if (isError(value)) return { [errorKey]: this.#error(value, key === 'cause' ? outer : budget) };
+      return this.#object(value, budget);
+    } catch {
+      // A getter has thrown, or the value is a revoked proxy.
+      return undefined;
+    } finally {
+      this.#parents.pop();
+    }
+  }
+
+  #object(value: object, budget: Budget): unknown {
+    if (Array.isArray(value)) return itemsOf(value.keys(), budget, (i) => this.#field(value, `${i}`, budget) ?? null);
+    if (isPlain(value)) return this.#fields(value, ownKeys(value), budget);
+    const member = (item: unknown, key = ''): unknown => this.#field({ [key]: item }, key, budget, value);
+    // Unlike `instanceof`, the tag also works for a value from another realm.
+    const tag = Object.prototype.toString.call(value).slice(8, -1);
+    if (tag === 'Set') return new Set(itemsOf(value as Set<unknown>, budget, (item) => member(item)));
+    if (tag === 'Map') {
+      const nameOf = (key: unknown): string => (typeof key === 'string' ? key : '');
+      return new Map(
+        itemsOf(
+          value as Map<unknown, unknown>,
+          budget,
+          ([key, item]) => [member(key), member(item, nameOf(key))] as const,
+        ),
+      );
+    }
+    if (tag === 'Date' || tag === 'RegExp') return value;
+    if (value instanceof URL) return new URL(member(value.href) as string);
+    if (ArrayBuffer.isView(value) || tag === 'ArrayBuffer') return bytesOf(value as ArrayBuffer, budget);
+    const listed = this.#classes.named(this.#classes.nameOf(value));
+    if (listed?.fromJSON !== undefined) return this.#remade(value, budget);
+    if (listed !== undefined)
+      return Object.setPrototypeOf(this.#fields(value, ownKeys(value), budget), listed.prototype);
+    // A decimal or an id.
+    const form: unknown = (value as { toJSON?(): unknown }).toJSON?.();
+    if (form !== undefined && typeof form !== 'object') return member(form);
+    // A promise, a weak map and the like have no fields.
+    if (Symbol.toStringTag in value) return undefined;
+    // An instance of another class may lead into the internals of a library, so don't follow its references.
+    const keys = [...mainKeys, ...ownKeys(value)].filter((each) => typeof Reflect.get(value, each) !== 'object');
+    return this.#fields(value, keys, budget);
+  }
+}
+
+function itemsOf<V, C>(items: Iterable<V>, budget: Budget, copyOf: (item: V) => C): C[] {
+  const copies: C[] = [];
+  // Leave half of the budget for the fields after a long list.
+  const rest = budget.length / 2;
+  for (const item of items) {
+    if (--budget.length <= rest) break;
+    copies.push(copyOf(item));
+  }
+  return copies;
+}
+
+/** Bytes are kept whole or not at all. */
+function bytesOf(bytes: ArrayBufferView | ArrayBuffer, budget: Budget): unknown {
+  if (bytes.byteLength > errorCopyLengthMax) return undefined;
+  budget.length -= bytes.byteLength;
+  const { buffer, byteOffset } = ArrayBuffer.isView(bytes) ? bytes : new DataView(bytes);
+  const text = Buffer.from(buffer, byteOffset, bytes.byteLength).toString('latin1');
+  return withoutUrlLogins(text) === text ? bytes : '[redacted]';
 }
 
 function ownKeys(object: object): string[] {
@@ -116,51 +210,28 @@ function ownKeys(object: object): string[] {
     .filter((key) => key !== '__proto__' && key !== errorKey);
 }
 
-function copyOfPrimitive(value: unknown): unknown {
-  if (typeof value === 'string' || typeof value === 'bigint') return String(value).slice(0, errorTextMax);
-  return typeof value === 'number' || typeof value === 'boolean' ? value : undefined;
+function lengthOf(value: unknown, classes: Classes): number {
+  const { json, types } = toJson(value, 'the error', classes, ways.result);
+  return json.length + types.length;
 }
 
-function isNestedError(value: unknown): value is { readonly [errorKey]: ErrorCopy } {
-  return typeof value === 'object' && value !== null && errorKey in value;
+function textOf(copy: unknown, classes: Classes): string {
+  const { json, types } = toJson(copy, 'the error', classes, ways.result);
+  return types === '' ? json : `${json.slice(0, -1)},"types":${types}}`;
 }
 
-function copyOf(thrown: unknown, { namesClasses }: { readonly namesClasses: boolean }): ErrorCopy {
+/** Returns the JSON of an `ErrorCopy`, which fits `errorCopyLengthMax`. Never throws. */
+export function copyOfThrown(thrown: unknown, classes: Classes, reader: CopyReader): string {
   try {
-    const error = errorOf(thrown);
-    const copy = new Copier(namesClasses).error(error);
-    const { cause } = copy.fields;
-    // Some libraries throw plain objects, whose fields the catching code expects on the error.
-    const isWrapped = error !== thrown && typeof cause === 'object' && !Array.isArray(cause);
-    return shortened(
-      isWrapped ? { fields: { ...cause, ...copy.fields } } : copy,
-      errorCopyLengthMax,
-      keptFirst,
-    ) as ErrorCopy;
+    const copy = new Copier(classes, reader).thrown(thrown);
+    const cutting = { first: keptFirst, lengthOf: (part: unknown) => lengthOf(part, classes) };
+    let text = textOf(copy, classes);
+    // The types repeat the names of fields, for which `shortened` leaves no room.
+    for (let room = errorCopyLengthMax; text.length > errorCopyLengthMax; room = Math.floor(room * 0.8)) {
+      text = textOf(shortened(copy, room, cutting), classes);
+    }
+    return text;
   } catch {
-    return { fields: { name: 'Error', message: describeThrown(thrown, 1_000, 0) } };
+    return JSON.stringify({ fields: { name: 'Error', message: describeThrown(thrown, 1_000, 0) } });
   }
-}
-
-/** Copies an error for the worker's listeners and retry rule, which must see its own name. Never throws. */
-export function copyOfError(error: object): ErrorCopy {
-  return copyOf(error, { namesClasses: false });
-}
-
-/** Copies a thrown value for a journal. An error that sets no name gets the name of its class. Never throws. */
-export function namedCopy(thrown: unknown): ErrorCopy {
-  return copyOf(thrown, { namesClasses: true });
-}
-
-export function errorFromCopy({ fields, cause }: ErrorCopy): Error {
-  // The end of a shortened chain of causes may have no fields.
-  const error = new Error(String(fields?.['message'] ?? ''), cause && { cause: errorFromCopy(cause) });
-  return Object.assign(error, revived(fields));
-}
-
-function revived(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(revived);
-  if (isNestedError(value)) return errorFromCopy(value[errorKey]);
-  return Object.fromEntries(ownKeys(value).map((key) => [key, revived(Reflect.get(value, key))]));
 }

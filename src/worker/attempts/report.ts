@@ -5,10 +5,11 @@ import { shown } from '../../base/options.js';
 import { describeThrown, isRetryError, retryErrorKey, throttledIn } from '../../base/thrown.js';
 import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadFormat, resultsName, ways } from '../../model/payload.js';
+import { type Classes, noClasses } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { PayingStep } from '../steps/journal-link.js';
-import { type ErrorCopy, errorFromCopy, errorOf, namedCopy } from './error-copy.js';
+import { copyOfThrown, errorOf } from './error-copy.js';
 import { errorTextMax, NonRetryable, type StopCause, type Throttle, type Throttled } from './run-error.js';
 
 /** The report of an attempt. It is encoded only when it is sent to the scheduler or appended to the log. */
@@ -75,34 +76,29 @@ export function resultReport(value: unknown, format?: PayloadFormat): Report {
   }
 }
 
-/**
- * An error that carries the finished report of a failed attempt. For example, if a processor throws in another thread
- * or process, the report is created there, and this error passes it on.
- */
+/** An error that carries the finished report of a failed attempt. */
 export class ReportedFailure extends Error {
   // Private, so that logs don't show it.
   readonly #report: Report;
-  readonly #thrown: ErrorCopy | undefined;
 
-  constructor(report: Report, thrown?: ErrorCopy) {
+  constructor(report: Report) {
     const text = report.error ?? '';
     super(errorLine(text));
     this.stack = text;
     this.#report = report;
-    this.#thrown = thrown;
   }
 
   get report(): Report {
     return this.#report;
   }
 
-  /** A copy of the error that the processor threw. */
+  /** The error that users see. */
   get original(): Error {
-    return this.#thrown === undefined ? this : Object.assign(errorFromCopy(this.#thrown), { stack: this.stack });
+    return this;
   }
 }
 
-/** A thrown value whose report says more than the value itself does. */
+/** A thrown value whose report says more than the value itself does, or was made in another thread or process. */
 export class JudgedFailure extends ReportedFailure {
   readonly #error: Error;
 
@@ -161,11 +157,11 @@ export function originalOf(thrown: unknown): Error {
 
 /**
  * Returns the report of an attempt that threw. `stopCause`: why the attempt's signal was aborted, or undefined if it
- * wasn't.
+ * wasn't. `classes` are those of its task.
  */
-export function failureReport(thrown: unknown, stopCause?: StopCause): Report {
+export function failureReport(thrown: unknown, stopCause?: StopCause, classes: Classes = noClasses): Report {
   try {
-    return reportOf(thrown, stopCause);
+    return reportOf(thrown, stopCause, classes);
   } catch {
     // The thrown value can't be read, for example because it is a revoked proxy.
     const outcome = stopCause === undefined ? taskd.Outcome.OUTCOME_FAILED : stoppedOutcome[stopCause];
@@ -173,9 +169,9 @@ export function failureReport(thrown: unknown, stopCause?: StopCause): Report {
   }
 }
 
-function reportOf(thrown: unknown, stopCause?: StopCause): Report {
-  if (stopCause === undefined) return failedReport(thrown);
-  const { error = null, errorCopy = null, nonRetryable, retryAfterMs = null, throttle } = failedReport(thrown);
+function reportOf(thrown: unknown, stopCause: StopCause | undefined, classes: Classes): Report {
+  if (stopCause === undefined) return failedReport(thrown, classes);
+  const { error = null, errorCopy = null, nonRetryable, retryAfterMs = null, throttle } = failedReport(thrown, classes);
   const outcome = stoppedOutcome[stopCause];
   // The service's answer holds for other runs, whatever becomes of this one.
   if (throttle != null) return { outcome, error, retryAfterMs, throttle };
@@ -185,10 +181,10 @@ function reportOf(thrown: unknown, stopCause?: StopCause): Report {
     : { outcome, error };
 }
 
-function failedReport(thrown: unknown): Report {
+function failedReport(thrown: unknown, classes: Classes): Report {
   if (thrown instanceof ReportedFailure) return thrown.report;
   const error = describeThrown(thrown, errorTextMax);
-  const errorCopy = JSON.stringify(namedCopy(thrown));
+  const errorCopy = copyOfThrown(thrown, classes, 'caller');
   const outcome = taskd.Outcome.OUTCOME_FAILED;
   const throttled = throttledIn(thrown) as Throttled | undefined;
   if (throttled !== undefined) {

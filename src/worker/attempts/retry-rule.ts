@@ -18,8 +18,8 @@ export type RetryDecision = number | false | undefined;
  * taskd adds no jitter to the delay that it returns. If it throws or returns an invalid value, the run's own delays
  * apply, and the worker emits `error`.
  *
- * If the processor runs in its own thread or process, `error` is a copy of the thrown error, and its class is always
- * `Error`. Compare `error.name` instead of using `instanceof`.
+ * If the processor runs in its own thread or process, `error` is a copy of the thrown error. `instanceof` then works
+ * only for built-in errors and the task's `classes`.
  */
 export type RetryRule = (error: Error, run: AttemptInfo) => RetryDecision;
 

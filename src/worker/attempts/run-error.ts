@@ -1,4 +1,4 @@
-import { shareClass } from '../../base/package-copies.js';
+import { shareClass, shareErrorClass } from '../../base/package-copies.js';
 import { retryErrorKey } from '../../base/thrown.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { retryAfterMs } from '../../runtime/node/retry-after.js';
@@ -9,7 +9,7 @@ import { retryAfterMs } from '../../runtime/node/retry-after.js';
 export class NonRetryable extends Error {
   override readonly name = 'NonRetryable';
 }
-shareClass('NonRetryable', NonRetryable);
+shareErrorClass('NonRetryable', NonRetryable);
 
 /**
  * Throw this in a processor to set the delay until the next attempt; a delay above 7 days becomes 7 days. The attempt
@@ -32,7 +32,7 @@ export class RetryAfter extends Error {
     this.delayMs = delayMsOf(delay);
   }
 }
-shareClass('RetryAfter', RetryAfter);
+shareErrorClass('RetryAfter', RetryAfter);
 
 /**
  * Throw this in a processor or a step if a service says "not now". It uses no attempt, and no try of the step. For
@@ -57,7 +57,7 @@ export class Throttled extends Error {
     this.budget = name;
   }
 }
-shareClass('Throttled', Throttled);
+shareErrorClass('Throttled', Throttled);
 
 function delayMsOf(delay: number | string | null | undefined): number {
   if (delay != null && typeof delay !== 'string') return delay;

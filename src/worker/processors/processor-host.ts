@@ -6,6 +6,7 @@
 import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, timedWaits } from '../../model/result-waits.js';
+import { noClasses } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { watchOutput } from '../../runtime/node/own-output.js';
@@ -13,7 +14,7 @@ import { listenToParent, onOwnExit, sideArguments, workingFolder } from '../../r
 import { callHandler } from '../../runtime/node/who-awaits.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Attempt } from '../attempts/attempt.js';
-import { copyOfError } from '../attempts/error-copy.js';
+import { copyOfThrown } from '../attempts/error-copy.js';
 import { failureReport, originalOf, type Report } from '../attempts/report.js';
 import { AttemptStopped, type StopCause } from '../attempts/run-error.js';
 import type { PayingStep } from '../steps/journal-link.js';
@@ -137,11 +138,12 @@ async function run({
     if (attempt.accepted) report.accepted = attempt.accepted;
     return { report, throttle: attempt.flow.throttle };
   } catch (error) {
-    const report = failureReport(error, attempt?.stopCause);
+    const classes = attempt?.classes ?? noClasses;
+    const report = failureReport(error, attempt?.stopCause, classes);
     if (folder === undefined) report.unfit = true;
     if (attempt?.accepted) report.accepted = attempt.accepted;
     if (attempt?.rootSpan) report.traceparent = attempt.rootSpan;
-    return { report, thrown: copyOfError(originalOf(error)) };
+    return { report, thrown: copyOfThrown(originalOf(error), classes, 'worker') };
   } finally {
     if (attempt !== undefined) attempt.scope.handler = undefined;
     present = undefined;

@@ -12,6 +12,7 @@
 import { BoundedMap } from '../../base/bounded-map.js';
 import { checkInteger } from '../../base/option-values.js';
 import { type AwaitedRun, AwaitedRuns, awaitedBy } from '../../model/awaited-runs.js';
+import { copiedError } from '../../model/copied-error.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, type ResultWait, timedWaits } from '../../model/result-waits.js';
 import type { Classes } from '../../model/values/classes.js';
@@ -23,8 +24,7 @@ import { SideScript } from '../../runtime/node/side-script.js';
 import { activeTraceparent } from '../../runtime/node/tracing.js';
 import { type Attempt, AttemptContext } from '../attempts/attempt.js';
 import type { LogLine } from '../attempts/attempt-log.js';
-import type { ErrorCopy } from '../attempts/error-copy.js';
-import { type Report, ReportedFailure } from '../attempts/report.js';
+import { JudgedFailure, type Report, ReportedFailure } from '../attempts/report.js';
 import { Restart } from '../attempts/restart.js';
 import type { AttemptStopped, StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
@@ -73,7 +73,7 @@ export interface HostReport {
   /** With OUTCOME_SUSPENDED, only the arguments of `JournalLink.suspend` count: the worker makes the report. */
   readonly report: Report;
   /** What the processor threw, if the attempt has failed. */
-  readonly thrown?: ErrorCopy;
+  readonly thrown?: string;
   /**
    * False if the next run needs a new thread or process: the processor could not be loaded (Node.js caches a failed
    * import), or it has ended its output or changed its working folder.
@@ -274,7 +274,10 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         return new Promise(() => {});
       }
       if (report.outcome === taskd.Outcome.OUTCOME_UNDONE) source.flow.endWith(new Undone(source.flow.start));
-      if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);
+      if (!(report.result instanceof Uint8Array)) {
+        const copy = copiedError(thrown ?? '', report.error ?? '', source.classes);
+        throw copy === undefined ? new ReportedFailure(report) : new JudgedFailure(report, copy);
+      }
       source.flow.signalsRead = report.signalsRead ?? undefined;
       return report.outcome === taskd.Outcome.OUTCOME_RESTARTED ? new Restart(report.result) : asEncoded(report.result);
     } catch (error) {

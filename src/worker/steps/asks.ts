@@ -25,7 +25,7 @@ import type { Hand, Slot, SlotKind } from './execution-core.js';
 import type { Step } from './journal-link.js';
 import { messageOf } from './messages.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
-import { StepFailed, storedError } from './step-errors.js';
+import { errorOfOutcome } from './step-errors.js';
 import { patchName, replyName, statusName, undoName } from './step-keys.js';
 import {
   callStep,
@@ -68,7 +68,7 @@ export class Asks {
     this.#shared = shared;
     this.#tries = tries;
     this.#onAwaited = onAwaited;
-    this.verdict = new Verdict(shared.core);
+    this.verdict = new Verdict(shared.core, shared.attempt);
   }
 
   /**
@@ -183,7 +183,10 @@ export class Asks {
       } else {
         // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
         const isStop = slot.isUnstored && this.#shared.core.isStopped;
-        const error = isStop ? this.#tries.abortReason : errorOfOutcome(slot, outcome);
+        const { classes } = this.#shared.attempt;
+        const error = isStop
+          ? this.#tries.abortReason
+          : errorOfOutcome(slot, outcome, ask.classes?.with(classes) ?? classes);
         this.verdict.handed(error, slot, ask.thrown);
         ask.reject(error instanceof AttemptStopped ? neverUnhandled(error) : error);
       }
@@ -359,13 +362,4 @@ export function valueOfOutcome({ kind, name, ask }: Slot<Ask>, outcome: Step, fo
     return resultValue(bytes, ofChild, `the results of call "${name}"`);
   }
   return outcome.isBytes ? Buffer.from(bytes) : decodePayload(bytes, resultsOf(name), format);
-}
-
-function errorOfOutcome(slot: Slot<Ask>, failure: Step): unknown {
-  const { name, kind, childRun } = slot;
-  if (failure.isCancel) {
-    return Object.assign(new AttemptStopped('cancelled'), failure.errorCopy ? { cause: storedError(failure) } : {});
-  }
-  if (failure.afterEntries != null) return Object.assign(storedError(failure), { stack: failure.error });
-  return new StepFailed(name, storedError(failure), kind === 'call' && childRun !== '' ? childRun : undefined);
 }

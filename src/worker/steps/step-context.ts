@@ -55,9 +55,9 @@ export interface StepOptions<V = any> extends UndoOptions<V> {
    *
    * Default: the `stepRetry` of the processor or the worker. Give `{ attemptsMax: 1 }` for a single try.
    *
-   * Without any of these, the step rejects with a copy of what its function threw, which is the same in each execution: an
-   * `Error` with its name, message and simple fields. An error that sets no name gets the name of its class. So compare
-   * `error.name` instead of using `instanceof`. If the copy leaves the processor, the attempt fails with the original.
+   * Without any of these, the step rejects with a copy of what its function threw, which is the same in each execution: see
+   * the `cause` of `StepFailed`. `instanceof` works for built-in errors and the task's `classes`. An error that sets no name
+   * gets the name of its class. If the copy leaves the processor, the attempt fails with the original.
    * If it is caught and the processor goes on to another step, the failure is stored.
    */
   readonly retry?: Retry;

@@ -1,23 +1,27 @@
 /** Turns what a step's function has thrown into an entry of the journal, and such an entry into an error. */
 
 import { withoutStack } from '../../base/error-text.js';
-import { shareClass } from '../../base/package-copies.js';
-import { describeThrown } from '../../base/thrown.js';
+import { shareErrorClass } from '../../base/package-copies.js';
+import { describeThrown, failedInStep, framesOf } from '../../base/thrown.js';
+import { copiedError, type ErrorCopy } from '../../model/copied-error.js';
+import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import { type ErrorCopy, errorFromCopy, namedCopy } from '../attempts/error-copy.js';
-import { errorTextMax } from '../attempts/run-error.js';
+import { copyOfThrown } from '../attempts/error-copy.js';
+import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
+import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
 
 /**
  * A step has used up its retries, or a child has not succeeded. The failure is stored, so if this error leaves the
- * processor, the run becomes a dead letter without further attempts.
+ * processor, the run becomes a dead letter without further attempts. Its stack shows where its `cause` was thrown.
  */
 export class StepFailed extends Error {
   override readonly name = 'StepFailed';
   /**
-   * A copy of the error of the step or the child, with its name, message, code, status, plain fields and causes. If the
-   * child did not catch a `StepFailed` of its own, this is a copy of that one. Above 8,192 characters of JSON, the largest
-   * fields are shortened. Fields with names like `password` or `apiKey` become "[redacted]". Of a request, only the method
+   * A copy of the error of the step or the child, with its name, message, stack, code, status, fields and causes. It has
+   * its class if that is built in, taskd's own, or among the `classes` of the task or of the called task. If the child did
+   * not catch a `StepFailed` of its own, this is a copy of that one. Above 8,192 characters of JSON, the largest fields are
+   * shortened or left out. Fields with names like `password` or `apiKey` become "[redacted]". Of a request, only the method
    * and the URL without its query remain; of headers, only the content type, location, request id, rate limits and
    * `retry-after`.
    */
@@ -33,28 +37,41 @@ export class StepFailed extends Error {
     this.runId = runId;
   }
 }
-shareClass('StepFailed', StepFailed);
+shareErrorClass('StepFailed', StepFailed);
 
 /** Returns the FAILURE that stands for a thrown value. @internal */
-export function failureStep(name: string, thrown: unknown): Step {
-  const copy = namedCopy(thrown);
+export function failureStep(name: string, thrown: unknown, classes: Classes): Step {
+  const errorCopy = copyOfThrown(thrown, classes, 'journal');
   return {
     kind: taskd.StepKind.STEP_KIND_FAILURE,
     name,
     error: describeThrown(thrown, errorTextMax),
-    errorName: String(copy.fields['name'] ?? 'Error').slice(0, 256),
-    errorCopy: JSON.stringify(copy),
+    errorName: String((JSON.parse(errorCopy) as ErrorCopy).fields['name'] ?? 'Error').slice(0, 256),
+    errorCopy,
   };
 }
 
 /** Returns the error that a FAILURE stands for. @internal */
-export function storedError({ error, errorName, errorCopy }: Step): Error {
-  try {
-    if (errorCopy) return errorFromCopy(JSON.parse(errorCopy) as ErrorCopy);
-  } catch {
-    // Another kind of worker has written it. The text is enough.
-  }
+export function storedError({ error, errorName, errorCopy }: Step, classes: Classes): Error {
+  const copy = errorCopy ? copiedError(errorCopy, error ?? '', classes) : undefined;
+  if (copy !== undefined) return copy;
   const text = withoutStack(error ?? '');
   const [, name = errorName || 'Error', message = text] = /^([A-Z][\w$]*): (.*)$/s.exec(text) ?? [];
-  return Object.assign(new Error(message), { name });
+  return Object.assign(new Error(message), { name, stack: error ?? '' });
+}
+
+/** Returns what the step or call in `slot` rejects with after this FAILURE. @internal */
+export function errorOfOutcome({ name, kind, childRun }: Slot<unknown>, failure: Step, classes: Classes): Error {
+  if (failure.isCancel && !failure.errorCopy) return new AttemptStopped('cancelled');
+  const error = storedError(failure, classes);
+  if (failure.isCancel) return Object.assign(new AttemptStopped('cancelled'), { cause: error });
+  if (failure.afterEntries != null) {
+    if (kind === 'step') error.stack += `\n${failedInStep(error, name)}`;
+    return error;
+  }
+  const failed = new StepFailed(name, error, kind === 'call' && childRun !== '' ? childRun : undefined);
+  // The frames of this call are all taskd's own.
+  const frames = framesOf(error);
+  if (frames.length > 0) failed.stack = [`${failed.name}: ${failed.message}`, ...frames].join('\n');
+  return failed;
 }

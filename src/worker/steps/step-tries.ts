@@ -161,7 +161,7 @@ export class StepTries {
   /** `fields` are added to the try's entry. */
   #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, fields: Step): void {
     const slot = ask.slot!;
-    const failure = { ...failureStep(slot.name, thrown), ...fields };
+    const failure = { ...failureStep(slot.name, thrown, this.#shared.attempt.classes), ...fields };
     const unmark = (): void => {
       if (slot.hasUndo && !fields.isUnknown) this.#core.unmark(slot);
     };
@@ -213,7 +213,11 @@ export class StepTries {
 
   failUnstored(slot: Slot<Ask>, thrown: unknown, fields?: Step): void {
     slot.ask!.thrown = thrown;
-    this.#core.failUnstored(slot, { ...failureStep(slot.name, thrown), ranMs: 0, ...fields });
+    this.#core.failUnstored(slot, {
+      ...failureStep(slot.name, thrown, this.#shared.attempt.classes),
+      ranMs: 0,
+      ...fields,
+    });
     this.#shared.plan();
   }
 

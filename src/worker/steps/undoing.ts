@@ -7,14 +7,14 @@
  *
  * The code may have changed, or may hang. So 1 and 2 each end after `patienceMs` without progress.
  */
-import { thrownMessage } from '../../base/thrown.js';
+import { describeThrown } from '../../base/thrown.js';
 import { MarkState, Marks } from '../../model/marks.js';
 import { undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import { JudgedFailure } from '../attempts/report.js';
-import { AttemptStopped } from '../attempts/run-error.js';
+import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
 import { type Asks, valueOfOutcome } from './asks.js';
 import type { JournalEntry, JournalStart, Step } from './journal-link.js';
@@ -148,7 +148,7 @@ export class Undoing {
     promise.then(ended, (error: unknown) => {
       // The attempt was stopped, or the journal has refused an entry. The next execution tries this undo again.
       if (slot?.state !== 'done' || slot.isUnstored) return attempt.flow.endWith(error as Error);
-      attempt.warn(`the undo of "${name}" has failed: ${thrownMessage((error as StepFailed).cause)}`);
+      attempt.warn(`the undo of "${name}" has failed: ${describeThrown((error as StepFailed).cause, errorTextMax)}`);
       return ended();
     });
   }

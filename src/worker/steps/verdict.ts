@@ -1,5 +1,7 @@
 /** Decides what the error of a processor with steps means for its run: another attempt, a dead letter, or its cancel. */
 import { withoutStack } from '../../base/error-text.js';
+import { failedInStep } from '../../base/thrown.js';
+import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
@@ -12,12 +14,14 @@ export class Verdict<A extends Manner> {
   /** The errors that say that the run has reached a limit. Another attempt would reach it too. */
   readonly limitErrors: Set<unknown> = new Set();
   readonly #core: ExecutionCore<A>;
+  readonly #attempt: { readonly classes: Classes };
   /** The errors that were handed out, and their slots. */
   readonly #handed = new Map<unknown, Slot<A>>();
   /** What the functions of steps have thrown, by the copies that were handed out. */
   readonly #originals = new Map<unknown, unknown>();
 
-  constructor(core: ExecutionCore<A>) {
+  constructor(core: ExecutionCore<A>, attempt: { readonly classes: Classes }) {
+    this.#attempt = attempt;
     this.#core = core;
   }
 
@@ -31,7 +35,9 @@ export class Verdict<A extends Manner> {
   judged(thrown: unknown): unknown {
     const original = this.#originals.has(thrown) ? this.#originals.get(thrown) : thrown;
     if (this.#core.isStopped) return original;
-    const report = failureReport(original);
+    const source = this.#handed.get(thrown);
+    if (original !== thrown && source!.kind === 'step') failedInStep(original, source!.name);
+    const report = failureReport(original, undefined, this.#attempt.classes);
     if (report.throttle != null) return original;
     const parts = partsOf(thrown).filter((each) => this.#handed.has(each));
     const failure = parts.find((each) => this.#isStored(each));

@@ -100,7 +100,7 @@ export class TestAttempt {
   }
 
   #failed(thrown: unknown): void {
-    const report = failureReport(thrown, this.attempt.stopCause);
+    const report = failureReport(thrown, this.attempt.stopCause, this.attempt.classes);
     void this.#end({ report, error: thrown instanceof ReportedFailure ? thrown.original : thrown });
   }
 

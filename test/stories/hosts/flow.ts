@@ -214,6 +214,7 @@ function failIfDue({ fails = 0, error }: Failing, calls: number): void {
   if (fails !== 'always' && calls > fails) return;
   if (error === 'NonRetryable') throw new NonRetryable('no');
   if (error === 'RetryAfter') throw new RetryAfter(3 * hourMs, 'no');
+  if (error === 'TypeError') throw new TypeError('no');
   if (error === 'Throttled') throw new Throttled(hourMs);
   throw error === undefined
     ? Object.assign(new Error('no'), { name: 'Declined', code: 51 })
@@ -231,5 +232,6 @@ function errorText(error: unknown): string {
   if (error instanceof StepFailed) return `StepFailed of ${errorText(error.cause)}`;
   const { name, message, code, codeName } = error as Error & { code?: number; codeName?: string };
   if (name === 'Declined' && (message !== 'no' || code !== 51)) return 'a damaged copy of Declined';
+  if (name === 'TypeError' && !(error instanceof TypeError)) return 'a TypeError without its class';
   return codeName ?? name;
 }

@@ -63,6 +63,24 @@ export const steps: readonly Story[] = [
     expect: { state: 'SUCCEEDED', did: ['card', 'invoice'], got: { card: 'throws StepFailed of Declined' } },
   },
   {
+    name: 'the error of a step or a child has its class in each execution',
+    code: [
+      { try: [{ step: 'parse', fails: 1, error: 'TypeError' }], catch: [] },
+      { try: [{ step: 'check', tries: 1, fails: 1, error: 'TypeError' }], catch: [] },
+      { try: [{ call: 'count', child: [{ throw: 'no lines', error: 'TypeError' }] }], catch: [] },
+      { sleep: 'pause', hours: 1 },
+    ],
+    expect: {
+      state: 'SUCCEEDED',
+      did: ['parse', 'check'],
+      got: {
+        parse: 'throws TypeError',
+        check: 'throws StepFailed of TypeError',
+        count: 'throws StepFailed of TypeError',
+      },
+    },
+  },
+  {
     name: 'NonRetryable ends the tries of a step',
     code: [{ step: 'charge', tries: 3, fails: 1, error: 'NonRetryable' }],
     expect: { state: 'DEAD', did: ['charge'], got: { charge: 'throws StepFailed of NonRetryable' } },

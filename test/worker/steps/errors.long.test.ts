@@ -1,4 +1,5 @@
 import { EventEmitter } from 'node:events';
+import { noClasses } from '../../../src/model/values/classes.js';
 import { failureStep, storedError } from '../../../src/worker/steps/step-errors.js';
 import { runProcessor } from '../../../src/worker/testing.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
@@ -9,7 +10,7 @@ import t from '../../support/tap.js';
 type Caught = any;
 
 const failure = (fields: object, message = 'failed'): Caught => Object.assign(new Error(message), fields);
-const stored = (thrown: unknown): Caught => storedError(failureStep('s', thrown));
+const stored = (thrown: unknown): Caught => storedError(failureStep('s', thrown, noClasses), noClasses);
 
 const lines = [{ sku: 'a', left: 0, depots: ['north', null] }];
 class DepotClosed extends Error {}
@@ -77,7 +78,7 @@ t.test("an HTTP client's error keeps the answer, and neither its copy nor its te
   const login = failure({ db: { password: 'hush', uri: 'postgres://me:hush@db.test/x' }, api_key: 'hush' });
   const wrapped = [new Error('outer', { cause: error }), new AggregateError([error]), failure({ error }), { config }];
   for (const thrown of [error, fetched, login, ...wrapped])
-    t.notMatch(JSON.stringify(failureStep('s', thrown)), /hush/);
+    t.notMatch(JSON.stringify(failureStep('s', thrown, noClasses)), /hush/);
   t.match(stored(error).response, { status: 429, data: { reason: 'busy' }, headers: { 'retry-after': '3' } });
   t.strictSame(stored(error).config, { method: 'post', url: 'https://shop.test/pay' });
   t.equal(stored(fetched).response?.status, 404);
@@ -89,7 +90,7 @@ t.test("the password of a URL in an error's message is not stored", async (t) =>
   const refused = new Error(message);
   const invalid = failure({ errors: { uri: message } });
   for (const thrown of [refused, message, new Error('outer', { cause: refused }), failure({ refused }), invalid])
-    t.notMatch(JSON.stringify(failureStep('s', thrown)), /hush/);
+    t.notMatch(JSON.stringify(failureStep('s', thrown, noClasses)), /hush/);
   t.equal(stored(refused).message, "can't connect to postgres://db.test/x");
 });
 
@@ -100,9 +101,9 @@ t.test('a huge error loses only the ends of its largest parts', async (t) => {
   const errors = range(5_000).map((code) => failure({ code }));
   const small = { code: 'E1', status: 500, lines, cause: failure({ body: 'x'.repeat(1e5), code: 'E2' }) };
   for (const huge of [{ shared }, many, { errors }, { message: '"'.repeat(1e5) }]) {
-    const step = failureStep('s', failure({ ...small, ...huge }));
+    const step = failureStep('s', failure({ ...small, ...huge }), noClasses);
     t.ok(step.errorCopy!.length <= 8_192);
-    const copy: Caught = storedError(step);
+    const copy: Caught = storedError(step, noClasses);
     t.strictSame([copy.code, copy.status, copy.lines, copy.cause?.code], ['E1', 500, lines, 'E2']);
   }
   const all = stored(stored(new AggregateError(errors)));
@@ -116,6 +117,6 @@ t.test('an odd field does not cost the others', async (t) => {
   Object.defineProperty(error, '__proto__', { enumerable: true, value: {} });
   const copy = stored(Object.assign(error, { cause: error, id: 5n, at: new Date(0), one: lines, two: lines }));
   t.ok(copy instanceof Error);
-  t.strictSame({ ...copy }, { name: 'Error', id: '5', at: '1970-01-01T00:00:00.000Z', one: lines, two: lines });
+  t.strictSame({ ...copy }, { name: 'Error', id: 5n, at: new Date(0), one: lines, two: lines });
   t.equal(stored({ code: 'no error' }).code, 'no error');
 });

@@ -1,0 +1,93 @@
+/** The stored copy of a thrown error, and the error that is made from it. worker/attempts/error-copy.ts writes the copies. */
+import { isError } from '../base/credentials.js';
+import { isPlain, isRecord } from '../base/objects.js';
+import { sharedErrorClasses } from '../base/package-copies.js';
+import { partsOfDescription } from '../base/thrown.js';
+import { builtInError } from './values/built-in-errors.js';
+import type { Classes } from './values/classes.js';
+import { parseExactly } from './values/exact-json.js';
+import { fromJson } from './values/from-json.js';
+
+/** An error in a field of another error is stored as an object with only this key. */
+export const errorKey = '$error';
+
+/** Stored as JSON. The outermost copy also has `types`, as a payload does, if it needs them. */
+export interface ErrorCopy {
+  /** Includes a `cause` that is no error. */
+  readonly fields: Readonly<Record<string, unknown>>;
+  readonly cause?: ErrorCopy;
+  /** The nearest class that is built in or taskd's own. Absent for `Error`. */
+  readonly base?: string;
+  /** The names of its other classes, the nearest first. */
+  readonly classes?: readonly string[];
+  /** The whole instance, if its listed class has `fromJSON`, or doesn't extend `Error`. */
+  readonly instance?: unknown;
+}
+
+export function isNestedError(value: unknown): value is { readonly [errorKey]: ErrorCopy } {
+  return typeof value === 'object' && value !== null && errorKey in value;
+}
+
+/**
+ * Returns the error that the stored `copy` stands for. It and its causes get their stacks from `description`, which is what
+ * `describeThrown` has written. Undefined if `copy` is empty, or another kind of worker has written something else.
+ */
+export function copiedError(copy: string, description: string, classes: Classes): Error | undefined {
+  try {
+    const error = errorFrom(parsed(copy, classes), classes);
+    setStacks(error, description);
+    return error;
+  } catch {
+    return undefined;
+  }
+}
+
+function parsed(copy: string, classes: Classes): ErrorCopy {
+  const { types = null, ...json } = parseExactly(copy, true) as ErrorCopy & { readonly types?: unknown };
+  try {
+    return fromJson(json, JSON.stringify(types), 'the fields of the error', classes) as ErrorCopy;
+  } catch {
+    // A `fromJSON` has thrown. The code must still get the failure, and not an error about its copy.
+    return parseExactly(copy) as ErrorCopy;
+  }
+}
+
+function errorFrom({ fields, cause, base, classes: names = [], instance }: ErrorCopy, classes: Classes): Error {
+  // The end of a shortened chain of causes may have no fields.
+  const { name = 'Error', message = '' } = fields ?? {};
+  const isRestored = isRecord(instance) && classes.nameOf(instance) !== undefined;
+  const error = isRestored ? (instance as unknown as Error) : builtInError(base, String(message), String(name));
+  const own = names.map((each) => classes.named(each)).find(Boolean) ?? sharedErrorClasses.get(base!);
+  if (own !== undefined && !isRestored) Object.setPrototypeOf(error, own.prototype);
+  // The class may have getters or setters with these names.
+  const define = (key: string, value: unknown, enumerable: boolean): unknown =>
+    Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
+  define('stack', `${name}: ${message}`, false);
+  if (cause !== undefined) define('cause', errorFrom(cause, classes), false);
+  for (const [key, value] of Object.entries(fields ?? {})) {
+    if (key !== '__proto__') define(key, withErrors(value, classes), key !== 'message');
+  }
+  return error;
+}
+
+/** Replaces the nested copies in `value` by errors. Changes objects in place. */
+function withErrors(value: unknown, classes: Classes): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (isNestedError(value)) return errorFrom(value[errorKey], classes);
+  const within = <V>(part: V): V => withErrors(part, classes) as V;
+  if (value instanceof Set) return new Set(within([...value]));
+  if (value instanceof Map) return new Map(within([...value]));
+  if (!Array.isArray(value) && !isPlain(value) && classes.nameOf(value) === undefined) return value;
+  Reflect.deleteProperty(value, '__proto__');
+  for (const [key, part] of Object.entries(value)) Reflect.set(value, key, within(part));
+  return value;
+}
+
+function setStacks(error: unknown, description: string): void {
+  if (!isError(error) || description === '') return;
+  const { own, cause, errors } = partsOfDescription(description);
+  error.stack = own;
+  setStacks(error.cause, cause);
+  const members: unknown = (error as AggregateError).errors;
+  if (Array.isArray(members)) for (const [i, each] of errors.entries()) setStacks(members[i], each);
+}
