@@ -73,6 +73,7 @@ function attributeOf(field: JsonField, isRequired: boolean): Attribute {
   const hasValue = !isOptional && !isNullable && (zero !== undefined || (isRequired && kind !== 'time'));
   const usual = isAlwaysSet || hasValue ? (zero ?? 'None') : 'None';
   let read = convert === undefined ? value(usual) : `${convert}(${value(usual)})`;
+  if (kind === 'payload') read = `shown_value(raw, "${json}")`;
   if (isAnswer(kind) && !hasValue) read = `${convert}(raw["${json}"]) if raw.get("${json}") else None`;
   return { type: isAlwaysSet || hasValue ? type : `${type} | None`, default: usual, read, help };
 }
@@ -161,6 +162,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypeAlias, TypedDict
 
+from ._payloads import shown_value
 from ._times import duration_of, rate_of, time_of
 
 ${aliases()}`;

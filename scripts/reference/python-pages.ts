@@ -42,7 +42,7 @@ const main: Subject = { file: 'python.md', title: 'Python: the client' };
 /** Divides the module `taskd` by the ids of its declarations. The first match decides, and the rest is in `main`. */
 const subjects: readonly (Subject & { readonly ids: RegExp })[] = [
   { file: 'python-answers.md', title: 'Python: answers', ids: /\._answers\.(?!RunSe)|\.(BulkCount|EndedRunId)$/ },
-  { file: 'python-errors.md', title: 'Python: errors', ids: /\._errors\.|\.(SubmitManyFailed|ValueChanged)$/ },
+  { file: 'python-errors.md', title: 'Python: errors', ids: /\._errors\.|\.SubmitManyFailed$/ },
   {
     file: 'python-worker.md',
     title: 'Python: workers, tasks and contexts',

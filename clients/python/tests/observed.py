@@ -86,7 +86,7 @@ def plain(ctx: taskd.Context, how: str) -> Any:
         time.sleep(60)
     run = taskd.current_run()
     is_shared = begun.get() == f"{run and run.id} {threading.get_ident()}"
-    return object() if how == "object" else [is_shared, prepared == [os.getpid()]]
+    return iter(()) if how == "object" else [is_shared, prepared == [os.getpid()]]
 
 
 @worker.processor

@@ -62,7 +62,7 @@ def fail(ctx: taskd.Context, how: str) -> Any:
         signal.raise_signal(signal.SIGSEGV)
     if how == "_exit":
         os._exit(3)
-    return sys.exit(4) if how == "exit" else object()
+    return sys.exit(4) if how == "exit" else iter(())
 
 
 @worker.processor
@@ -126,4 +126,4 @@ def batch(contexts: list[taskd.Context], items: list[str]) -> list[Any]:
         context.emit("again")
     say(os.getpid())
     contexts[0].stopping.wait(60)
-    return [ValueError("stopped"), object(), taskd.Throttled(600), [each.stopping.is_set() for each in contexts]]
+    return [ValueError("stopped"), iter(()), taskd.Throttled(600), [each.stopping.is_set() for each in contexts]]

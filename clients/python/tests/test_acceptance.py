@@ -12,8 +12,9 @@ import pydantic
 import pytest
 
 import taskd
+from taskd._payloads import Payload
 from taskd._unvalidated import changed_place, unvalidated
-from taskd._values import from_json
+from taskd._values import converted
 from taskd.testing import Signal, run_processor
 
 AT = datetime(2030, 1, 1, tzinfo=timezone.utc)
@@ -88,7 +89,7 @@ def test_a_flow_goes_on_with_the_same_value(register: str, kind: Any, sent: Any)
 
 def test_the_time_types_of_pydantic_are_converted() -> None:
     past = datetime.now(timezone.utc) - timedelta(days=1)
-    assert unvalidated(lambda: from_json(past.isoformat(), pydantic.FutureDatetime)) == past
+    assert unvalidated(lambda: converted(Payload(past.isoformat()), pydantic.FutureDatetime)) == past
 
 
 def test_a_flow_whose_validator_has_changed_the_value_says_why_it_fails() -> None:
@@ -111,7 +112,7 @@ def test_an_attribute_that_post_init_adds_is_a_change() -> None:
         def __post_init__(self) -> None:
             self.double = 2 * self.n
 
-    assert changed_place(Derived(1), unvalidated(lambda: from_json({"n": 1}, Derived))) is not None
+    assert changed_place(Derived(1), unvalidated(lambda: converted(Payload({"n": 1}), Derived))) is not None
 
 
 def test_a_signal_that_was_accepted_stays_so() -> None:

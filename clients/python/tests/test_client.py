@@ -48,7 +48,7 @@ def test_a_run_from_its_submission_to_its_cancel(server: Taskd, client: taskd.Cl
         ({"delay": "5s"}, "no duration"),
         ({"retries": 3}, "no field retries"),
         ({"arguments": object()}, "convert the object"),
-        ({"arguments": float("nan")}, "JSON"),
+        ({"priority": float("nan")}, "JSON"),
         ({"arguments": "x" * 2**20 * 65}, "above 64 MiB"),
     ],
 )

@@ -10,7 +10,7 @@ from test_execution import chain
 from test_values import DAY, ID, PRICE, UPLOAD, Line, Size
 
 from taskd._error_fields import error_fields, error_from
-from taskd._values import to_json
+from taskd._packing import to_json
 
 
 def copy_with(**fields: Any) -> Any:

@@ -73,9 +73,9 @@ def test_a_cart(server: Taskd, client: taskd.Client, app: str, function: Callabl
     assert client.signal(cart, ann, "add", TEA, idempotency_key="1") == taskd.SentSignal(first.id, True)
     with worker:
         assert cart.ask(ann, "add", TEA, returns=Decimal, idempotency_key="2") == Decimal(9)
-        assert client.ask(first.id, "add", TEA) == "13.50"
-        assert client.ask(taskd.RunKey(app, "cart:ann"), "add", TEA) == "18.00"
-        assert client.ask(cart, ann, "add", TEA, idempotency_key="2") == "9.00"
+        assert client.ask(first.id, "add", TEA) == Decimal("13.50")
+        assert client.ask(taskd.RunKey(app, "cart:ann"), "add", TEA) == Decimal(18)
+        assert client.ask(cart, ann, "add", TEA, idempotency_key="2") == Decimal(9)
         with pytest.raises(taskd.Conflict):
             cart.ask(ann, "checkout")
         assert cart.result(first.id) == (TEA,) * 4
@@ -92,7 +92,7 @@ def test_the_async_client(server: Taskd, worker: taskd.Worker) -> None:
             with pytest.raises(taskd.ResultTimeout, match=f"run {sent.id} has got the signal.*same idempotency_key"):
                 await client.ask(sent.id, "add", TEA, timeout=1.2, idempotency_key="late")
             async with worker:
-                assert await cart.aask(ann, "add", TEA, idempotency_key="late") == "9.00"
+                assert await cart.aask(ann, "add", TEA, idempotency_key="late") == Decimal(9)
                 await client.signal(cart, ann, "checkout")
                 assert await cart.aresult(sent.id) == (TEA, TEA)
 

@@ -22,8 +22,8 @@ def test_a_cart_in_the_kit(function: Callable[..., Any]) -> None:
     assert run_processor(cart_of(taskd.Worker("shop"), function), {"user": "ann"}, signals=signals, **got) == (TEA,) * 3
     assert got == {
         "statuses": [{"count": count} for count in (1, 2, 3)],
-        "replies": [{"signal": i, "name": "add", "value": total} for i, total in enumerate(["4.50", "9.00", "13.50"])],
-        "restarts": [{"user": "ann", "items": [{"name": "tea", "price": "4.50"}] * 2}],
+        "replies": [{"signal": i, "name": "add", "value": TEA.price * (i + 1)} for i in range(3)],
+        "restarts": [{"user": "ann", "items": ({"name": "tea", "price": TEA.price},) * 2}],
         "unread_signals": [signals[4]],
     }
 

@@ -15,6 +15,7 @@ from simulated import URL
 from test_values import DAY, PRICE, Line
 
 import taskd
+from taskd._packing import pack
 from taskd._pool import program
 from taskd.testing import run_batch, run_processor
 
@@ -49,7 +50,9 @@ def test_what_is_submitted() -> None:
         with patch.object(taskd.Client, "submit") as submit, patch.object(taskd.AsyncClient, "submit") as asubmit:
             processor.submit(*given.args, **given.kwargs)
             asyncio.run(processor.asubmit(*given.args, **given.kwargs))
-        assert submit.call_args == asubmit.call_args == expected
+        assert (
+            submit.call_args == asubmit.call_args == call(*expected.args[:2], pack(expected.args[2]), **expected.kwargs)
+        )
     for given in (call(), call(1, 2), call(1, other=2)):
         with pytest.raises(TypeError, match="one item"):
             register(prices, batch=BATCH).submit(*given.args, **given.kwargs)

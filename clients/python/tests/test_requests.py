@@ -90,9 +90,9 @@ def calling(method: str, *args: Any, **options: Any) -> Call:
 def test_a_falsy_value_is_a_value(net: Network, value: Any) -> None:
     run = {"processor": "p", "arguments": value}
     for call, body in (
-        (calling("run_job", "a", "j", value), {"arguments": value}),
-        (calling("update_job", "a", "j", arguments=value), {"arguments": value}),
-        (calling("put_job", "a", "j", **run), run),
+        (calling("run_job", "a", "j", value), {"arguments": value, "argumentsTypes": None}),
+        (calling("update_job", "a", "j", arguments=value), {"arguments": value, "argumentsTypes": None}),
+        (calling("put_job", "a", "j", **run), {**run, "argumentsTypes": None}),
         (calling("submit", "a", **run), run),
         (calling("submit_many", "a", [run]), {"runs": [run]}),
         (calling("signal", KEY, "s", value, submit=run), {"name": "s", "value": value, "submit": run}),
@@ -113,7 +113,10 @@ def test_zeros_nulls_and_fractions_arrive(net: Network) -> None:
         (calling("budgets.put", "a", "b", rate=[2, 0.5]), {"rate": {"count": 2, "perMs": 500}}),
         (calling("update_job", "a", "j", paused=False, expected_version=0), {"paused": False, "expectedVersion": 0}),
         (calling("update_job", "a", "j", overlap=None, jitter=0), {"overlap": None, "jitterMs": 0}),
-        (calling("update_job", "a", "j", arguments=datetime(2031, 1, 2)), {"arguments": "2031-01-02T00:00:00"}),
+        (
+            calling("update_job", "a", "j", arguments=datetime(2031, 1, 2)),
+            {"arguments": "2031-01-02T00:00:00", "argumentsTypes": "datetime"},
+        ),
         (calling("submit", "a", "p", priority=0, delays=[]), {**run, "priority": 0, "delaysMs": []}),
         (calling("submit", "a", "p", ordered=False, timeout=None), {**run, "ordered": False, "timeoutMs": None}),
         (calling("submit", "a", "p", delays=[0, 1.001, timedelta(1, 0.5)]), {**run, "delaysMs": [0, 1001, 86_400_500]}),

@@ -1,14 +1,13 @@
 """A model arrives as it was sent, and a run has the same arguments in its labels and in each attempt."""
 
 import itertools
+import re
 import threading
-import warnings
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
-from typing import Annotated, Any, Literal, TypedDict
+from typing import Annotated, Any, Generic, Literal, TypedDict, TypeVar
 from uuid import UUID, uuid4
 from zoneinfo import ZoneInfo
 
@@ -17,12 +16,12 @@ import pytest
 from pydantic import BaseModel, Field
 
 import taskd
-from taskd import _arrival
-from taskd._values import to_json
+from taskd._packing import pack, to_json
+from taskd._payloads import Payload
+from taskd._records import is_same
 from taskd.testing import Signal, run_processor
 
-pytestmark = pytest.mark.filterwarnings("error::taskd.ValueChanged")
-
+T = TypeVar("T")
 NOON = datetime(2031, 1, 2, 12, tzinfo=timezone.utc)
 numbers = itertools.count()
 
@@ -120,17 +119,8 @@ class Doubled(BaseModel):
     cents: Annotated[int, pydantic.AfterValidator(lambda it: it * 100)]
 
 
-class Salted(BaseModel):
-    word: Annotated[str, pydantic.AfterValidator(lambda it: f"{it}{next(numbers)}")]
-
-
 class Urgent(Change):
     reason: str = ""
-
-
-@pytest.fixture(autouse=True)
-def forget_warnings() -> None:
-    _arrival._warned.clear()
 
 
 def edited(value: Any, edit: Callable[[Any], object]) -> Any:
@@ -152,16 +142,7 @@ def stored(task: Any, arguments: Any) -> Any:
 
 def arriving(annotation: Any, value: Any) -> Any:
     task = task_for(annotation)
-    return task.bind(stored(task, {"value": value}))[1]["value"]
-
-
-@contextmanager
-def named_once(*texts: str) -> Iterator[None]:
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always", taskd.ValueChanged)
-        yield
-    found = sorted(str(each.message) for each in caught if each.category is taskd.ValueChanged)
-    assert len(found) == len(texts) and all(text in each for text, each in zip(texts, found, strict=True)), found
+    return task.bind(task._run_options({"value": value}, {})["arguments"].copy())[1]["value"]
 
 
 @pytest.mark.parametrize(
@@ -229,17 +210,15 @@ def test_a_factory_that_reads_anything_is_not_taken_for_constant() -> None:
 
 def test_a_receiver_without_the_class_gets_all_fields() -> None:
     change = Change(name="A")
-    with named_once("value.rest is sent as Change, but will arrive as dict"):
-        home = arriving(Home, Home(pet=Cat(), rest=change))
-    assert home.rest == change.model_dump() and home.pet.model_fields_set == {"kind"}
+    assert arriving(dict[str, Any], change) == pack(change).value() == change.model_dump()
 
 
 def test_a_declared_task_leaves_out_fields_only_for_workers_in_python() -> None:
     def update(ctx: taskd.Context, change: Change) -> None: ...
 
     declared, arguments = taskd.declare_task("a")(update), {"change": Change(name="A")}
-    with named_once("change.mail is unset, but will arrive as an explicit None: give declare_task omit_unset=True"):
-        assert stored(declared, arguments) == to_json(arguments)
+    assert stored(declared, arguments) == to_json(arguments)
+    assert declared.bind(declared._run_options(arguments, {})["arguments"])[1]["change"].model_fields_set == {"name"}
     taskd.Worker("a").attach(declared)(update)
     for task in (declared, taskd.declare_task("a", omit_unset=True)(update)):
         assert stored(task, arguments) == {"change": {"name": "A"}}
@@ -260,51 +239,165 @@ def test_a_declared_task_leaves_out_fields_only_for_workers_in_python() -> None:
 def test_a_generated_default_is_stored(annotation: Any, value: Any, generated: Any) -> None:
     task, before = task_for(annotation, key=lambda value: str(generated(value))), to_json(value)
     run = task._run_options({"value": value}, {})
-    assert [str(generated(task.bind(to_json(run["arguments"]))[1]["value"])) for _ in range(2)] == [run["key"]] * 2
+    assert [str(generated(task.bind(run["arguments"].copy())[1]["value"])) for _ in range(2)] == [run["key"]] * 2
     assert value == before
 
 
 def test_constant_defaults_and_the_arguments_of_a_job_are_not_completed() -> None:
     assert stored(task_for(Order), {"value": {}})["value"].keys() == {"id", "day"}
-    with named_once("value.id may get another value in each attempt"):
-        job = task_for(Parcel)._job_options({"arguments": {"value": {"change": {}}}})
-    assert job["arguments"] == {"value": {"change": {}}}
+    job = task_for(Parcel)._job_options({"arguments": {"value": {"change": {}}}})
+    assert job["arguments"] == Payload({"value": {"change": {}}})
+
+
+LOSSES = [
+    (list[Export], [Export(), Export(tenant="b")], "[1].tenant is excluded"),
+    (Export, edited(Export(), lambda it: setattr(it, "_token", "a")), "._token is private"),
+    (Doubled, Doubled(cents=1), ".cents will arrive with another value"),
+    (Login, Login(secret=pydantic.SecretStr("a")), ".secret will arrive with another value"),
+]
 
 
 @pytest.mark.parametrize(
     ("annotation", "value", "text"),
     [
-        (list[Export], [Export(tenant="a"), Export(tenant="b")], "value[0].tenant is excluded"),
-        (Export, edited(Export(), lambda it: setattr(it, "_token", "a")), "value._token is private"),
-        (Change, Urgent(reason="a"), "value is sent as Urgent, but will arrive as Change"),
-        (Doubled, Doubled(cents=1), "value.cents will arrive with another value"),
-        (Salted, {"word": "a"}, "value.word may get another value"),
-        (datetime, NOON.astimezone(ZoneInfo("Europe/Paris")), "value will arrive with a fixed offset"),
-        (Any, {1: "a", "1": "b"}, "value has keys that are the same text"),
+        *LOSSES,
+        (Home, Home(pet=Cat(), rest=Change()), ".rest is sent as Change, but will arrive as dict"),
+        (Order, Order(change=Urgent(reason="a")), ".change is sent as Urgent, but will arrive as Change"),
     ],
 )
-def test_a_loss_is_named_once(annotation: Any, value: Any, text: str) -> None:
-    with named_once(text):
-        for _ in range(2):
-            arriving(annotation, value)
+def test_an_input_that_its_round_trip_changes_is_refused(
+    client: taskd.Client, app: str, annotation: Any, value: Any, text: str
+) -> None:
+    task = task_for(annotation, signals={"go": annotation})
+    for send in (
+        lambda: stored(task, {"value": value}),
+        lambda: task._carried_signal("go", value),
+        lambda: client.submit(app, "work", value),
+        lambda: client.put_job(app, "job", "work", arguments=value),
+        lambda: client.signal("0:1", "go", value),
+    ):
+        with pytest.raises(taskd.InvalidRequest, match=re.escape(text)):
+            send()
+    assert not [each for each in client.search(states=["READY"]) if each.app == app]
 
 
-def test_values_that_arrive_well_get_no_warning() -> None:
+@pytest.mark.parametrize(("annotation", "value", "text"), LOSSES)
+def test_in_a_result_only_the_lost_field_raises(annotation: Any, value: Any, text: str) -> None:
+    name = text.partition(" ")[0].rpartition(".")[2]
+    seen = []
+    run_processor(lambda ctx: seen.append(ctx.step("load", lambda _: value, returns=annotation)))
+    model = seen[0][-1] if isinstance(value, list) else seen[0]
+    assert type(model).__name__ in repr(model)
+    with pytest.raises(taskd.InvalidRequest, match=f"the field '{name}' of .* has not arrived"):
+        str(getattr(model, name))
+
+
+def cents_to_euros(value: Any, info: pydantic.ValidationInfo) -> Any:
+    return Decimal(value) / 100 if info.mode == "json" else value
+
+
+class Charge(BaseModel):
+    price: Annotated[
+        Decimal,
+        pydantic.BeforeValidator(cents_to_euros),
+        pydantic.PlainSerializer(lambda it: int(it * 100), when_used="json"),
+    ]
+
+
+class Scan(BaseModel):
+    data: bytes
+    day: Annotated[date, pydantic.PlainSerializer(lambda it: f"{it}T00:00:00", when_used="json")]
+
+
+class Payer(BaseModel):
+    id: str = Field(alias="customer")
+    event_id: str = Field(alias="id")
+
+
+class OneWay(BaseModel):
+    shown: str | None = Field(None, serialization_alias="Shown")
+    nested: int = Field(0, validation_alias=pydantic.AliasPath("a", 0))
+
+
+class Strict(BaseModel, strict=True):
+    count: int
+    id: UUID
+    pair: tuple[int, date] | None = None
+
+
+class Loose(BaseModel):
+    at: datetime | None = None
+    extra: dict[Any, Any] = {}
+    either: date | str | Decimal = ""
+    ratio: float = 0
+    cats: frozenset[UUID] = frozenset()
+
+
+class Encoded(BaseModel, ser_json_bytes="base64", val_json_bytes="base64"):
+    data: bytes
+
+
+class Box(BaseModel, Generic[T]):
+    item: T
+
+
+@pydantic.dataclasses.dataclass
+class Checked:
+    price: Decimal = Field(alias="Price")
+
+
+REPEATED_HOUR = datetime(2031, 10, 26, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Paris"))
+
+
+@pytest.mark.parametrize(
+    ("value", "json"),
+    [
+        (Charge(price=Decimal("12.5")), {"price": 1250}),
+        (Scan(data=b"\xff", day=NOON.date()), {"data": {"base64": "/w=="}, "day": "2031-01-02T00:00:00"}),
+        (Payer.model_validate({"customer": "c", "id": "e"}), {"customer": "c", "id": "e"}),
+        (OneWay.model_validate({"shown": "a", "a": [1]}), {"shown": "a", "nested": 1}),
+        (Strict(count=1, id=UUID(int=1), pair=(1, NOON.date())), None),
+        (Loose(at=REPEATED_HOUR, extra={1: (Decimal(1), {b"a"})}), None),
+        (Loose(either="2031-01-02", ratio=float("inf"), cats=frozenset(map(lambda it: UUID(int=it), range(9)))), None),
+        (Loose(either=Decimal(1)), None),
+        (Encoded(data=b"\xff"), {"data": "_w=="}),
+        (Box[Decimal](item=Decimal(1)), {"item": "1"}),
+        (Checked(Price=Decimal(1)), {"Price": "1"}),
+    ],
+)
+def test_pydantic_dumps_and_validates_a_model(value: Any, json: Any) -> None:
+    arrived = arriving(type(value), value)
+    assert is_same(value, arrived) and json in (None, to_json(value))
+    assert getattr(arrived, "model_fields_set", None) == getattr(value, "model_fields_set", None)
+
+
+def test_json_without_types_is_read_as_release_0_5_wrote_it() -> None:
+    def read(annotation: Any, json: Any) -> Any:
+        return task_for(annotation).bind({"value": json})[1]["value"]
+
+    assert read(Charge, {"price": "12.5"}).price == Decimal("12.5")
+    assert read(Camel, {"full_name": "A"}).full_name == "A"
+    assert read(Loose, {"either": "2031-01-02"}).either == "2031-01-02"
+    assert read(Scan, {"data": {"base64": "/w=="}, "day": "2031-01-02"}).data == b"\xff"
+    assert read(Strict, {"count": 1, "id": str(UUID(int=1)), "pair": [1, "2031-01-02"]}).pair == (1, NOON.date())
+    with pytest.raises(taskd.InvalidRequest, match="count is '1'"):
+        read(Strict, {"count": "1", "id": str(UUID(int=1))})
+
+
+def test_values_that_arrive_well_are_not_refused() -> None:
     for value in (Export(), Export(tenant="public"), 2**63, NOON.astimezone(ZoneInfo("UTC")), Decimal("1.0")):
         assert arriving(type(value), value) == value
     assert isinstance(arriving(Guarded, Guarded()), Guarded)
 
 
-def test_a_task_sends_z_and_an_object_where_python_reads_them_as_before() -> None:
+def test_a_task_sends_z_and_an_object_as_schemas_in_node_expect() -> None:
     @taskd.declare_task("a")
-    def remind(ctx: taskd.Context, at: set[datetime] | None = None, text: Any = None) -> None: ...
+    def remind(ctx: taskd.Context, at: set[datetime] | None = None) -> None: ...
 
     east = NOON.astimezone(timezone(timedelta(hours=1))) + timedelta(days=1)
     assert stored(remind, {"at": {NOON, east}}) == {"at": ["2031-01-02T12:00:00Z", "2031-01-03T13:00:00+01:00"]}
-    with named_once("text is sent as datetime"):
-        assert stored(remind, {"text": NOON}) == {"text": "2031-01-02T12:00:00+00:00"}
     assert stored(task_for(Login), {"value": {"secret": "a"}})["value"]["at"] == "2031-01-02T12:00:00Z"
-    assert stored(remind, None) == remind._job_options({})["arguments"] == {}
+    assert stored(remind, None) == remind._job_options({})["arguments"].json == {}
     assert stored(taskd.declare_task("a", name="b")(lambda ctx: None), None) is None
 
 
@@ -331,45 +424,15 @@ def test_a_flow_gets_models_as_they_were_sent(worker: taskd.Worker, client: task
     assert in_test == [["name"], ["mail"], ["tags"], ["name"]]
 
 
-def test_the_worker_names_a_field_that_a_submit_by_name_has_left_to_it(
+def test_a_model_for_any_reader_has_all_fields_and_keeps_the_unset_ones(
     worker: taskd.Worker, client: taskd.Client, app: str
 ) -> None:
     @worker.processor
-    def ship(ctx: taskd.Context, parcel: Parcel) -> None: ...
+    def flow(ctx: taskd.Context, change: Change) -> Change:
+        ctx.set_status([change, Export(tenant="a")])
+        return change
 
-    with named_once("ship: parcel.id may get another value in each attempt"), worker:
-        for _ in range(2):
-            client.result(client.submit(app, "ship", {"parcel": {"change": {}}}), timeout=60)
-
-
-def test_values_for_any_reader_keep_all_fields_and_name_their_losses(
-    worker: taskd.Worker, client: taskd.Client, app: str
-) -> None:
-    @worker.processor
-    def flow(ctx: taskd.Context, **_: Any) -> Change:
-        for i in range(2):
-            ctx.step(f"step {i}", lambda _: Decimal(1))
-        ctx.emit({"id": 2**63})
-        ctx.set_status(Export(tenant="a"))
-        ctx.wait_for(["go"]).reply([Doubled(cents=1), NOON])
-        return Change(name="A")
-
-    texts = [
-        "flow: arguments['id'] is an integer beyond 2**53",
-        "flow: the emitted value['id'] is an integer",
-        "flow: the reply to signal 'go'[0].cents will arrive with another value",
-        "flow: the reply to signal 'go'[1] is sent as datetime",
-        "flow: the result.mail is unset",
-        "flow: the status.tenant is excluded",
-        "flow: the value of 'step 0' is sent as Decimal",
-        "signal 'go': the value.tenant is excluded",
-    ]
-    with named_once(*texts), worker:
-        run_id = client.submit(app, "flow", {"id": -(2**63)})
-        client.signal(run_id, "go", Export(tenant="a"))
-        assert client.result(run_id, timeout=60) == Change(name="A").model_dump()
-
-
-def test_the_warning_for_a_result_can_be_made_an_error() -> None:
-    with pytest.raises(taskd.ValueChanged, match="the result is sent as Decimal"):
-        run_processor(lambda ctx: Decimal(1))
+    with worker:
+        run_id = client.submit(app, "flow", Change(name="A"))
+        assert flow.result(run_id, timeout=60).model_fields_set == {"name"}
+    assert [client.result(run_id), {}] == client.get(run_id).status == [Change(name="A").model_dump(), {}]

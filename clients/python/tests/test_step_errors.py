@@ -64,7 +64,7 @@ def test_tries_share_a_key_and_an_attempt(server: Taskd, client: taskd.Client, a
             await ctx.sleep(f"rest {turn}", 0.01)
 
     with worker:
-        assert client.result(client.submit(app, "flow", attempts_max=1)) == "13.50"
+        assert client.result(client.submit(app, "flow", attempts_max=1)) == Decimal("13.50")
     assert keys == [keys[0]] * 3
 
 
@@ -86,7 +86,7 @@ def test_patches_and_repeated_signals(client: taskd.Client, worker: taskd.Worker
         new = client.submit(app, "flow", attempts_max=1)
         for run_id in (old, new, new):
             client.signal(run_id, "part", "0.2")
-        assert [client.result(old), client.result(new)] == [[False, "0.3", True], [True, "0.4", True]]
+        assert [client.result(old), client.result(new)] == [[False, Decimal("0.3"), True], [True, Decimal("0.4"), True]]
 
 
 @pytest.mark.parametrize("stop", ["cancel", "second cancel", "timeout"])

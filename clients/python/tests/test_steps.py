@@ -30,7 +30,7 @@ def test_steps_outlast_retries_and_waits(client: taskd.Client, worker: taskd.Wor
         run_id = client.submit(app, "flow", delays=[0.001], attempts_max=2, idempotency_key="k")
         until(lambda: "number" in (client.get(run_id).waits_for or ""))
         client.signal(taskd.RunKey(app, "k"), "number", 21)
-        assert client.result(run_id) == [[1, 2], 42, 2]
+        assert client.result(run_id) == [(1, 2), 42, 2]
     assert keys == [keys[0]] * 2
 
 

@@ -136,7 +136,7 @@ def test_settings_of_a_submit_and_of_a_job() -> None:
         **{"fromTask": ["labels", "uses"], "ownLabels": ["a"], "ownUses": ["smtp", "gpu"]},
         "labels": {"to": "ann", "tenant": "own", "a": "b"},
     }
-    job = {**run, "arguments": {"to": "ops"}, "labels": {"to": "ops", "tenant": "own"}}
+    job = {**run, "arguments": {"to": "ops"}, "argumentsTypes": None, "labels": {"to": "ops", "tenant": "own"}}
     job |= {"cron": YEARLY, "overlap": "queue", "fromTask": ["key", "labels", "uses", "overlap"]}
     assert sent_by(lambda client: client.sync_jobs("mail", [task])) == {"jobs": {"send": job}, "prune": False}
     assert sent_by(lambda client: client.put_job("mail", "j", task, priority=1)) == {**job, "priority": 1}
@@ -384,7 +384,7 @@ def test_tasks_in_a_process_pool(server: Taskd, client: taskd.Client) -> None:
 
     with worker:
         assert client.run(declared.triple, {"price": "1.5"}) == triple.run(Decimal("1.5")) == (Decimal("4.5"), 2, False)
-        assert client.result(client.submit("declared", "triple", "1", attempts_max=1)) == ["3", 1, True]
+        assert client.result(client.submit("declared", "triple", "1", attempts_max=1)) == (Decimal(3), 1, True)
         with pytest.raises(taskd.RunFailed, match="the argument number"):
             client.result(client.submit("declared", "pid", "7"))
         worker.set_slots(3)

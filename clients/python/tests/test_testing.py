@@ -152,7 +152,7 @@ def test_parallel_waits_and_the_last_try() -> None:
         (lambda ctx: ctx.call("a", "b"), "to `children`"),
         (lambda ctx: ctx.step("a", str, retry=3), "write taskd.Retry"),
         (lambda ctx: taskd.Retry(delays=[]), "give a list"),
-        (lambda ctx: ctx.step("a", lambda _: object()), "can't be sent as JSON"),
+        (lambda ctx: ctx.step("a", lambda _: iter(())), "can't be sent as JSON"),
         (lambda ctx: ctx.step("a", str, returns=set[int]), "the value of 'a'"),
     ],
 )

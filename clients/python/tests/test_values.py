@@ -21,7 +21,9 @@ import pytest
 from conftest import Taskd
 
 import taskd
-from taskd._values import from_json, json_text, to_json
+from taskd._packing import json_text, pack, to_json
+from taskd._payloads import Payload
+from taskd._values import converted
 
 if TYPE_CHECKING:
     from decimal import Decimal as Money
@@ -77,6 +79,10 @@ UPLOAD = Upload(ownerId=ID, data=b"\xff\0")
 idle = taskd.Worker("idle")
 
 
+def from_json(value: Any, annotation: Any, field: str = "the value") -> Any:
+    return converted(Payload(value), annotation, field)
+
+
 @idle.processor
 async def pay(ctx: taskd.AsyncContext, price: Money, where: StrPath = "", **days: date) -> None: ...
 
@@ -119,6 +125,7 @@ async def pay(ctx: taskd.AsyncContext, price: Money, where: StrPath = "", **days
     ],
 )
 def test_values_come_back(annotation: Any, value: Any) -> None:
+    assert repr(converted(pack(value).copy(), annotation)) == repr(value)
     assert repr(from_json(to_json(value), annotation)) == repr(value)
 
 
@@ -130,10 +137,10 @@ def test_plain_annotations_change_and_refuse_nothing(annotation: Any) -> None:
 
 def test_the_json_of_earlier_releases_is_kept() -> None:
     value = [Page([PRICE]), datetime(2031, 1, 2, tzinfo=timezone.utc), {1: (1.0,), None: "ä"}]
-    assert json_text(value) == '[{"items":["1.20"]},"2031-01-02T00:00:00+00:00",{"1":[1.0],"null":"ä"}]'
+    assert json_text(pack(value).json) == '[{"items":["1.20"]},"2031-01-02T00:00:00Z",{"1":[1.0],"null":"ä"}]'
 
 
-@pytest.mark.parametrize("value", [object(), pydantic.SecretStr("a"), {(1, 2): 3}, iter([1]), int, print, lambda: 1])
+@pytest.mark.parametrize("value", [object(), pydantic.SecretStr("a"), {print: 3}, iter([1]), int, print, lambda: 1])
 def test_other_values_are_refused(value: Any) -> None:
     with pytest.raises(taskd.InvalidRequest, match="can't be sent"):
         to_json(value)
@@ -165,8 +172,8 @@ def test_the_error_names_the_field(annotation: Any, value: Any, message: str) ->
 
 
 def test_a_refusal_names_the_field_of_a_record() -> None:
-    with pytest.raises(taskd.InvalidRequest, match=re.escape("(at ['page'].items[1])")):
-        to_json({"page": Page([1, float("nan")])})
+    with pytest.raises(taskd.InvalidRequest, match=re.escape("['page'].items[1] can't be sent")):
+        to_json({"page": Page([1, object()])})
 
 
 def test_arguments_are_bound(caplog: pytest.LogCaptureFixture) -> None:

@@ -47,7 +47,7 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             sys.exit(3)
         if how == "long":
             raise ValueError("start" + "x" * 10_000)
-        return "x" * 2**20 * 65 if how == "large" else {"later": ctx.attempt, "object": object()}[how]
+        return "x" * 2**20 * 65 if how == "large" else {"later": ctx.attempt, "object": iter(())}[how]
 
     with worker:
         assert client.result(client.submit(app, "fail", "later", delays=[3_600])) == 2
@@ -56,7 +56,7 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             ("exit", 2, "SystemExit: 3"),
             ("long", 2, "ValueError: start"),
             ("final", 1, "no such customer"),
-            ("object", 1, "convert the object"),
+            ("object", 1, "make a list of the"),
             ("large", 1, "above 64 MiB"),
         ):
             with pytest.raises(taskd.RunFailed, match=error) as raised:
@@ -64,7 +64,7 @@ def test_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
             assert (raised.value.run.state, raised.value.run.attempt) == ("DEAD", attempt)
 
 
-def test_a_wrapped_coroutine_with_values_that_become_strings(
+def test_a_wrapped_coroutine_with_values_that_are_not_json(
     client: taskd.Client, worker: taskd.Worker, app: str
 ) -> None:
     values, seen = [Decimal("1.10"), date(2030, 1, 2), datetime(2030, 1, 2), UUID(int=0)], []
@@ -77,7 +77,7 @@ def test_a_wrapped_coroutine_with_values_that_become_strings(
     worker.processor(functools.wraps(work)(lambda ctx: work(ctx)))
     with worker:
         result = client.result(client.submit(app, "work", attempts_max=1))
-    assert seen[0] == seen[-1] == result == ["1.10", "2030-01-02", "2030-01-02T00:00:00", str(UUID(int=0))]
+    assert seen[0] == seen[-1] == result == values
 
 
 @pytest.mark.skipif(sys.version_info < (3, 11), reason="needs exception groups")

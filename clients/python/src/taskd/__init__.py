@@ -18,7 +18,6 @@ from ._answers import (
     TaskInfo,
     TaskWorker,
 )
-from ._arrival import ValueChanged
 from ._batch import Batch
 from ._client import AsyncClient, Client
 from ._context import AsyncContext, Context
@@ -106,7 +105,6 @@ __all__ = [
     "TaskdError",
     "Throttled",
     "Unavailable",
-    "ValueChanged",
     "WaitTimeout",
     "Worker",
     "current_run",

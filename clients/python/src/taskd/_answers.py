@@ -8,6 +8,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Literal, TypeAlias, TypedDict
 
+from ._payloads import shown_value
 from ._times import duration_of, rate_of, time_of
 
 RunState: TypeAlias = Literal[
@@ -223,8 +224,8 @@ def run_of(raw: dict[str, Any]) -> Run:
         job=raw["job"],
         state=raw["state"],
         attempt=raw["attempt"],
-        arguments=raw["arguments"],
-        result=raw["result"],
+        arguments=shown_value(raw, "arguments"),
+        result=shown_value(raw, "result"),
         error=raw["error"],
         waits_for=raw["waitsFor"],
         created=time_of(raw["created"]),
@@ -234,7 +235,7 @@ def run_of(raw: dict[str, Any]) -> Run:
         is_erased=raw.get("isErased", False),
         cursor=raw.get("cursor"),
         progress=raw.get("progress"),
-        status=raw.get("status"),
+        status=shown_value(raw, "status"),
         unread_signals=raw.get("unreadSignals", 0),
         restarts=raw.get("restarts", 0),
         has_undo=raw.get("hasUndo", False),
@@ -308,7 +309,7 @@ def run_event_of(raw: dict[str, Any], run: Run) -> RunEvent:
         progress=raw.get("progress"),
         time=time_of(raw.get("time")),
         attempt=raw.get("attempt"),
-        value=raw.get("value"),
+        value=shown_value(raw, "value"),
         cursor=raw.get("cursor"),
         step=raw.get("step"),
         passage=raw.get("passage"),
@@ -512,7 +513,7 @@ def job_of(raw: dict[str, Any]) -> Job:
         name=raw["name"],
         version=raw["version"],
         processor=raw["processor"],
-        arguments=raw["arguments"],
+        arguments=shown_value(raw, "arguments"),
         cron=raw["cron"],
         paused=raw["paused"],
         next_fire=time_of(raw["nextFire"]),

@@ -28,7 +28,6 @@ from ._answers import (
     run_of,
     task_info_of,
 )
-from ._arrival import check_arguments
 from ._budgets import AsyncBudgets, Budgets
 from ._early_ids import resolve, run_path
 from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
@@ -52,6 +51,7 @@ from ._many_runs import (
     wipe_steps,
 )
 from ._model import Duration, JobChange, JobOptions, RunKey, RunOptions, fields_of, seconds
+from ._payloads import Payload
 from ._result_waits import result_wait
 from ._signal_calls import ReplyWait, outgoing
 from ._submissions import ManySubmissions, Submission, body_of, check_processor, submitted_id
@@ -188,13 +188,13 @@ class Client:
 
         Raises `NotFound` if the run was erased.
         """
-        return self._result_of(None, run_id, timeout)
+        return self._result_of(None, run_id, timeout).value("the result")
 
-    def _result_of(self, processor: str | None, run_id: str | RunKey, timeout: Duration | None) -> Any:
+    def _result_of(self, processor: str | None, run_id: str | RunKey, timeout: Duration | None) -> Payload:
         with _ResultWait(self._perform(resolve(run_id)), timeout, processor) as wait:
             while not wait.is_over(run := run_of(self._send(wait.request()))):
                 wait.goes_on()
-        return run.result
+        return Payload.of(run.raw, "result")
 
     def watch(self, run_id: str, *, after: str | None = None) -> Iterator[RunEvent]:
         """Yields a run's states, progress, log lines and output, and last an event of the type "end".
@@ -561,13 +561,13 @@ class AsyncClient:
         return run_of(await self._send(Request("GET", await self._perform(run_path(run)), repeatable=True)))
 
     async def result(self, run_id: str | RunKey, *, timeout: Duration | None = None) -> Any:
-        return await self._result_of(None, run_id, timeout)
+        return (await self._result_of(None, run_id, timeout)).value("the result")
 
-    async def _result_of(self, processor: str | None, run_id: str | RunKey, timeout: Duration | None) -> Any:
+    async def _result_of(self, processor: str | None, run_id: str | RunKey, timeout: Duration | None) -> Payload:
         with _ResultWait(await self._perform(resolve(run_id)), timeout, processor) as wait:
             while not wait.is_over(run := run_of(await self._send(wait.request()))):
                 wait.goes_on()
-        return run.result
+        return Payload.of(run.raw, "result")
 
     async def watch(self, run_id: str, *, after: str | None = None) -> AsyncIterator[RunEvent]:
         steps, answer = watch(await self._perform(resolve(run_id)), after), None
@@ -864,8 +864,6 @@ def _submission(
         app = app._app
     elif processor is None or isinstance(processor, Submittable):
         raise TypeError("submit takes either a task, or an app and the name of a processor")
-    else:
-        check_arguments(processor, arguments)
     return app, cast("Submission", {"processor": processor, "arguments": arguments, **given})
 
 
@@ -878,7 +876,6 @@ def _put_job(app: str, name: str, processor: str | Submittable[Any], options: Ma
     if isinstance(processor, Submittable):
         processor._check_app(app, "put_job")
         return _write_job("PUT", app, name, {"processor": processor.name, **processor._job_options(options)})
-    check_arguments(processor, options.get("arguments"))
     return _write_job("PUT", app, name, {"processor": processor, **options})
 
 
@@ -901,6 +898,5 @@ def _start(
     path: str, arguments: Any, labels: Mapping[str, str] | None, from_step: str | None = None, worker: str | None = None
 ) -> Request:
     """Starts a run from a job or a dead letter."""
-    check_arguments("a trigger or a replay", arguments)
-    fields = fields_of({"arguments": arguments, "labels": labels, "from_step": from_step, "worker": worker})
-    return Request("POST", path, {name: each for name, each in fields.items() if each is not None})
+    given = {"arguments": arguments, "labels": labels, "from_step": from_step, "worker": worker}
+    return Request("POST", path, fields_of({name: each for name, each in given.items() if each is not None}))

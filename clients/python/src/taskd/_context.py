@@ -12,19 +12,19 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, get_args, get_origin, overload
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast, get_args, get_origin, overload
 
 from ._annotations import result_type
-from ._arrival import CheckedName, ValueChanged, Way, check_arguments
 from ._branches import watched
 from ._costs import checked_used, checked_uses
 from ._errors import Interrupted, InvalidRequest, StepFailed
 from ._journal import Journal, Try
 from ._lease import Lease, RunLogger
-from ._messages import AsyncMessage, Message, signal_value
+from ._messages import AsyncMessage, Message, declared_value, signal_payload
 from ._model import Duration, Json, RunOptions, fields_of, run_fields_of
+from ._packing import pack
+from ._payloads import Payload
 from ._payments import correct_batch
-from ._places import is_plain
 from ._processor import Processor
 from ._restart import Restart
 from ._retry import Retry, checked_retry
@@ -35,7 +35,7 @@ from ._time_limits import await_within, call_within, checked_timeout
 from ._times import time_of
 from ._turns import Ask
 from ._undo import Undo, UndoFunction, declared_undo
-from ._values import Converter, UnknownClass, from_json, to_json
+from ._values import UnknownClass, converted
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -50,10 +50,6 @@ class CallOptions(RunOptions, total=False):
     """None switches off that of the task. A child can't have one."""
 
 
-def _as_it_is(value: object) -> object:
-    return value
-
-
 def _ignored(value: object) -> None:
     """No code reads the value of an undo."""
 
@@ -64,7 +60,7 @@ class _Step:
     work: Callable[[str], object]
     retry: Retry | None
     timeout: float | None
-    typed: Callable[[Any], Any] = _ignored
+    typed: Callable[[Payload], Any] = _ignored
     """Converts the stored value."""
 
 
@@ -128,9 +124,9 @@ class _BaseContext:
         """
         self._journal.check_outside_steps("restart")
         sent, _ = self._processor._carried(arguments)
-        arguments = None if arguments is None else sent
         self._journal.has_called_restart = True
-        return Restart(to_json(arguments))  # type: ignore[misc]  # `NoReturn` fits the processor's own return type.
+        restart = Restart(Payload(None) if arguments is None else sent.copy())
+        return restart  # type: ignore[misc]  # `NoReturn` fits the processor's own return type.
 
     def _signals_of(self, given: str | Sequence[str]) -> str | list[str]:
         """Checks the first argument of `wait_for`."""
@@ -145,13 +141,17 @@ class _BaseContext:
 
     def _received(self, signals: str | list[str], stored: Json, returns: Any) -> Any:
         """Returns the value of the signal that has closed a wait."""
+        name, types = stored.get("signal", signals), self._processor._signals
         try:
-            types, acceptance = self._processor._signals, self._journal.acceptance
-            value = signal_value(stored, signals, types, acceptance, is_typed=returns is not None)
+            payload = signal_payload(stored, signals)
+            if types is not None:
+                value = declared_value(stored, name, payload, types, self._journal.acceptance)
+            else:
+                value = payload.json if self._processor.plain_json else payload.value(f"the value of signal {name!r}")
         except InvalidRequest as refusal:
             self._lease.warn(f"wait_for has failed: {refusal}")
             raise
-        return value if returns is None else self._typed(stored.get("signal", signals), stored["value"], returns)
+        return value if returns is None else _typed(name, returns, payload)
 
     def _correction(self, totals: Mapping[str, int], step: str | None) -> Coroutine[Any, Any, None]:
         """Runs on the caller's thread, and returns the part for the event loop."""
@@ -180,17 +180,13 @@ class _BaseContext:
         ask = self._journal.ask("step", name, cancellable, checked_uses(uses), declared)
         return _Step(ask, work, retry, limit, typed)
 
-    def _carried(self, step: _Step, result: object) -> object:
-        """Returns what to store for a step. A value that doesn't fit is refused when it is encoded or converted."""
-        if step.typed is _ignored or self._processor.plain_json or (step.typed is _as_it_is and is_plain(result)):
-            return result
-        path, site = f"the value of {step.ask.name!r}", getattr(step.work, "__code__", type(step.work))
-        try:
-            return carried(result, Way(self._processor.name, path, step.typed, is_python=True, site=site))[0]
-        except ValueChanged:
-            raise
-        except Exception:
-            return result
+    def _carried(self, step: _Step, result: object) -> Json:
+        """Returns the fields to store for a step. The work is done, so the value need not fit its annotation."""
+        field = f"the value of {step.ask.name!r}"
+        payload = pack(result, field, "result")
+        with contextlib.suppress(Exception):
+            payload, _ = carried(result, field, step.typed, payload=payload, purpose="result")
+        return payload.fields("result")
 
     def _was_interrupted(self, error: Exception) -> bool:
         has_noticed = self._may_see_stop or isinstance(error.__context__, asyncio.CancelledError)
@@ -202,21 +198,27 @@ class _BaseContext:
         typed = self._conversion(name, returns, processor)
         return declared_undo(name, undo, undo_retry, retry=self._processor.step_retry, timeout=None, typed=typed)
 
-    def _conversion(self, name: str, returns: Any, source: object) -> Callable[[Any], Any]:
+    def _conversion(self, name: str, returns: Any, source: object) -> Callable[[Payload], Any]:
         """Converts a value to `returns`, or else to the return type of the function that has made it."""
-        if returns is None and callable(source) and not self._processor.plain_json:
-            if isinstance(source, Processor):
-                return source._result
-            returns = result_type(source)
+        if returns is None and self._processor.plain_json:
+            return lambda payload: payload.json
+        if returns is None and isinstance(source, Processor):
+            return source._result
+        if returns is None and not callable(source):  # A child that is called by its name may be of any language.
+            return partial(_typed, name, Any)
+        if returns is None:
+            returns = result_type(cast("Callable[..., Any]", source))
             if get_origin(returns) in (Awaitable, Coroutine, asyncio.Future, asyncio.Task):
                 returns = (Any, *get_args(returns))[-1]
-        return _as_it_is if Converter({}).is_plain(returns) else partial(self._typed, name, returns=returns)
+        return lambda payload: _typed(name, returns, payload.where("lost"))
 
-    def _typed(self, name: str, value: Any, returns: Any) -> Any:
-        try:
-            return from_json(value, returns, f"the value of {name!r}")
-        except UnknownClass:  # such as a library's subclass of dict
-            return value
+
+def _typed(name: str, returns: Any, payload: Payload) -> Any:
+    field = f"the value of {name!r}"
+    try:
+        return converted(payload, returns, field)
+    except UnknownClass:  # such as a library's subclass of dict
+        return payload.value(field)
 
 
 class Context(_BaseContext):
@@ -294,7 +296,7 @@ class Context(_BaseContext):
         )
         return step.typed(self._execute(step))
 
-    def _execute(self, step: _Step) -> Any:
+    def _execute(self, step: _Step) -> Payload:
         journal = self._journal
         try:
             tried = self._on_loop(journal.begin(step.ask))
@@ -305,7 +307,7 @@ class Context(_BaseContext):
             if self.raw.get("isCancelled"):
                 with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
                     self._lease.loop.call_soon_threadsafe(journal.turns.leave, step.ask)
-        return tried["value"]
+        return Payload.of(tried, "value")
 
     def _try(self, step: _Step, tried: Try) -> None:
         """Stores the outcome of one try, or raises the error that the processor gets itself."""
@@ -317,18 +319,17 @@ class Context(_BaseContext):
                 with journal.spans.step(tried.name, tried.number):
                     limit = step.timeout
                     result = work() if limit is None else call_within(limit, work, partial(tried.time_out, limit))
-                    result = self._carried(step, result)
             except Exception as error:
                 tried.is_unknown |= self._was_interrupted(error)
                 if (fields := journal.failed(step.ask, tried, error, step.retry)) is None:
                     self._on_loop(journal.caught(step.ask, tried, error))
                     raise
             else:
-                fields = {"result": result}
+                fields = self._carried(step, result)
             self._on_loop(journal.store(step.ask, tried, fields))
 
     def _undo_all(self) -> None:
-        def work(undo: Undo, value: Any, key: str) -> None:
+        def work(undo: Undo, value: Payload, key: str) -> None:
             if inspect.isawaitable(pending := undo(value, key)):
                 self._on_loop(_outcome_of(lambda: pending))
 
@@ -470,7 +471,7 @@ class AsyncContext(_BaseContext):
         value = await (executing if cancellable else self._journal.branches.despite_groups(executing))
         return step.typed(value)
 
-    async def _execute(self, step: _Step) -> Any:
+    async def _execute(self, step: _Step) -> Payload:
         journal = self._journal
         try:
             tried = await journal.begin(step.ask)
@@ -481,7 +482,7 @@ class AsyncContext(_BaseContext):
                 tried = await journal.after(step.ask, tried)
         finally:
             journal.turns.leave(step.ask)
-        return tried["value"]
+        return Payload.of(tried, "value")
 
     async def _try(self, step: _Step, tried: Try) -> Exception | None:
         """Stores the outcome of one try, or returns the error that the processor gets itself."""
@@ -493,18 +494,17 @@ class AsyncContext(_BaseContext):
                     result = await (
                         work if limit is None else await_within(limit, work, partial(tried.time_out, limit))
                     )
-                    result = self._carried(step, result)
             except Exception as error:
                 tried.is_unknown |= self._was_interrupted(error) or _cancel_requests() > cancels
                 if (fields := journal.failed(step.ask, tried, error, step.retry)) is None:
                     return error
             else:
-                fields = {"result": result}
+                fields = self._carried(step, result)
             await journal.store(step.ask, tried, fields)
         return None
 
-    async def _undo_all(self, undos: list[tuple[Ask, Undo, Any]]) -> None:
-        async def work(undo: Undo, value: Any, key: str) -> None:
+    async def _undo_all(self, undos: list[tuple[Ask, Undo, Payload]]) -> None:
+        async def work(undo: Undo, value: Payload, key: str) -> None:
             await _outcome_of(undo, value, key)
 
         for ask, undo, value in undos:
@@ -607,7 +607,7 @@ def _call(
     options: Mapping[str, Any],
     own_app: str,
 ) -> Json | Exception:
-    """Returns a task's refusal instead of raising it, because a call that is stored must not depend on the check."""
+    """Returns a refusal instead of raising it, because a call that is stored must not depend on the check."""
     if isinstance(processor, Processor):
         try:
             merged = processor._run_options(arguments, options)
@@ -619,10 +619,10 @@ def _call(
             cause = f"{processor.name!r} has {' and '.join(shared.values())}, but each call has a child of its own"
             off = ", ".join(f"{name}=None" for name in shared)
             return InvalidRequest(f"{cause}: give the call {off}, or submit the task in a step")
-        return _call(CheckedName(processor.name), merged.pop("arguments"), app or processor._app, merged, own_app)
+        return _call(processor.name, merged.pop("arguments"), app or processor._app, merged, own_app)
     try:
-        check_arguments(processor, arguments)
-    except ValueChanged as error:
+        payload = pack(arguments, "arguments")
+    except InvalidRequest as error:
         return error
-    run = {"processor": processor, "arguments": arguments, **run_fields_of(options, app or own_app)}
+    run = {"processor": processor, **payload.fields("arguments"), **run_fields_of(options, app or own_app)}
     return {"run": run if app is None else {**run, "app": app}}

@@ -8,7 +8,7 @@ from typing import Any
 
 from ._errors import InvalidRequest
 from ._model import Json, fields_of
-from ._values import to_json
+from ._packing import to_json
 
 # The server's limits.
 _SCHEMA_BYTES_MAX = 32 * 1024

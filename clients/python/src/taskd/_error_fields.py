@@ -22,7 +22,9 @@ from typing import Any
 from uuid import UUID
 
 from ._model import Json
-from ._values import from_json, to_json
+from ._packing import to_json
+from ._payloads import Payload
+from ._values import converted
 
 _TEXT_LENGTH_MAX = 4_000
 _VALUES_MAX = 200
@@ -102,9 +104,9 @@ def _plain(value: Any, path: list[str | int], types: list[Any], count: Iterator[
     """Returns JSON. Adds the class and the path of each converted value to `types`, inner values first."""
     if _is_converted(type(value)):
         with contextlib.suppress(Exception):
-            converted = _plain(to_json(value), path, [], count)
+            plain = _plain(to_json(value), path, [], count)
             types.append([_name_of(type(value)), *path])
-            return converted
+            return plain
     if isinstance(value, str):
         return str(value)[:_TEXT_LENGTH_MAX]
     if value is None or isinstance(value, int | float):
@@ -140,7 +142,7 @@ def _restored(value: Any, name: str) -> Any:
         return tuple(value) if name == "tuple" else _Object(**value)
     module, path = name.split(":")
     kind: Any = reduce(getattr, path.split("."), sys.modules[module])
-    return from_json(value, kind) if _is_converted(kind) else value
+    return converted(Payload(value), kind) if _is_converted(kind) else value
 
 
 def _is_converted(kind: type) -> bool:

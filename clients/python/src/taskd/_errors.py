@@ -7,9 +7,10 @@ import contextlib
 import time
 from datetime import timedelta
 from email.utils import mktime_tz, parsedate_tz
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
-from ._answers import Run
+if TYPE_CHECKING:
+    from ._answers import Run
 
 _NAME_LENGTH_MAX = 128
 _CAUSES_MAX = 5

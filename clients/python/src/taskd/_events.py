@@ -127,7 +127,7 @@ def _end_of(lease: Lease, operation: str, body: Json) -> tuple[Event, Any, bool]
         # A run that was executed again to undo its work ends as cancelled.
         if run.get("isCancelled"):
             return "stopped", "cancelled", True
-        return ("suspended", None, False) if "restart" in body else ("completed", body["result"], True)
+        return ("suspended", None, False) if "restart" in body else ("completed", lease.result, True)
     if lease.cause == "cancelled":
         will_undo = (lease.has_stored or run.get("steps")) and not run.get("isCancelled")
         return "stopped", "cancelled", not will_undo

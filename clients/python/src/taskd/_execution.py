@@ -12,7 +12,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar, cast
 
 from . import _sentry
-from ._arrival import ValueChanged
 from ._context import AsyncContext, Context
 from ._error_fields import class_path, error_fields
 from ._errors import (
@@ -25,7 +24,6 @@ from ._errors import (
     cause_of,
     is_final,
     is_refusal,
-    mark_final,
     mark_refusal,
     stored_step_of,
     throttled_in,
@@ -37,13 +35,13 @@ from ._lease import BatchLease, Ending, Lease, logger
 from ._middleware import Middleware, around, around_async
 from ._model import Json, milliseconds
 from ._output import emitter_of
-from ._places import is_plain
+from ._packing import pack
+from ._payloads import Payload
 from ._processor import Processor
 from ._restart import RETURN_RESTART, Restart
 from ._threads import Job
 from ._throttle import Throttle, scope_of
 from ._undoing_calls import undo_async, undo_plain
-from ._values import json_text
 
 _ERROR_LENGTH_MAX = 4_000
 STOP_GRACE = 10.0
@@ -102,7 +100,7 @@ async def _perform_observed(
         if not returned.done():
             decided.set_result(None)
             return await tell_of_end(lease, observer, endings, start, grace)
-        decided.set_result(endings := _sendable(lease, endings))
+        decided.set_result(endings)
     finally:
         if not decided.done():
             decided.set_result(None)
@@ -114,7 +112,6 @@ def tell_of_end(
     lease: Lease, observer: Observer, endings: list[Ending], start: Callable[[Job], None], grace: float | None
 ) -> Awaitable[list[Ending]]:
     """Calls the listeners in a thread, with the current context variables. Returns the endings to report."""
-    endings = _sendable(lease, endings)
     told = _in_thread(lease, lambda: observer.ended(endings), start)
 
     async def wait() -> list[Ending]:
@@ -141,7 +138,7 @@ def perform_here(
         close(call)
         endings = call.endings(outcomes)
         if observer:
-            observer.ended(endings := _sendable(lease, endings))
+            observer.ended(endings)
     return endings
 
 
@@ -206,19 +203,6 @@ async def _endings(call: Call, ended: asyncio.Future[Outcome], grace: float | No
         text = "run %s has not stopped within %g s (%s). Its function still executes, but its slot is free again: %s"
         logger.warning(text, lease.run["id"], grace, lease.why, 'let it call ctx.check(), or use pool="process"')
     return call.endings([None] * len(lease.members))
-
-
-def _sendable(lease: Lease, endings: list[Ending]) -> list[Ending]:
-    """A result that can't be sent fails its attempt. Listeners must know that before the report is encoded."""
-
-    def checked(member: Lease, ending: Ending) -> Ending:
-        try:
-            json_text(ending[1].get("result"))
-        except InvalidRequest as refusal:
-            return failure(member, refusal)
-        return ending
-
-    return list(map(checked, lease.members, endings))
 
 
 def is_async(processor: Processor[..., Any]) -> bool:
@@ -303,7 +287,7 @@ class Call:
 
     def returned(self, outcome: Outcome) -> Sequence[Outcome]:
         """Returns the outcome of each run. A throttle holds from now on, although its report waits for the output."""
-        outcomes = list(map(self._checked, self._split(outcome)))
+        outcomes = list(map(_packed, self._leases, self.journals, self._split(outcome)))
         for lease, (_, error) in zip(self._leases, outcomes, strict=True):
             if throttled := throttled_in(cause_of(error)):
                 self._raised[lease] = Throttle(throttled)
@@ -320,22 +304,12 @@ class Call:
                 body |= self._raised[lease].fields()  # Only the time that is left.
         return endings
 
-    def _checked(self, outcome: Outcome) -> Outcome:
-        try:
-            if not (is_plain(outcome[0]) or isinstance(outcome[0], Restart)):
-                self.processor._check_result(outcome[0])
-        except ValueChanged as error:  # The program has made this warning an error. A retry wouldn't help.
-            return None, mark_final(error)
-        return outcome
-
     def _bind(self, lease: Lease) -> tuple[tuple[Any, ...], dict[str, Any]]:
         try:
-            bound = self.processor.bind(lease.run["arguments"])
+            return self.processor.bind(Payload.of(lease.run, "arguments"))
         except InvalidRequest as error:
             mark_refusal(error)
             raise
-        self.processor._check_bound(lease.run["arguments"], bound)
-        return bound
 
     def _split(self, outcome: Outcome) -> Sequence[Outcome]:
         return [outcome]
@@ -394,6 +368,17 @@ def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
         return None, error
 
 
+def _packed(lease: Lease, journal: Journal, outcome: Outcome) -> Outcome:
+    """A result that can't be sent fails its attempt."""
+    lease.result, error = outcome
+    if error is not None or journal.has_called_restart:
+        return outcome
+    try:
+        return pack(lease.result, "the result", "result"), None
+    except InvalidRequest as refusal:
+        return None, refusal
+
+
 def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
     if (refusal := journal.output.untold_refusal) and not lease.is_undoing:
         outcome = None, refusal
@@ -424,7 +409,9 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
 def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     run, cause = lease.run, cause_of(error)
     if error is None or (isinstance(cause, Cancelled) and run.get("isCancelled")):
-        return {"restart": True, "arguments": result.arguments} if isinstance(result, Restart) else {"result": result}
+        if isinstance(result, Restart):
+            return {"restart": True, **result.arguments.fields("arguments")}
+        return result.fields("result") if isinstance(result, Payload) else {"result": None}
     lease.error = error
     if lease.stopping.is_set() and isinstance(cause, asyncio.CancelledError):
         logger.info("run %s has stopped: %s", run["id"], lease.why)

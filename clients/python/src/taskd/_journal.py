@@ -18,7 +18,6 @@ from functools import cached_property
 from typing import Any
 
 from ._acceptance import Acceptance
-from ._arrival import check_untyped
 from ._branches import Branches, branches_here
 from ._costs import Costs
 from ._error_fields import error_fields, error_from
@@ -41,6 +40,7 @@ from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
 from ._output import Emitted, Output
+from ._payloads import Payload
 from ._payments import Payment, Payments
 from ._restart import RETURN_RESTART
 from ._retry import Retry, next_delay_ms
@@ -269,7 +269,7 @@ class Journal:
 
     async def wait(
         self, kind: str, name: str, fields: Json | Exception, *, cancellable: bool = True, undo: Undo | None = None
-    ) -> Any:
+    ) -> Payload:
         """Opens a sleep or a call, and returns its value. An error is raised only if that is not stored."""
         ask = self.ask(kind, name, cancellable, {}, undo)
         if undo and not isinstance(fields, Exception):
@@ -280,7 +280,7 @@ class Journal:
             stored = await self._wait(ask, await self._claim(ask), fields)
         finally:
             self.turns.leave(ask)
-        return self._handed(ask, stored)["value"]
+        return Payload.of(self._handed(ask, stored), "value")
 
     async def receive(self, signals: str | Sequence[str], fields: Json) -> Json:
         """Waits for a signal with this name, or for the oldest with one of these. Returns the stored wait."""
@@ -313,13 +313,11 @@ class Journal:
         """Begins to store the status at once, so the result need not be awaited."""
         self.check_outside_steps("set_status")
         self._check("set_status")
-        check_untyped(value, self._lease.run["processor"], "the status")
         return self._noted(self._notes.status(value))
 
     def reply(self, wait: Json, value: object) -> Coroutine[Any, Any, None]:
         """Like `status`. `wait` is the result of `receive`."""
         self._check("reply")
-        check_untyped(value, self._lease.run["processor"], f"the reply to signal {wait['signal']!r}")
         return self._noted(self._notes.reply(wait["name"], wait["signal"], value))
 
     def check_outside_steps(self, what: str) -> None:
@@ -372,7 +370,6 @@ class Journal:
         step = self.try_for("emit", name)
         if self._lease.is_abandoned or (step is None and not self._may_emit_after_suspension()):
             self._lease.check()
-        check_untyped(value, self._lease.run["processor"], "the emitted value")
         return self.output.prepared(value, step.name if step else None, is_beside_step=bool(self._tries))
 
     async def correct(self, used: Costs, step: Try | None) -> None:
@@ -470,13 +467,13 @@ class Journal:
         if error and self.undoing.unreached and not isinstance(cause_of(error), Cancelled):
             logger.info("run %s: the processor has failed before it has reached all undos", self.run_id, exc_info=error)
 
-    async def undos(self) -> list[tuple[Ask, Undo, Any]]:
+    async def undos(self) -> list[tuple[Ask, Undo, Payload]]:
         """Waits until the code has handed over the undos. Returns them in their order, each with its step's value."""
         assert self.undoing
         await self._finish()
         self.turns.forget_branches()
         return [
-            (Ask("step", name, False, False, {}, is_undo=True), undo, self.turns.stored[step]["value"])
+            (Ask("step", name, False, False, {}, is_undo=True), undo, Payload.of(self.turns.stored[step], "value"))
             for step, name, undo in self.undoing.begin()
         ]
 

@@ -51,6 +51,8 @@ class Lease:
     """None unless the run must stop, and also if it stops for a suspension."""
     error: BaseException | None = None
     """The error that has ended the execution."""
+    result: object = None
+    """What the processor has returned."""
     has_stored = False
     """This execution has added to the run's steps."""
 

@@ -12,7 +12,7 @@ from ._errors import InvalidRequest
 from ._http import Request, path_of
 from ._lease import logger
 from ._model import Duration, Json, fields_of, milliseconds
-from ._values import to_json
+from ._packing import to_json
 
 BulkAction: TypeAlias = Literal["cancel", "replay", "purge", "erase", "retry"]
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -11,6 +10,7 @@ from typing import Any
 from ._acceptance import Acceptance
 from ._errors import InvalidRequest
 from ._model import Json
+from ._payloads import Payload
 from ._signal_types import SignalTypes
 
 
@@ -48,11 +48,9 @@ class AsyncMessage(_BaseMessage):
         return self._reply(value)
 
 
-def signal_value(
-    stored: Json, awaited: str | Sequence[str], types: SignalTypes | None, acceptance: Acceptance, *, is_typed: bool
-) -> Any:
-    """Raises `InvalidRequest` if the code must not get the signal. `is_typed`: the wait has `returns`."""
-    name, value = stored.get("signal", awaited), stored["value"]
+def signal_payload(stored: Json, awaited: str | Sequence[str]) -> Payload:
+    """Raises `InvalidRequest` if the code must not get the signal."""
+    name = stored.get("signal", awaited)
     if not isinstance(awaited, str) and name not in awaited:
         cause = f"this run has stored signal {name!r} for this wait, but the code now waits for {', '.join(awaited)}"
         raise InvalidRequest(f"{cause}: keep the name in the list, and put a new wait with a list behind patched")
@@ -60,12 +58,12 @@ def signal_value(
         raise InvalidRequest(
             f"signal {name!r} can't be decoded (it is not JSON): send it from a client without a codec"
         )
-    # A wait for one name without `signals` gets bytes as the server shows them: as JSON, as text, or in base64.
-    if "valueBase64" in stored and (types is not None or not (is_typed or isinstance(awaited, str))):
-        value = base64.b64decode(stored["valueBase64"])
-    if types is None:
-        return value
+    return Payload.of(stored, "value")
+
+
+def declared_value(stored: Json, name: str, payload: Payload, types: SignalTypes, acceptance: Acceptance) -> Any:
+    """Converts a signal to its type in the option `signals`."""
     try:
-        return acceptance.signal(stored, lambda: types.convert(name, value))
+        return acceptance.signal(stored, lambda: types.convert(name, payload))
     except InvalidRequest as error:
         raise InvalidRequest(f"{error}: send it with the task's signal, which checks it, or widen its type") from None

@@ -12,8 +12,8 @@ from typing import Any, Literal, TypeAlias, TypedDict
 
 from ._errors import InvalidRequest
 from ._origins import FROM_TASK, origin_fields
+from ._packing import json_text, pack
 from ._submittable import Submittable
-from ._values import json_text
 
 Duration: TypeAlias = timedelta | float
 """A number means seconds."""
@@ -157,7 +157,11 @@ def fields_of(options: Mapping[str, Any], app: str | None = None) -> Json:
     fields: Json = {}
     for option, value in with_names(options, app).items():
         name = _field_name(option)
-        if option in DURATIONS:
+        if option == "arguments":
+            payload = pack(value, "arguments")
+            # Without null, an edit would keep the types of the stored arguments.
+            fields |= {"arguments": payload.json, "argumentsTypes": payload.types}
+        elif option in DURATIONS:
             fields[name] = None if value is None else milliseconds(value)
         elif option == "idempotency_for":
             fields[name] = milliseconds(value)
@@ -171,7 +175,7 @@ def fields_of(options: Mapping[str, Any], app: str | None = None) -> Json:
             if not isinstance(value, tuple | list) or len(value) != 2:
                 raise InvalidRequest(f"rate is {value!r}: give a count and a duration, such as (100, 60)")
             fields[name] = {"count": value[0], "perMs": milliseconds(value[1])}
-        elif isinstance(value, datetime) and option != "arguments":
+        elif isinstance(value, datetime):
             if value.utcoffset() is None:
                 raise InvalidRequest(f"{option} has no time zone: use, for example, datetime.now(timezone.utc)")
             fields[name] = value.isoformat(timespec="milliseconds")
@@ -199,9 +203,9 @@ def _upstream(job: object, app: str | None) -> object:
 
 
 def run_fields_of(options: Mapping[str, Any], app: str | None = None) -> Json:
-    """Like `fields_of`, for a submission. Its `overlap` and its `idempotencyKey` can't be null."""
+    """Like `fields_of`, for a submission. It leaves out what can't be null there, or need not be."""
     fields = fields_of(options, app)
-    for name in ("idempotencyKey", "overlap"):
+    for name in ("idempotencyKey", "overlap", "argumentsTypes"):
         if fields.get(name, "") is None:
             del fields[name]
     return fields

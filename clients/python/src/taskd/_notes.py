@@ -5,15 +5,15 @@ also if the code doesn't await them. Runs on the event loop.
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from ._errors import InvalidRequest, TaskdError
 from ._lease import Lease
 from ._model import Json
+from ._packing import json_text, pack
+from ._payloads import Payload
 from ._turns import Turns
-from ._values import json_text
 
 _STATUS_BYTES_MAX = 64 * 1024
 
@@ -42,28 +42,29 @@ class Notes:
         self._order = asyncio.Lock()
 
     def status(self, value: object) -> Note:
-        text = json_text(value)
-        if (size := len(text.encode(errors="backslashreplace"))) > _STATUS_BYTES_MAX:
+        payload = pack(value, "the status", "note")
+        if (size := len(json_text(payload.json).encode(errors="backslashreplace"))) > _STATUS_BYTES_MAX:
             cause = f"the status has {size} bytes; at most {_STATUS_BYTES_MAX} are allowed"
             error = InvalidRequest(f"{cause}: give set_status a summary, and keep the rest elsewhere")
             error.code = "TOO_LARGE"
             raise error
         self._statuses += 1
-        return self._add(f"taskd.status #{self._statuses}", "statuses", {"number": self._statuses}, text)
+        return self._add(f"taskd.status #{self._statuses}", "statuses", {"number": self._statuses}, payload)
 
     def reply(self, wait: str, signal: str, value: object) -> Note:
         """`wait` is the entry of the wait that has got the signal."""
         if wait in self._replied:
             raise InvalidRequest(f"reply was called twice for a message of signal {signal!r}: call it once")
-        note = self._add(f"taskd.reply {wait}", "replies", {"wait": wait}, json_text(value))
+        payload = pack(value, f"the reply to signal {signal!r}", "note")
+        note = self._add(f"taskd.reply {wait}", "replies", {"wait": wait}, payload)
         self._replied.add(wait)
         return note
 
-    def _add(self, entry: str, operation: str, fields: Json, text: str) -> Note:
+    def _add(self, entry: str, operation: str, fields: Json, payload: Payload) -> Note:
         note = Note(entry)
         if entry not in self._turns.stored:
             self._turns.add_busy(1)
-            note.storing = self._turns.start(self._send(note, operation, {**fields, "value": json.loads(text)}))
+            note.storing = self._turns.start(self._send(note, operation, fields | payload.copy().fields("value")))
             note.storing.add_done_callback(lambda _: self._turns.add_busy(-1))
         return note
 

@@ -17,7 +17,8 @@ from typing import NamedTuple
 from ._errors import Interrupted, InvalidRequest, TaskdError
 from ._lease import Lease
 from ._model import Json
-from ._values import json_text
+from ._packing import json_text, pack
+from ._payloads import Payload
 
 _VALUE_BYTES_MAX = 64 * 1024
 _BUFFER_BYTES_MAX = 256 * 1024
@@ -27,7 +28,7 @@ _REQUEST_VALUES_MAX = 1_000
 
 
 class Emitted(NamedTuple):
-    value: object
+    value: Payload
     step: str | None
     size: int
     is_beside_step: bool
@@ -37,6 +38,11 @@ class Emitted(NamedTuple):
 def emitter_of(error: BaseException | None) -> str | None:
     """If the error is the refusal of a value, returns the id of the run that has emitted it."""
     return getattr(error, "_taskd_emitter", None)
+
+
+def _stored_bytes(types: object) -> int:
+    """The size of a payload's trailer. See docs/internals/payloads.md."""
+    return 0 if types is None else 4 * (len(json_text(types).encode(errors="backslashreplace")) + 8)
 
 
 class Output:
@@ -66,14 +72,15 @@ class Output:
     def prepared(self, value: object, step: str | None, *, is_beside_step: bool) -> Emitted:
         """Copies the value, because the processor may change it before it is sent."""
         try:
-            text = json_text(value)
-            if (size := len(text.encode(errors="backslashreplace"))) > _VALUE_BYTES_MAX:
+            payload = pack(value, "the emitted value", "note")
+            text = json_text(payload.json)
+            if (size := len(text.encode(errors="backslashreplace")) + _stored_bytes(payload.types)) > _VALUE_BYTES_MAX:
                 raise InvalidRequest(f"the emitted value has {size} bytes, above {_VALUE_BYTES_MAX}: emit it in pieces")
         except InvalidRequest as refusal:
             self._mark(refusal)
             raise
         size += _OVERHEAD_BYTES + (6 * len(step) if step else 0)
-        return Emitted(json.loads(text), step, size, is_beside_step)
+        return Emitted(Payload(json.loads(text), payload.types), step, size, is_beside_step)
 
     def offer(self, one: Emitted) -> bool:
         """Returns False if the caller must use `add` instead."""
@@ -125,7 +132,7 @@ class Output:
         vars(refusal)["_taskd_emitter"] = self._lease.run["id"]
 
     def _append(self, one: Emitted) -> None:
-        fields: Json = {"value": one.value}
+        fields = one.value.fields("value")
         if step := one.step:
             fields["step"] = step
         elif self.is_new:

@@ -15,10 +15,11 @@ from ._errors import InvalidRequest, TaskdError
 from ._http import AsyncHttp, Request
 from ._lease import logger
 from ._model import Json, fields_of
+from ._packing import json_text, to_json
+from ._payloads import Payload
 from ._session import Session
 from ._task import Task
 from ._threads import start_daemon
-from ._values import json_text, to_json
 
 _WAIT_SECONDS = 10
 _PAUSE_SECONDS = 0.5
@@ -55,7 +56,7 @@ def _in_thread(tasks: Mapping[str, Task[..., Any]], requests: list[Json]) -> asy
 
 def _answer(task: Task[..., Any], request: Json) -> Json:
     try:
-        bound = task.bind(request["arguments"])
+        bound = task.bind(Payload.of(request, "arguments"))
     except BaseException as error:  # also SystemExit, which would end the worker
         doing = f"the check of the arguments of task {task.name!r}"
         logger.warning("%s has failed", doing, exc_info=error)

@@ -23,17 +23,17 @@ from typing import (
 )
 
 from ._annotations import evaluated, locals_around, result_type, signature_of
-from ._arrival import Checked, CheckedName, Way, check
 from ._batch import Batch
 from ._client import AsyncClient, Client
 from ._errors import InvalidRequest
 from ._json_schema import Schemas
 from ._model import Duration, JobOptions, Json, RunOptions, with_defaults
-from ._places import Place, is_plain
+from ._packing import pack
+from ._payloads import Payload
 from ._retry import Retry
-from ._sending import carried, warn_of_generated
+from ._sending import carried
 from ._submittable import Submittable
-from ._values import Converter, UnknownClass, to_json
+from ._values import Converter, UnknownClass
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -117,11 +117,11 @@ class Processor(Submittable[R], Generic[P, R]):
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
         """Submits a run with the function's arguments after `ctx`, or with one item of a batch. Returns its id."""
         to, options = self._destination, self._run_options(self._signature.arguments_of(args, kwargs), {})
-        return to.client.submit(to.app, CheckedName(self.name), options.pop("arguments"), **options)
+        return to.client.submit(to.app, self.name, options.pop("arguments"), **options)
 
     async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> str:
         to, options = self._destination, self._run_options(self._signature.arguments_of(args, kwargs), {})
-        return await to.async_client.submit(to.app, CheckedName(self.name), options.pop("arguments"), **options)
+        return await to.async_client.submit(to.app, self.name, options.pop("arguments"), **options)
 
     @overload
     def result(self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None) -> T: ...
@@ -145,6 +145,9 @@ class Processor(Submittable[R], Generic[P, R]):
 
     def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Converts a run's JSON to the function's arguments after `ctx`. Raises `InvalidRequest` if one doesn't fit."""
+        return self._bind(arguments if isinstance(arguments, Payload) else Payload(arguments))
+
+    def _bind(self, arguments: Payload) -> Bound:
         return self._signature.bind(arguments)
 
     @property
@@ -156,51 +159,36 @@ class Processor(Submittable[R], Generic[P, R]):
 
     def _job_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
         arguments, _ = self._carried(options.get("arguments"), is_job=True)
-        return self._with_own_for_job(options) | ({} if arguments is None else {"arguments": arguments})
+        return self._with_own_for_job(options) | ({} if arguments.json is None else {"arguments": arguments})
 
     def _with_own_for_job(self, options: Mapping[str, Any]) -> dict[str, Any]:
         own = {name: each for name, each in self._options.items() if name in JobOptions.__optional_keys__}
         return dict(self._merged(own, options))
 
-    def _carried(self, arguments: Any, *, is_job: bool = False) -> tuple[Any, Bound]:
-        """Returns the arguments to send, and what the worker will bind. Raises if it would, and warns of changes.
+    def _carried(self, arguments: Any, *, is_job: bool = False) -> tuple[Payload, Bound]:
+        """Returns the arguments to send, and what the worker will bind. Raises if it would refuse or change them.
 
         A job's arguments get no generated fields, because each of its runs needs its own.
         """
         if self.plain_json:
-            return arguments, self.bind(to_json(arguments))
-        way = _ArgumentsWay(self, self._has_python_workers(is_job=is_job))
-        return carried(arguments, way, completes=not is_job, uses_z=self._checks_arguments)
+            return (payload := pack(arguments, "arguments", "note")), self._bind(payload)
+        return carried(
+            arguments,
+            "arguments",
+            self._bind,
+            completes=not is_job,
+            omits_unset=self._has_python_workers(is_job=is_job),
+            counterpart=self._signature.counterpart,
+        )
 
-    def _check_bound(self, arguments: Any, bound: Bound) -> None:
-        """Called in the worker. Doesn't walk through the values that `bind` has passed on as they are."""
-        given = arguments if isinstance(arguments, dict) else {}
-        made = [each for each in bound[0] if each is not arguments]
-        if not is_plain(made + [each for name, each in bound[1].items() if each is not given.get(name)]):
-            warn_of_generated(_ArgumentsWay(self, is_python=True), arguments, bound)
-
-    def _check_result(self, value: Any) -> None:
-        if not self.plain_json and self._signature.result_type() != Checked:
-            check(value, self.name, "the result", self._result)
-
-    def _result(self, value: Any) -> Any:
-        return self._signature.result_of(value)
+    def _result(self, payload: Payload) -> Any:
+        return self._signature.result_of(payload)
 
     def _merged(self, defaults: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
         return with_defaults(defaults, options)
 
     def _reduced(self, to: Destination, state: dict[str, Any]) -> tuple[Any, ...]:
         return Processor, (self.function, self.name, to, self._options, self.plain_json, None, self.batch), state
-
-
-class _ArgumentsWay(Way):
-    def __init__(self, processor: Processor[..., Any], is_python: bool) -> None:
-        super().__init__(processor.name, "", processor.bind, is_python)
-        self._signature = processor._signature
-
-    def root(self, sent: Any, json: Any, restored: Any) -> Place:
-        path, arrived = self._signature.by_name(json, *restored)
-        return Place(path, sent, json, arrived)
 
 
 class Decorator(Protocol):
@@ -255,21 +243,24 @@ class _Signature:
             raise TypeError("the arguments of a run need names: pass them as keywords, or pass a list instead of *args")
         return dict(zip(self._positional, args, strict=False), **kwargs) or None
 
-    def bind(self, given: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        if given is None:
+    def bind(self, given: Payload) -> Bound:
+        given = self._readable(given)
+        if given.json is given.types is None:
             return (), {}
-        if not isinstance(given, dict) or self._is_one_value(given):
-            return (self._convert(given, self._all[0], self._all[0].name) if self._all else given,), {}
-        kwargs = {name: self._convert(each, self._named.get(name, self._others), name) for name, each in given.items()}
+        if self._is_one_value(given):
+            return (self._convert(given, *((self._all[0], self._all[0].name) if self._all else (None, ""))),), {}
+        members = given.members("arguments").items()
+        kwargs = {name: self._convert(each, self._named.get(name, self._others), name) for name, each in members}
         names = [each.name for each in self._all if each.kind is Parameter.POSITIONAL_ONLY and each.name in kwargs]
         return tuple(map(kwargs.pop, names)), kwargs
 
-    def by_name(self, given: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[str, Any]:
-        """Returns a name and the counterpart of `given` in the result of `bind`. Several arguments have no name."""
-        if args and (not isinstance(given, dict) or self._is_one_value(given)):
-            return self._all[0].name if self._all else "the argument", args[0]
+    def counterpart(self, given: Payload, bound: Bound) -> Any:
+        """Returns what `given` has become in the result of `bind`."""
+        args, kwargs = bound
+        if args and self._is_one_value(given):
+            return args[0]
         arrived = dict(zip(self._positional, args, strict=False), **kwargs)
-        return "", {name: arrived[name] for name in given or () if name in arrived}
+        return {name: arrived[name] for name in given.json or () if name in arrived}
 
     @property
     def takes_keywords(self) -> bool:
@@ -306,32 +297,38 @@ class _Signature:
         schemas = Schemas()
         return schemas.whole(schemas.of_keywords(self._all, self._written_type))
 
-    def result_of(self, value: Any) -> Any:
-        return self._result_converter.convert(value, self.result_type(), "the result")
+    def result_of(self, payload: Payload) -> Any:
+        return self._result_converter.convert(self._readable(payload).where("lost"), self.result_type(), "the result")
 
     def result_type(self) -> Any:
         if "return" not in self._types:
             self._types["return"] = Any if self._is_plain else result_type(self._function, self._names)
         return self._types["return"]
 
-    def _is_one_value(self, given: dict[str, Any]) -> bool:
-        """Returns True if the object is the only parameter's value, as after `client.submit(app, name, Order(…))`."""
+    def _readable(self, payload: Payload) -> Payload:
+        return Payload(payload.json) if self._is_plain else payload
+
+    def _is_one_value(self, given: Payload) -> bool:
+        """Returns True if this is the only parameter's value, as after `client.submit(app, name, Order(…))`."""
+        if not isinstance(given.json, dict) or (given.types is not None and given.details("bytes") is not None):
+            return True
         if len(self._all) != 1 or hasattr(self._function, "__wrapped__"):
             return False
         only = self._all[0]
         is_missing = (
-            only.kind <= Parameter.POSITIONAL_OR_KEYWORD and only.default is only.empty and only.name not in given
+            only.kind <= Parameter.POSITIONAL_OR_KEYWORD and only.default is only.empty and only.name not in given.json
         )
         return is_missing and not self._converter.is_plain(self._type_of(only))
 
-    def _convert(self, value: Any, parameter: Parameter | None, name: str) -> Any:
-        if parameter is None or value is parameter.default is None:
-            return value
+    def _convert(self, given: Payload, parameter: Parameter | None, name: str) -> Any:
+        field = f"the argument {name}".rstrip()
+        if parameter is None or given.json is parameter.default is None:
+            return given.where("json").value(field)
         try:
-            return self._converter.convert(value, self._type_of(parameter), f"the argument {name}")
+            return self._converter.convert(given, self._type_of(parameter), field)
         except UnknownClass:
             if hasattr(self._function, "__wrapped__"):  # A decorator may load the object, for example by its id.
-                return value
+                return given.value(field)
             raise
 
     def _type_of(self, parameter: Parameter) -> Any:
@@ -359,11 +356,12 @@ class _BatchSignature(_Signature):
             raise TypeError("a run of a batch processor has one item: pass it alone, and without a name")
         return args[0]
 
-    def bind(self, given: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        return (self._converter.convert(given, _item_type(self._type_of(self._all[0])), "the item"),), {}
+    def bind(self, given: Payload) -> Bound:
+        item_type = _item_type(self._type_of(self._all[0]))
+        return (self._converter.convert(self._readable(given), item_type, "the item"),), {}
 
-    def by_name(self, given: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[str, Any]:
-        return "the item", args[0]
+    def counterpart(self, given: Payload, bound: Bound) -> Any:
+        return bound[0][0]
 
     @property
     def takes_keywords(self) -> bool:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import Any
 
+from ._payloads import Payload
+
 RETURN_RESTART = "write return ctx.restart(arguments) in the processor"
 
 
 class Restart:
-    def __init__(self, arguments: Any) -> None:
+    def __init__(self, arguments: Payload) -> None:
         self.arguments = arguments
 
     def __await__(self) -> Generator[Any, None, Restart]:

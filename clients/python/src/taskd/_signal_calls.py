@@ -4,20 +4,21 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Generator, Mapping
+from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Any
 
 from ._answers import SentSignal, sent_signal_of
-from ._arrival import check, check_arguments
 from ._early_ids import run_path
 from ._errors import InvalidRequest, OutcomeUnknown, ResultTimeout, Unavailable
 from ._http import Request, path_of
 from ._model import Duration, Json, RunKey, seconds
+from ._packing import pack
+from ._payloads import Payload
 from ._signal_types import check_signal_name
 from ._submissions import Submission, body_of, check_processor, warn_of_other
 from ._submittable import Submittable
-from ._values import from_json
+from ._values import converted
 
 _FIRST_POLL_SECONDS = 1
 """Short, because only its answer has the ticket with which the wait outlasts a server."""
@@ -57,19 +58,17 @@ def outgoing(
             raise TypeError(f"after the task {target.name!r}, give its arguments, the signal's name, and its value")
         arguments, name, value = given[0], given[1], given[2] if len(given) == 3 else None
         check_signal_name(name)
-        value, submit = target._carried_signal(name, value), _start(target, arguments)
+        payload, submit = target._carried_signal(name, value), _start(target, arguments)
         path = path_of("apps", target._app, "idempotency-keys", str(submit["idempotency_key"]))
     elif len(given) > 2:
         raise TypeError("after a run's id or key, give only the signal's name and its value")
     else:
         name, value = given
-        check(value, f"signal {name!r}", "the value")
-        if isinstance(submit, Mapping):
-            check_arguments(submit.get("processor"), submit.get("arguments"))
+        payload = pack(value, f"the value of signal {name!r}")
         path = yield from run_path(target)
     is_for_task = isinstance(target, Submittable)
     app = target._app if isinstance(target, Submittable) else target.app if isinstance(target, RunKey) else None
-    body = {"name": name, "value": value} | ({} if submit is None else {"submit": body_of(submit, app)})
+    body = {"name": name, **payload.fields("value")} | ({} if submit is None else {"submit": body_of(submit, app)})
     return Outgoing(path, body if key is None else {**body, "idempotencyKey": key}, is_for_task, app)
 
 
@@ -109,7 +108,8 @@ class ReplyWait:
         return bool(answer["isReplied"])
 
     def reply(self, answer: Json, returns: Any) -> Any:
-        return from_json(answer.get("value"), returns, f"the reply to signal {self._signal.body['name']!r}")
+        field = f"the reply to signal {self._signal.body['name']!r}"
+        return converted(Payload.of(answer, "value"), Any if returns is None else returns, field)
 
     def __enter__(self) -> ReplyWait:
         return self

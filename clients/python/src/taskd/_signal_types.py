@@ -12,6 +12,7 @@ from typing import Any, get_origin
 
 from ._annotations import evaluated, locals_around
 from ._errors import InvalidRequest
+from ._payloads import Payload
 from ._values import Converter
 
 _NAME_LENGTH_MAX = 256
@@ -53,13 +54,13 @@ class SignalTypes:
             remedy = "".join(similar) or "add it to the option signals of the task"
             raise InvalidRequest(f"task {self._task!r} has no signal {name!r}: {remedy}")
 
-    def convert(self, name: str, value: Any) -> Any:
-        """Converts JSON to the signal's type. Raises `InvalidRequest` for an unknown name or a wrong value."""
+    def convert(self, name: str, payload: Payload) -> Any:
+        """Converts a payload to the signal's type. Raises `InvalidRequest` for an unknown name or a wrong value."""
         self.check_name(name)
         if name not in self._types:
             self._types[name] = evaluated(self._written[name], self._function, self._names)
         try:
-            return self._converter.convert(value, self._types[name], f"the value of signal {name!r}")
+            return self._converter.convert(payload, self._types[name], f"the value of signal {name!r}")
         except InvalidRequest as error:
             raise InvalidRequest(f"task {self._task!r}: {error}") from None
 

@@ -6,7 +6,6 @@ import functools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, cast
 
-from ._arrival import check_arguments
 from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import Request, path_of
 from ._lease import logger
@@ -119,8 +118,6 @@ class ManySubmissions:
             try:
                 if isinstance(app, Submittable):
                     run = {"processor": app.name, **app._run_options(run, {})}
-                elif isinstance(run, Mapping):
-                    check_arguments(run.get("processor"), run.get("arguments"))
                 data = encode(body_of(run, self._app))
             except InvalidRequest as error:
                 self._outcomes.append(error)

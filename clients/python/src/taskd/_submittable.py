@@ -7,8 +7,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from ._arrival import Way, check
 from ._errors import InvalidRequest
+from ._packing import pack
+from ._payloads import Payload
 from ._sending import carried
 from ._signal_types import SignalTypes
 
@@ -37,21 +38,20 @@ class Submittable(ABC, Generic[R]):
         """Like `_run_options`, for a job."""
 
     @abstractmethod
-    def _result(self, value: Any) -> Any:
+    def _result(self, payload: Payload) -> Any:
         """Converts a run's result to the function's return type."""
 
     def _has_python_workers(self, *, is_job: bool = False) -> bool:
         """True if the workers are known to convert values to the types that this process has."""
         return True
 
-    def _carried_signal(self, name: str, value: Any) -> Any:
-        """Returns the value to send. Raises `InvalidRequest` if it doesn't fit the option `signals`."""
-        path = f"the value of signal {name!r}"
+    def _carried_signal(self, name: str, value: Any) -> Payload:
+        """Raises `InvalidRequest` if the value doesn't fit the option `signals`, or wouldn't arrive."""
+        field = f"the value of signal {name!r}"
         if self._signals is None:
-            check(value, self.name, path)
-            return value
-        way = Way(self.name, path, functools.partial(self._signals.convert, name), self._has_python_workers())
-        return carried(value, way, uses_z=True)[0]
+            return pack(value, field)
+        convert = functools.partial(self._signals.convert, name)
+        return carried(value, field, convert, omits_unset=self._has_python_workers())[0]
 
     def _check_app(self, app: str, owner: str) -> None:
         if self._app != app:

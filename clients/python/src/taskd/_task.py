@@ -30,6 +30,7 @@ from ._model import (
     with_names,
 )
 from ._origins import FROM_TASK, inherited
+from ._payloads import Payload
 from ._processor import Bound, Destination, Item, P, Processor, R, T
 from ._retry import Retry
 from ._signal_types import SignalTypes
@@ -159,7 +160,7 @@ class Task(Processor[P, R]):
         client, key = self._destination.async_client, idempotency_key
         return await client.ask(self, arguments, name, value, idempotency_key=key, timeout=timeout, returns=returns)
 
-    def bind(self, arguments: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    def _bind(self, arguments: Payload) -> Bound:
         try:
             args, kwargs = self._signature.bind(arguments)
             return args, self._signature.completed(args, kwargs)
@@ -255,12 +256,12 @@ class Task(Processor[P, R]):
         except InvalidRequest as error:
             remedy = "these are the arguments of its schedule: set them in the option arguments"
             raise InvalidRequest(f"{error} ({remedy})") from None
-        return self._overridden(own, options) | ({} if arguments is None else {"arguments": arguments})
+        return self._overridden(own, options) | ({} if arguments.json is None else {"arguments": arguments})
 
-    def _carried(self, arguments: Any, *, is_job: bool = False) -> tuple[Any, Bound]:
-        arguments, bound = super()._carried(arguments, is_job=is_job)
+    def _carried(self, arguments: Any, *, is_job: bool = False) -> tuple[Payload, Bound]:
+        payload, bound = super()._carried(arguments, is_job=is_job)
         # The schema of a worker in another language expects an object.
-        return {} if arguments is None and self._signature.takes_keywords else arguments, bound
+        return Payload({}) if payload.json is None and self._signature.takes_keywords else payload, bound
 
     def _has_python_workers(self, *, is_job: bool = False) -> bool:
         # All processes must store the same job, whether or not they have the function.
@@ -336,8 +337,8 @@ def declare_task(
 
     A program that submits the task then imports no code of the worker. That adds the function with `@worker.attach`.
 
-    Give `omit_unset=True` if the workers are in Python. The unset fields of a model are then left out, and arrive
-    unset. Without it, a process that hasn't attached the task sends all fields, since a worker may lack their defaults.
+    With `omit_unset=True`, the JSON lacks the unset fields of a model. Without it, a process that hasn't attached the
+    task sends all fields, since a worker in another language may lack their defaults. Python gets them unset anyway.
     """
     if not isinstance(app, str):
         raise TypeError(f'the app of declare_task is {app!r}: write @taskd.declare_task("mail")')

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._errors import InvalidRequest
+from ._payloads import Payload
 from ._retry import Retry, checked_retry
 
 UndoFunction = Callable[[Any], object] | Callable[[Any, str], object]
@@ -19,10 +20,10 @@ class Undo:
     takes_key: bool
     retry: Retry
     timeout: float | None
-    typed: Callable[[Any], Any]
+    typed: Callable[[Payload], Any]
     """Converts the stored value to what the step has returned."""
 
-    def __call__(self, value: Any, idempotency_key: str) -> object:
+    def __call__(self, value: Payload, idempotency_key: str) -> object:
         result = self.typed(value)
         return self.function(result, idempotency_key) if self.takes_key else self.function(result)
 
@@ -34,7 +35,7 @@ def declared_undo(
     *,
     retry: Retry | None,
     timeout: float | None,
-    typed: Callable[[Any], Any],
+    typed: Callable[[Payload], Any],
 ) -> Undo | None:
     """Checks the options before the step begins, because a wrong undo would otherwise show only when it is needed."""
     if function is None:

@@ -9,6 +9,8 @@ from datetime import date, datetime
 from typing import Any, TypeVar, get_origin
 
 from ._errors import InvalidRequest
+from ._payloads import Payload
+from ._records import read_keys
 from ._values import Converter, substitute
 
 T = TypeVar("T")
@@ -24,29 +26,28 @@ def unvalidated(convert: Callable[[], T]) -> T:
 
 
 class _Unvalidated(Converter):
-    def _convert(self, value: Any, written: Any, field: str, is_trial: bool) -> Any:
+    def _convert(self, payload: Payload, written: Any, field: str, is_trial: bool) -> Any:
         annotation = self._bare(written)
         kind = get_origin(annotation) or annotation
         if hasattr(kind, "model_construct"):
-            return self._model(value, kind, field, is_trial)
-        if dataclasses.is_dataclass(kind) and isinstance(value, dict):
-            return self._dataclass(value, annotation, field, is_trial)
-        return super()._convert(value, _timeless(annotation), field, is_trial)
+            payload.where("json").value(field)  # It checks the types.
+            return self._model(payload.without_unset(), kind, field, is_trial)
+        if dataclasses.is_dataclass(kind) and isinstance(payload.json, dict):
+            return self._dataclass(payload.members(field), annotation, field, is_trial)
+        return super()._convert(payload, _timeless(annotation), field, is_trial)
 
-    def _model(self, value: Any, kind: Any, field: str, is_trial: bool) -> Any:
+    def _model(self, payload: Payload, kind: Any, field: str, is_trial: bool) -> Any:
         if kind.__pydantic_root_model__:
-            return kind.model_construct(self._convert(value, kind.model_fields["root"].annotation, field, is_trial))
-        if not isinstance(value, dict):
+            return kind.model_construct(self._convert(payload, kind.model_fields["root"].annotation, field, is_trial))
+        if not isinstance(payload.json, dict):
             raise InvalidRequest(f"{field} is no object")
-        others = dict(value)
+        others = payload.members(field)
         given: dict[str, Any] = {}
         for name, each in kind.model_fields.items():
-            if (
-                key := next((it for it in (each.validation_alias, name) if type(it) is str and it in value), None)
-            ) is None:
+            if (key := next((it for it in (*read_keys(name, each), name) if it in others), None)) is None:
                 if each.is_required():
                     raise InvalidRequest(f"{field}.{name} is missing")
-            elif (member := others.pop(key)) is None:
+            elif (member := others.pop(key)).json is None:
                 given[name] = None
             else:
                 given[name] = self._convert(member, each.annotation, f"{field}.{name}", is_trial)
@@ -54,18 +55,18 @@ class _Unvalidated(Converter):
                     given[name] = getattr(given[name], "_value_", given[name])
         if is_trial and others:
             raise InvalidRequest(f"{field} has other fields")
-        return kind.model_construct(**others | given)
+        return kind.model_construct(**{name: each.value(field) for name, each in others.items()} | given)
 
-    def _dataclass(self, value: dict[str, Any], annotation: Any, field: str, is_trial: bool) -> Any:
+    def _dataclass(self, members: dict[str, Payload], annotation: Any, field: str, is_trial: bool) -> Any:
         kind, types = get_origin(annotation) or annotation, self._fields_of(annotation)
-        if is_trial and value.keys() - types.keys():
+        if is_trial and members.keys() - types.keys():
             raise InvalidRequest(f"{field} has other fields")
         record = object.__new__(kind)
         for each in dataclasses.fields(kind):
-            if each.name in value:
-                member = value[each.name]
-                if member is not None:
-                    member = self._convert(member, types[each.name], f"{field}.{each.name}", is_trial)
+            if each.name in members:
+                member = None
+                if members[each.name].json is not None:
+                    member = self._convert(members[each.name], types[each.name], f"{field}.{each.name}", is_trial)
             elif each.default is not dataclasses.MISSING:
                 member = each.default
             elif each.default_factory is not dataclasses.MISSING:
@@ -100,7 +101,7 @@ def changed_place(one: Any, other: Any) -> str | None:
     elif isinstance(one, list | tuple | deque) and len(one) == len(other):
         pairs = (("[]", each, counterpart) for each, counterpart in zip(one, other, strict=True))
     else:
-        return None if one == other else ""
+        return None if one == other or one != one else ""  # NaN differs from itself.
     return next((step + rest for step, *pair in pairs if (rest := changed_place(*pair)) is not None), None)
 
 

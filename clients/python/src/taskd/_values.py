@@ -1,21 +1,19 @@
-"""Converts values to JSON, and JSON to the type of an annotation.
+"""Converts a payload to the type of an annotation. Where that says nothing, as `Any` does, the payload's types decide.
 
 pydantic converts single values and its models. This module descends into containers and dataclasses itself, because
-pydantic would also check, change or drop their plain members. pydantic is imported at its first use, which is slow.
+pydantic would also check, change or drop their plain members.
 """
 
 from __future__ import annotations
 
-import base64
+import contextlib
 import dataclasses
-import functools
 import json
-import reprlib
 import types
 import typing
 from collections import Counter, OrderedDict, abc, deque
 from contextvars import ContextVar
-from datetime import date, datetime
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from typing import Annotated, Any, Literal, get_args, get_origin
@@ -23,105 +21,29 @@ from uuid import UUID
 
 from ._annotations import evaluated, field_types
 from ._errors import InvalidRequest
+from ._models import adapter_of, misfit, validated
+from ._packing import to_json
+from ._payloads import RECORDS, Payload
+from ._records import generic_class, is_same, read_keys
 
 _PLAIN = (Any, object, str, int, float, bool, list, dict, None, type(None))
 _LISTS = (list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable)
 _COLLECTIONS: dict[Any, Any] = {abc.Set: set, abc.MutableSet: set} | {it: it for it in (tuple, set, frozenset, deque)}
 _MAPS: dict[Any, Any] = {abc.Mapping: dict, abc.MutableMapping: dict} | {it: it for it in (dict, OrderedDict, Counter)}
-_REFUSALS = (TypeError, ValueError, RecursionError)
-_SHOWN_DEPTH_MAX = 20
+_RESTORED = (Decimal, UUID, date, time, datetime, timedelta, bytes, bytearray)
 
 
 class UnknownClass(InvalidRequest):
     """No value can be converted to this annotation."""
 
 
-def json_text(value: Any) -> str:
-    try:
-        return _encoded(value)
-    except _REFUSALS as error:
-        place = f" (at {path})" if (path := _refused_path(value)) else ""
-        raise InvalidRequest(f"the value can't be sent as JSON: {error}{place}") from None
-
-
-def _encoded(value: Any) -> str:
-    try:
-        return _encoder.encode(value)
-    except TypeError:  # The encoder has no hook for keys.
-        return _encoder.encode(_with_plain_keys(value))
-
-
-def _is_refused(value: Any) -> bool:
-    try:
-        _encoded(value)
-    except _REFUSALS:
-        return True
-    return False
-
-
-def _refused_path(value: Any) -> str:
-    """Descends to the part that can't be encoded, or to where a cycle closes."""
-    path = ""
-    outer: list[Any] = []
-    while len(outer) < _SHOWN_DEPTH_MAX and not any(value is each for each in outer):
-        outer.append(value)
-        form = "[{!r}]"
-        if dataclasses.is_dataclass(type(value)) or hasattr(type(value), "model_fields"):
-            form, value = ".{}", getattr(value, "__dict__", None)
-        members = (
-            value.items() if isinstance(value, dict) else enumerate(value if isinstance(value, list | tuple) else ())
-        )
-        if (found := next((each for each in members if _is_refused(each[1])), None)) is None:
-            break
-        path, value = path + form.format(found[0]), found[1]
-    return path
-
-
-def to_json(value: Any) -> Any:
-    """Returns the value as a receiver without annotations gets it."""
-    return json.loads(json_text(value))
-
-
-def from_json(value: Any, annotation: Any, field: str = "the value") -> Any:
+def converted(payload: Payload, annotation: Any, field: str = "the value") -> Any:
     """Raises `InvalidRequest`, which names `field`, if the value can't become that type."""
-    return Converter({}).convert(value, annotation, field)
-
-
-def _plain(value: Any) -> Any:
-    if isinstance(value, date | Decimal | UUID):
-        return value.isoformat() if isinstance(value, date) else str(value)
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {each.name: getattr(value, each.name) for each in dataclasses.fields(value)}
-    if isinstance(value, Enum):
-        return value.value
-    if isinstance(value, bytes | bytearray):  # The server shows binary data in the same way.
-        return {"base64": base64.b64encode(value).decode()}
-    if isinstance(value, set | frozenset | deque):
-        return list(value) if isinstance(value, deque) else sorted(value, key=repr)
-    import pydantic
-
-    if isinstance(value, pydantic.BaseModel):
-        return value.model_dump(round_trip=True)
-    # pydantic would write a secret as asterisks.
-    adapter = None if type(value) is object or hasattr(value, "get_secret_value") else _adapter(value.__class__)
-    if adapter is None:
-        raise TypeError(f"convert the {type(value).__name__} to a string, number, list, dict or dataclass")
-    return adapter.dump_python(value, mode="json")
-
-
-_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
-
-
-def _with_plain_keys(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {k if isinstance(k, tuple | bytes) else _with_plain_keys(k): _with_plain_keys(value[k]) for k in value}
-    if isinstance(value, list | tuple):
-        return [_with_plain_keys(each) for each in value]
-    return value if isinstance(value, str | int | float | None) else _with_plain_keys(_plain(value))
+    return Converter({}).convert(payload, annotation, field)
 
 
 class Converter:
-    """Converts JSON to annotated types. `names` are the local variables that annotations of fields may use.
+    """Converts payloads to annotated types. `names` are the local variables that annotations of fields may use.
 
     With `checks_plain`, it also refuses a wrong value for a type that needs no conversion, such as "7" for `int`.
     """
@@ -130,10 +52,10 @@ class Converter:
         self._names, self._checks_plain = names, checks_plain
         self._fields: dict[type, dict[str, Any]] = {}
 
-    def convert(self, value: Any, annotation: Any, field: str) -> Any:
+    def convert(self, payload: Payload, annotation: Any, field: str) -> Any:
         converter = self if (kind := substitute.get()) is None else kind(self._names)
         try:
-            return converter._convert(value, annotation, field, False)
+            return converter._convert(payload, annotation, field, False)
         except RecursionError:
             raise InvalidRequest(f"{field} is nested too deeply: flatten it") from None
 
@@ -154,83 +76,125 @@ class Converter:
             return _is_abstract(kind) and kind not in _COLLECTIONS
         return all(self.is_plain(each, outer) for each in inner)
 
-    def _convert(self, value: Any, written: Any, field: str, is_trial: bool) -> Any:
+    def _convert(self, payload: Payload, written: Any, field: str, is_trial: bool) -> Any:
         """With `is_trial`, also checks plain values and unknown fields, in order to choose the member of a union."""
+        value = payload.json
+        if written is Any or (value is None and payload.details("lost") is not None):
+            return payload.value(field)
         if not (is_trial or self._checks_plain) and self.is_plain(written):
-            return value
+            if payload.types is not None:
+                with contextlib.suppress(InvalidRequest):
+                    return self._convert(payload, written, field, True)
+            return payload.value(field)
         annotation = self._bare(written)
         kind, inner = get_origin(annotation) or annotation, get_args(annotation)
 
-        def member(each: Any, annotation: Any, place: str) -> Any:
+        def member(each: Payload, annotation: Any, place: str) -> Any:
             return self._convert(each, annotation, field + place, is_trial)
 
         def need(condition: bool, what: str) -> None:
             if not condition:
-                raise _misfit(field, value, annotation, f"it must be {what}")
+                raise misfit(field, value, annotation, f"it must be {what}")
 
+        if kind in (str, int, float, bool, type(None)):
+            restored = payload.where("json").value(field)
+            value = restored if kind is float and isinstance(restored, float) else value
+            need(isinstance(value, int | float if kind is float else kind), "of that type")
+            return value
         if kind in (typing.Union, types.UnionType):
-            return self._choose(value, inner, field, is_trial)
+            return self._choose(payload, inner, field, is_trial)
         if kind is Literal:
             matches = [each for each in inner if to_json(each) == value]
             need(bool(matches), "one of these values")
             return matches[0]
+        if (kind in _MAPS or _is_typed_dict(kind)) and payload.details(*RECORDS) is not None:
+            payload = payload.where("json")  # The annotation asks for the record's data.
         if kind in _MAPS:
-            need(isinstance(value, dict), "an object")
             keys, values = (*inner, Any, Any)[:2]
-            return _MAPS[kind]({self._key(k, keys, field): member(v, values, f"[{k!r}]") for k, v in value.items()})
+            need((pairs := payload.items(field)) is not None, "an object")
+            entries = [(self._key(k, keys, field), member(v, values, f"[{k.json!r}]")) for k, v in pairs or ()]
+            built = _built(lambda: _MAPS[kind](dict(entries)), field, value, annotation)
+            need(len(built) == len(entries) or payload.types is None, "a dict whose keys differ as that type")
+            return built
         is_named_tuple = isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_fields")
         if kind in _LISTS or kind in _COLLECTIONS:
             need(isinstance(value, list), "a list")
             items = inner if kind is tuple and inner and ... not in inner else (inner[:1] or (Any,)) * len(value)
             need(len(items) == len(value), f"a list of {len(items)} items")
-            members = [member(each, items[i], f"[{i}]") for i, each in enumerate(value)]
-            return _built(lambda: _COLLECTIONS.get(kind, list)(members), field, value, annotation)
-        if is_named_tuple and isinstance(value, list):
-            need(len(value) <= len(kind._fields), f"a list of {len(kind._fields)} items")
-            value = dict(zip(kind._fields, value, strict=False))
+            members = [member(each, items[i], f"[{i}]") for i, each in payload.members(field).items()]
+            limit = (kind is deque and payload.details("deque")) or ()
+            return _built(lambda: _COLLECTIONS.get(kind, list)(members, *limit), field, value, annotation)
         if is_named_tuple or _is_typed_dict(kind) or _is_dataclass(kind):
-            need(isinstance(value, dict), "an object")
+            if is_named_tuple and isinstance(value, list):
+                need(len(value) <= len(kind._fields), f"a list of {len(kind._fields)} items")
+                parts = dict(zip(kind._fields, payload.members(field).values(), strict=False))
+            else:
+                need(isinstance(value, dict), "an object")
+                parts = payload.members(field)
             fields = self._fields_of(annotation)
-            fits = value.keys() >= kind.__required_keys__ if _is_typed_dict(kind) else value.keys() <= fields.keys()
+            fits = parts.keys() >= kind.__required_keys__ if _is_typed_dict(kind) else parts.keys() <= fields.keys()
             need(fits or not is_trial, "an object with its fields")
-            given = {
-                name: None
-                if each is getattr(kind, name, ...) is None
-                else member(each, fields.get(name, Any), f".{name}")
-                for name, each in value.items()
-            }
-            return _built(lambda: _record(kind, given), field, value, annotation)
-        if kind in (str, int, float, bool, type(None)):
-            need(isinstance(value, int | float if kind is float else kind), "of that type")
-            return value
+
+            def part(name: str) -> Any:
+                each = parts[name].copy() if hasattr(kind, "__post_init__") else parts[name]
+                is_none = each.json is each.types is getattr(kind, name, ...) is None
+                return None if is_none else member(each, fields.get(name, Any), f".{name}")
+
+            given = {name: part(name) for name in parts}
+            record = _built(lambda: _record(kind, given), field, value, annotation)
+            if hasattr(kind, "__post_init__") and payload.class_name == kind.__name__:
+                # The sender's `__post_init__` has made these values already.
+                for name in parts.keys() & {each.name for each in dataclasses.fields(kind)}:
+                    if not _has_json(getattr(record, name, None), parts[name].json):
+                        object.__setattr__(record, name, part(name))
+            return record
         if self.is_plain(annotation):
-            return value
-        if is_trial and isinstance(value, dict) and hasattr(kind, "model_fields"):
-            need(value.keys() <= kind.model_fields.keys(), "without other fields")
+            return payload.value(field)
+        if written in _RESTORED and type(restored := payload.where("json").value(field)) is written:
+            return restored
+        if is_trial and isinstance(value, dict) and hasattr(kind, "model_fields") and not _is_instance(payload, kind):
+            known = {key for name, each in kind.model_fields.items() for key in (name, *read_keys(name, each))}
+            need(value.keys() <= known, "without other fields")
         if is_trial and kind in (date, datetime):  # pydantic takes each of them for the other.
             need(isinstance(value, str) and (len(value) == len("2030-01-01")) == (kind is date), "of that type")
-        return _validated(value, written if get_origin(written) is Annotated else annotation, field)
+        return _validated(payload, written if get_origin(written) is Annotated else annotation, field)
 
-    def _choose(self, value: Any, choices: tuple[Any, ...], field: str, is_trial: bool) -> Any:
-        if value is None and type(None) in choices:
+    def _choose(self, payload: Payload, choices: tuple[Any, ...], field: str, is_trial: bool) -> Any:
+        """Prefers the member that gives the value as it was sent, then the first plain one, then the first other."""
+        if payload.json is None and type(None) in choices:
             return None
+        if own := [each for each in choices if _is_instance(payload, self._bare(each))]:
+            choices = tuple(own)
         plain = [each for each in choices if self.is_plain(each) and each is not type(None)]
         typed = [each for each in choices if not self.is_plain(each)]
-        tries = [(each, True) for each in plain + typed] if is_trial or plain or len(typed) > 1 else []
-        errors = {}
-        for choice, is_exact in tries + [(each, False) for each in typed if not is_trial]:
+        errors, fitting = {}, []
+        for choice in plain + typed if is_trial or plain or len(typed) > 1 else ():
             try:
-                return self._convert(value, choice, field, is_exact)
+                fitting.append(self._convert(payload, choice, field, True))
+            except InvalidRequest as error:
+                errors[id(choice)] = error
+                continue
+            if payload.types is None or is_same(payload.where("json").value(field), fitting[-1]):
+                return fitting[-1]
+        if fitting:
+            return fitting[0]
+        for choice in () if is_trial else typed:
+            try:
+                return self._convert(payload, choice, field, False)
             except InvalidRequest as error:
                 errors[id(choice)] = error
         kind = UnknownClass if UnknownClass in map(type, errors.values()) else InvalidRequest
         raise kind("; ".join(map(str, errors.values())))
 
-    def _key(self, key: str, annotation: Any, field: str) -> Any:
+    def _key(self, key: Payload, annotation: Any, field: str) -> Any:
         field, kind = f"a key of {field}", self._bare(annotation)
-        if isinstance(kind, type) and issubclass(kind, Enum):
-            key = next((each.value for each in kind if str(each.value) == key), key)
-        return _validated(key, kind, field) if kind in (int, float, bool) else self.convert(key, annotation, field)
+        if kind is str and isinstance(key.json, int | float | None):
+            return json.dumps(key.json)
+        if isinstance(kind, type) and issubclass(kind, Enum) and key.types is None:
+            key = Payload(next((each.value for each in kind if str(each.value) == key.json), key.json))
+        if kind in (int, float, bool) and type(key.json) is not kind:
+            return _validated(key, kind, field)
+        return self.convert(key, annotation, field)
 
     def _fields_of(self, annotation: Any) -> dict[str, Any]:
         kind = get_origin(annotation) or annotation
@@ -293,59 +257,39 @@ def _built(build: abc.Callable[[], Any], field: str, value: Any, annotation: Any
     try:
         return build()
     except (TypeError, ValueError, AssertionError) as error:
-        raise _misfit(field, value, annotation, str(error)) from error
+        raise misfit(field, value, annotation, str(error)) from error
 
 
-def _misfit(field: str, value: Any, annotation: Any, why: str) -> InvalidRequest:
-    name = annotation if get_origin(annotation) else getattr(annotation, "__name__", annotation)
-    return InvalidRequest(f"{field} is {reprlib.repr(value)}, which doesn't fit the annotation {name}: {why}")
-
-
-@functools.lru_cache(maxsize=1024)
-def _adapter(annotation: Any) -> Any:
-    """Returns None for a type that pydantic doesn't know."""
-    import pydantic
-
+def _has_json(value: Any, expected: Any) -> bool:
     try:
-        return pydantic.TypeAdapter(annotation, config={"allow_inf_nan": True} if annotation is Decimal else None)
-    except pydantic.PydanticSchemaGenerationError:
-        return None
+        return bool(to_json(value) == expected)
+    except InvalidRequest:  # It can't be what the sender had.
+        return False
 
 
-def _validated(value: Any, annotation: Any, field: str) -> Any:
-    import pydantic
+def _is_instance(payload: Payload, annotation: Any) -> bool:
+    """True if the sender's value was of a class with the annotation's name."""
+    kind = get_origin(annotation) or annotation
+    return payload.types is not None and isinstance(kind, type) and payload.class_name == generic_class(kind).__name__
 
+
+def _validated(payload: Payload, annotation: Any, field: str) -> Any:
     if annotation is bytearray:
-        return bytearray(_validated(value, bytes, field))
+        return bytearray(_validated(payload, bytes, field))
+    if annotation is Decimal and payload.json in ("NaN", "Infinity", "-Infinity"):  # pydantic would refuse it.
+        return Decimal(payload.json)
     try:
-        adapter = _adapter(annotation)
+        adapter = adapter_of(annotation)
     except TypeError:  # `Annotated` may hold values that have no hash.
-        adapter = _adapter.__wrapped__(annotation)
-    if adapter is None:
-        if isinstance(annotation, type) and issubclass(annotation, type(value)):
-            # A constructor of its own may take other parameters, so such a class gets the plain value.
-            is_inherited = all(getattr(annotation, it) is getattr(type(value), it) for it in ("__new__", "__init__"))
-            return annotation(value) if is_inherited else value
-        raise UnknownClass(f"{field} can't become a {annotation}: use a dataclass or a pydantic model, or pass an id")
-    while True:
-        try:
-            return adapter.validate_python(value, strict=False, by_name=True)
-        except pydantic.ValidationError as error:
-            faults = error.errors()
-        # Only pydantic knows where a model expects bytes.
-        binary = {id(each["input"]) for each in faults if each["type"] == "bytes_type"}
-        decoded = _built(functools.partial(_with_bytes, value, binary), field, value, annotation)
-        if decoded == value:
-            place = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in faults[0]["loc"])
-            if faults[0]["type"] == "missing":
-                raise InvalidRequest(f"{field}{place} is missing: send it, or give it a default")
-            raise _misfit(field + place, faults[0]["input"], annotation, faults[0]["msg"])
-        value = decoded
-
-
-def _with_bytes(value: Any, ids: set[int]) -> Any:
-    if isinstance(value, dict):
-        if id(value) in ids and list(value) == ["base64"]:
-            return base64.b64decode(value["base64"], validate=True)
-        return {name: _with_bytes(each, ids) for name, each in value.items()}
-    return [_with_bytes(each, ids) for each in value] if isinstance(value, list) else value
+        adapter = adapter_of.__wrapped__(annotation)
+    if adapter is not None:
+        return validated(payload, annotation, adapter, field)
+    value = payload.where("json").value(field)
+    bases = (
+        each for each in (value, payload.json) if isinstance(annotation, type) and issubclass(annotation, type(each))
+    )
+    for base in bases:
+        # A constructor of its own may take other parameters, so such a class gets the value of its base class.
+        is_inherited = all(getattr(annotation, it) is getattr(type(base), it) for it in ("__new__", "__init__"))
+        return annotation(base) if is_inherited and isinstance(base, str | int | float | list | dict) else base
+    raise UnknownClass(f"{field} can't become a {annotation}: use a dataclass or a pydantic model, or pass an id")

@@ -62,7 +62,7 @@ class Worker:
     only steps and calls with `cancellable=False` begin after a cancel, and any other raises `Cancelled`. A processor
     can set that too.
 
-    Values are converted to their annotated types. With `plain_json`, annotations are ignored.
+    Values keep their types, or are converted to their annotations. With `plain_json`, processors get plain JSON.
 
     With a name in `job_set`, the worker brings the jobs of its tasks, which needs the right "manage". The newest
     workers with that name decide which jobs the set has, so give each program a name of its own.

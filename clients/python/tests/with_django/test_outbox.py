@@ -25,7 +25,7 @@ from taskd._outbox.relay import Relay
 from taskd.django.outbox.models import Row
 
 from .conftest import Start
-from .probe.tasks import add, decline
+from .probe.tasks import add, decline, total
 from .test_backend import finished
 from .test_options import backend, immediate
 from .test_transactions import submitted
@@ -56,6 +56,13 @@ def relay_all() -> None:
 def command(*arguments: str) -> str:
     call_command("taskd_outbox", *arguments, stdout=(printed := io.StringIO()))
     return printed.getvalue()
+
+
+def test_arguments_keep_their_types(client: taskd.Client) -> None:
+    result = total.enqueue({1: (Decimal(20),)}, quantity=2**64)
+    relay_all()
+    arguments = client.get(result.id).arguments
+    assert (arguments["args"], arguments["kwargs"]) == ([{1: (Decimal(20),)}], {"quantity": 2**64})
 
 
 def test_enqueue_needs_no_server(client: taskd.Client, app: str) -> None:

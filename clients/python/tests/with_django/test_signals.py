@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 import taskd
+import taskd.testing
 
 from .conftest import Start
 from .probe.late import report
@@ -60,7 +61,9 @@ def test_a_worker_imports_the_tasks_that_wait(
     assert {client.get(each).state for each in waiting} == {"READY"} and "Zen" not in log.out
 
 
-def test_a_changed_type_is_named() -> None:
-    with pytest.warns(taskd.ValueChanged, match="total: price is sent as Decimal") as caught:
-        total.enqueue(Decimal(20), 3)
-    assert caught[0].filename == __file__
+def test_values_need_no_annotation(start: Start) -> None:
+    start("manage.py taskd_worker --slots 1")
+    result = finished(total.enqueue(Decimal(20), 3))
+    assert (repr(result.return_value), result.args) == ("Decimal('60')", ["20", 3])
+    with pytest.raises(taskd.InvalidRequest, match="the argument price is an instance of Signal"):
+        total.enqueue(taskd.testing.Signal("a"), 3)

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import multiprocessing
 import os
+import random
 import re
 import sqlite3
 import subprocess
@@ -19,6 +20,7 @@ import pytest
 import sqlalchemy as sa
 from conftest import ROOT, Taskd, free_port, until
 from opentelemetry.sdk.trace import TracerProvider
+from random_values import exactly, random_value
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
 
@@ -95,6 +97,13 @@ def test_a_relay_claims_nothing_before_the_upgrade(outbox: Outbox, upgrading: Ta
         upgrading.start()
         relay.flush(60)
         assert submitted(client, app) == [1]
+
+
+def test_arguments_keep_their_types(outbox: Outbox, client: taskd.Client, app: str) -> None:
+    values = [b"{}", *(random_value(random.Random(seed)) for seed in range(100))]
+    add(outbox, app, *values)
+    relay_all(outbox, client)
+    assert exactly(submitted(client, app)) == exactly(values)
 
 
 def test_only_committed_rows_are_submitted_and_in_order(outbox: Outbox, client: taskd.Client, app: str) -> None:

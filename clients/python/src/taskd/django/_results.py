@@ -16,6 +16,7 @@ from .._error_fields import class_path
 from .._errors import AttemptStopped, NotFound
 from .._http import Request, path_of
 from .._model import Json
+from .._payloads import Payload
 from .._times import time_of
 from ._frameworks import framework_of
 from ._outbox import Stored
@@ -26,7 +27,7 @@ _NO_EXCEPTION = "taskd.RunFailed"
 
 
 def new_result(task: Task, result_id: str, given: Json, **fields: Any) -> TaskResult:
-    """`given` is the arguments of the run."""
+    """`given` is the JSON of the run's arguments. Django allows nothing else in a result."""
     framework = framework_of(task)
     args, kwargs = given.get("args", []), given.get("kwargs", {})
     empty: Json = dict.fromkeys(("enqueued_at", "started_at", "last_attempted_at", "finished_at"))
@@ -44,7 +45,7 @@ def update(result: TaskResult, **fields: Any) -> None:
 
 def result_of(client: Client, task: Task, alias: str, result_id: str, run: Run) -> TaskResult:
     # The history may keep only the start of large arguments.
-    given = run.arguments if isinstance(run.arguments, dict) else {}
+    given = run.raw["arguments"] if isinstance(run.raw["arguments"], dict) else {}
     if run.has_ended:
         status = "SUCCESSFUL" if run.state == "SUCCEEDED" else "FAILED"
     else:
@@ -68,7 +69,8 @@ def result_of(client: Client, task: Task, alias: str, result_id: str, run: Run) 
         result.errors.append(_stored_error(task, {"error": text}))
     if status == "SUCCESSFUL":
         # If the value is missing or cut, `Client.result` raises with the reason.
-        value = client.result(run.id) if run.raw.keys() & {"resultBytes", "warning"} else run.result
+        is_doubtful = run.raw.keys() & {"resultBytes", "warning"}
+        value = client._result_of(None, run.id, None) if is_doubtful else Payload.of(run.raw, "result")
         update(result, _return_value=return_value(task, value))
     return result
 

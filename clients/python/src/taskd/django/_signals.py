@@ -12,13 +12,13 @@ from typing import Any
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from .._arrival import Checked
 from .._client import Client
 from .._context import AsyncContext, Context
 from .._early_ids import early_id_of
 from .._errors import InvalidRequest, TaskdError
 from .._events import Attempt, Event
 from .._model import Json
+from .._payloads import Payload
 from ._frameworks import framework_of
 from ._results import add_error, add_past_attempts, add_stop, django_time, new_result, update, worker_ids
 from ._tasks import TaskResult, as_enqueued, call, checked_form, checked_value
@@ -102,10 +102,10 @@ class TaskProcessor:
         vars(self).update(state)
         import_string(self._path)
 
-    def run(self, ctx: Context, /, *_: Any, **__: Any) -> Checked:
+    def run(self, ctx: Context, /, *_: Any, **__: Any) -> Any:
         result = _result_of(self._alias, ctx.raw)
-        return checked_value(result.task, call(ctx, result))
+        return checked_value(call(ctx, result, Payload.of(ctx.raw, "arguments")))
 
-    async def run_async(self, ctx: AsyncContext, /, *_: Any, **__: Any) -> Checked:
+    async def run_async(self, ctx: AsyncContext, /, *_: Any, **__: Any) -> Any:
         result = _result_of(self._alias, ctx.raw)
-        return checked_value(result.task, await call(ctx, result))
+        return checked_value(await call(ctx, result, Payload.of(ctx.raw, "arguments")))

@@ -8,13 +8,14 @@ from inspect import Parameter
 from typing import Any
 
 from .._annotations import evaluated, result_type, signature_of
-from .._arrival import Way, check
 from .._context import AsyncContext, Context
 from .._errors import InvalidRequest, mark_final, mark_refusal
 from .._json_schema import Schemas
 from .._model import Json
+from .._packing import pack
+from .._payloads import Payload
 from .._sending import carried
-from .._values import from_json, json_text, to_json
+from .._values import converted
 from ._frameworks import framework_of
 
 # Each framework has its own classes.
@@ -26,20 +27,20 @@ class UnsupportedType(InvalidRequest, TypeError):
     """Django documents a `TypeError` for an argument that can't be stored."""
 
 
-def arguments_of(task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], *, completes: bool = True) -> Json:
-    """Returns the arguments of the run. Raises if the function can't get them, and warns if it gets other values."""
+def arguments_of(task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], *, completes: bool = True) -> Payload:
+    """Returns the arguments of the run. Raises if the function can't get them as they are."""
     _check_names(task, args, kwargs)
-    try:
-        json_text({"args": args, "kwargs": kwargs})
-    except InvalidRequest as refusal:
-        raise UnsupportedType(f"Unsupported type in the arguments of {task.module_path}: {refusal}") from None
 
-    def carry(value: Any, name: str, parameter: Parameter | None) -> Any:
-        way = Way(task.module_path, name, functools.partial(_converted, task, parameter=parameter), is_python=True)
-        return carried(value, way, completes=completes)[0]
+    def carry(value: Any, name: str, parameter: Parameter | None) -> Payload:
+        try:
+            payload = pack(value, field := f"the argument {name}")
+        except InvalidRequest as refusal:
+            raise UnsupportedType(f"Unsupported type in the arguments of {task.module_path}: {refusal}") from None
+        convert = functools.partial(_converted, task, parameter=parameter)
+        return carried(value, field, convert, payload=payload, completes=completes)[0]
 
-    args, kwargs = to_json(_for_each(task, args, kwargs, carry))
-    return {"args": args, "kwargs": kwargs, "queue_name": task.queue_name, "priority": task.priority}
+    args, kwargs = _for_each(task, args, kwargs, carry)
+    return pack({"args": args, "kwargs": kwargs, "queue_name": task.queue_name, "priority": task.priority}).copy()
 
 
 def checked_form(given: Any) -> Json:
@@ -61,13 +62,15 @@ def as_enqueued(task: Task, alias: str, given: Json) -> Task:
     return task.using(backend=alias, priority=priority, queue_name=queue)
 
 
-def call(ctx: Context | AsyncContext, result: TaskResult) -> Any:
+def call(ctx: Context | AsyncContext, result: TaskResult, arguments: Payload) -> Any:
     """Calls the task's function with arguments of their annotated types, and with the context if it takes one."""
     task = result.task
 
     def convert() -> tuple[list[Any], Json]:
         _check_names(task, result.args, result.kwargs)
-        return _for_each(task, result.args, result.kwargs, lambda each, _, it: _converted(task, each, it))
+        parts = arguments.members("arguments") if arguments.json else {}
+        args, kwargs = (parts[name].members(name) if name in parts else {} for name in ("args", "kwargs"))
+        return _for_each(task, list(args.values()), kwargs, lambda each, _, it: _converted(task, each, it))
 
     try:
         args, kwargs = ctx._journal.acceptance.arguments(convert)
@@ -79,18 +82,17 @@ def call(ctx: Context | AsyncContext, result: TaskResult) -> Any:
     return task.func(*args, **kwargs)
 
 
-def checked_value(task: Task, value: Any) -> Any:
+def checked_value(value: Any) -> Any:
     """Raises the error of Django's own backends if the task's return value can't be stored. A retry wouldn't help."""
     try:
-        json_text(value)
+        pack(value, "the result", "note")
     except InvalidRequest as refusal:
         raise mark_final(TypeError(f"Unsupported type in the return value: {refusal}")) from None
-    check(value, task.module_path, "the result", functools.partial(return_value, task))
     return value
 
 
-def return_value(task: Task, value: Any) -> Any:
-    return from_json(value, result_type(task.func, {}), "the result")
+def return_value(task: Task, payload: Payload) -> Any:
+    return converted(payload.where("lost"), result_type(task.func, {}), "the result")
 
 
 def schema_of(task: Task) -> Json | None:
@@ -128,7 +130,7 @@ def _for_each(
     return changed, {name: change(each, name, by_name.get(name, others)) for name, each in kwargs.items()}
 
 
-def _converted(task: Task, value: Any, parameter: Parameter | None) -> Any:
-    if parameter is None or value is parameter.default is None:
-        return value
-    return from_json(value, evaluated(parameter.annotation, task.func, {}), f"the argument {parameter.name}")
+def _converted(task: Task, payload: Payload, parameter: Parameter | None) -> Any:
+    if parameter is None or payload.json is parameter.default is None:
+        return payload.value("an argument")
+    return converted(payload, evaluated(parameter.annotation, task.func, {}), f"the argument {parameter.name}")

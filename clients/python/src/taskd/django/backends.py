@@ -21,7 +21,6 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from .._answers import Run
-from .._arrival import CheckedName
 from .._client import Client
 from .._context import AsyncContext, Context
 from .._declarations import declaration_of
@@ -32,6 +31,7 @@ from .._model import JobOptions, Json, RunKey, encode, fields_of, with_defaults
 from .._origins import FROM_TASK, inherited
 from .._outbox.checks import check_run
 from .._outbox.table import new_row
+from .._payloads import Payload
 from .._submissions import body_of
 from ._discovery import import_task
 from ._frameworks import RUN_OPTIONS, Framework, framework_of, frameworks, is_task
@@ -65,10 +65,11 @@ def submission(task: Task, /, *args: Any, **kwargs: Any) -> Any:
 
     Pass it with `**` to `Client.put_job` or `Context.call`, or in a list to `Client.submit_many`.
     """
-    return _submission(task, arguments_of(task, args, kwargs, completes=False))  # It may become a job.
+    arguments = arguments_of(task, args, kwargs, completes=False)  # It may become a job.
+    return _submission(task, arguments.json if arguments.types is None else arguments)
 
 
-def _submission(task: Task, arguments: Json) -> Any:
+def _submission(task: Task, arguments: Payload | Json) -> Any:
     options = _settings(task)
     # Workers declare a task with the options of its own backend.
     if (chosen := getattr(task, "chosen", None)) is not None and "backend" not in chosen:
@@ -78,7 +79,7 @@ def _submission(task: Task, arguments: Json) -> Any:
     if (start := task.run_after) is not None:
         options.pop("delay", None)
         options["run_at"] = start if timezone.is_aware(start) else timezone.make_aware(start)
-    return {"processor": CheckedName(task.module_path), "arguments": arguments, **options}
+    return {"processor": task.module_path, "arguments": arguments, **options}
 
 
 def declaration(app: str, path: str) -> Json | None:
@@ -234,12 +235,12 @@ class TaskdBackend(_Backend):
         early_id = new_early_id(self.app, key) if is_held or (commits_first and key) else None
         if not is_held:
             run_id = self._client.submit(self.app, **(_with_id(run, early_id) if early_id else run))
-            result = new_result(task, early_id or run_id, run["arguments"])
+            result = new_result(task, early_id or run_id, run["arguments"].json)
             self._enqueued(result, self._read_back(result, run_id, key))
             return result
         body = encode(body_of(_with_id(run, str(early_id))))
         _check(self._client, encode({"run": body_of(_with_id({**run, "arguments": None}, LABEL))}))
-        result = new_result(task, str(early_id), run["arguments"])
+        result = new_result(task, str(early_id), run["arguments"].json)
         after_commit(result, functools.partial(self._submit, result, body, key))
         return result
 
@@ -252,7 +253,7 @@ class TaskdBackend(_Backend):
             row = {**new_row(self.app, named), "result_id": early_id}
         except InvalidRequest as refusal:
             raise InvalidRequest(f"{refusal} (with an outbox, the run also gets the label {LABEL})") from None
-        result = new_result(task, early_id, run["arguments"])
+        result = new_result(task, early_id, run["arguments"].json)
         insert = functools.partial(outbox._insert, row, functools.partial(self._enqueued, result))
         after_commit(result, insert) if outbox._must_wait() else insert()
         return result
@@ -325,23 +326,24 @@ class ImmediateBackend(_Backend):
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
         self.validate_task(task)
-        result = new_result(task, str(uuid.uuid4()), arguments_of(task, args, kwargs))
+        arguments = arguments_of(task, args, kwargs)
+        result = new_result(task, str(uuid.uuid4()), arguments.json)
         if self._commits_first(task) and must_wait():
-            after_commit(result, functools.partial(self._execute, result))
+            after_commit(result, functools.partial(self._execute, result, arguments))
         else:
-            self._execute(result)
+            self._execute(result, arguments)
         return result
 
-    def _execute(self, result: TaskResult) -> None:
+    def _execute(self, result: TaskResult, arguments: Payload) -> None:
         from ..testing import arun_processor, run_processor
 
         values = []
 
         def plain(ctx: Context) -> None:
-            values.append(checked_value(result.task, call(ctx, result)))
+            values.append(checked_value(call(ctx, result, arguments)))
 
         async def awaiting(ctx: AsyncContext) -> None:
-            values.append(checked_value(result.task, await call(ctx, result)))
+            values.append(checked_value(await call(ctx, result, arguments)))
 
         self._enqueued(result)
         result.worker_ids.append("immediate")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import math
 import sys
 import threading
@@ -16,8 +17,9 @@ from .._error_fields import error_fields
 from .._errors import AttemptStopped, Cancelled
 from .._lease import Lease
 from .._model import Json
+from .._packing import json_text, pack
+from .._payloads import Payload
 from .._turns import entry_name, list_entry
-from .._values import to_json
 from ._mailbox import MemoryMailbox, Signal
 from ._marks import MemoryMarks, Problem, UndoIncomplete
 from ._output import MemoryOutput
@@ -46,7 +48,7 @@ class MemoryRun:
         self,
         fields: Json,
         signals: Sequence[Signal],
-        sent_value: Callable[[Signal], Any],
+        sent_value: Callable[[Signal], Payload],
         children: Children,
         cancel: threading.Event,
         payments: MemoryPayments,
@@ -152,10 +154,10 @@ class MemoryRun:
         if operation == "waits":
             return self._open_group({"waits": [body], "sleeps": []})[0]
         if operation == "statuses":
-            self.mailbox.statuses.append(body["value"])
+            self.mailbox.statuses.append(Payload.of(body, "value").value())
             return self.answer("steps", {"name": f"taskd.status #{body['number']}"})
         if operation == "replies":
-            self.mailbox.reply(body["wait"], body["value"])
+            self.mailbox.reply(body["wait"], Payload.of(body, "value").value())
             return self.answer("steps", {"name": f"taskd.reply {body['wait']}"})
         return self._add(operation, body)
 
@@ -164,7 +166,8 @@ class MemoryRun:
         if operation == "waits" and name in self._steps:
             return self._steps[name]
         tries = self._steps.get(name, {}).get("tries", 0) + 1
-        step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", "value": body.get("result")})
+        value = Payload.of(body, "result").fields("value")
+        step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", **value})
         if operation == "waits":
             step |= {"signals": body["names"]} if "names" in body else {"signal": body["name"]}
         if "hasUndo" in body:
@@ -227,7 +230,8 @@ class MemoryRun:
     def restart(self, report: Json) -> None:
         self.succeeded(report)
         self.output.restarted()
-        self._fields |= {"arguments": to_json(report["arguments"]), "attempt": 1, "busyMs": 0}
+        self._fields.pop("argumentsTypes", None)
+        self._fields |= {**Payload.of(report, "arguments").fields("arguments"), "attempt": 1, "busyMs": 0}
         self._begin_journal()
 
     @property
@@ -296,7 +300,8 @@ class MemoryRun:
             return end
         signal = self.mailbox.signals[arrival.index]
         sent = datetime.fromtimestamp((self._start_ms + arrival.at_ms) / 1000, timezone.utc).isoformat()
-        change = {"state": "succeeded", "signal": signal.name, "value": to_json(self._sent_value(signal)), "sent": sent}
+        change = {"state": "succeeded", "signal": signal.name, "sent": sent}
+        change |= self._sent_value(signal).copy().fields("value")
         return _End(arrival.at_ms, change, arrival.index)
 
     def _timer(self, until: str | None, delay_ms: float, change: Json) -> _End:
@@ -308,7 +313,8 @@ class MemoryRun:
         if run["processor"] not in self._children:
             raise AssertionError(f"the run calls {run['processor']!r}: add a function of its arguments to `children`")
         try:
-            return {"state": "succeeded", "value": to_json(self._children[run["processor"]](run["arguments"]))}
+            result = self._children[run["processor"]](Payload.of(run, "arguments"))
+            return {"state": "succeeded", **pack(result, "the result", "result").copy().fields("value")}
         except AssertionError:
             raise
         except Exception as error:
@@ -316,9 +322,13 @@ class MemoryRun:
             return {"state": "failed", "error": f"{type(error).__name__}: {error}", "errorFields": error_fields(error)}
 
 
+def _sent(body: Json) -> Any:
+    return json.loads(json_text(body))
+
+
 class MemoryLease(Lease):
     def __init__(self, memory: MemoryRun) -> None:
-        super().__init__(cast(Any, None), to_json(memory.taken()))
+        super().__init__(cast(Any, None), _sent(memory.taken()))
         self._memory = memory
 
     def throttled(self, budget: str | None) -> None:
@@ -330,8 +340,8 @@ class MemoryLease(Lease):
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         if operation == "changes":
-            return to_json(await self._memory.changes(body["knownEntries"]))
-        return to_json(self._memory.answer(operation, to_json(body)))
+            return _sent(await self._memory.changes(body["knownEntries"]))
+        return _sent(self._memory.answer(operation, _sent(body)))
 
     def write(self, text: str) -> None:
         """The records still reach the logger "taskd.run"."""

@@ -4,7 +4,8 @@ import logging
 from typing import Any
 
 from .._model import Json
-from .._values import json_text
+from .._packing import json_text
+from .._payloads import Payload
 
 _WARNING = (
     "code outside steps has not repeated the values that it emitted before. Watchers keep the earlier ones, so the "
@@ -24,7 +25,7 @@ class MemoryOutput:
 
     @property
     def values(self) -> list[Any]:
-        return [each["value"] for each in self._earlier + self.kept]
+        return [Payload.of(each, "value").value() for each in self._earlier + self.kept]
 
     def restarted(self) -> None:
         self._earlier += self.kept

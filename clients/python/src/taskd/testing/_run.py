@@ -17,10 +17,11 @@ from .._execution import perform
 from .._lease import BatchLease
 from .._middleware import Middleware
 from .._model import ATTEMPTS_DEFAULT, Duration, Json, milliseconds
+from .._packing import pack
+from .._payloads import Payload
 from .._processor import Destination, Processor
 from .._task import Task
 from .._threads import Job, Threads, start_daemon
-from .._values import to_json
 from ._mailbox import Signal
 from ._marks import UndoIncomplete
 from ._memory import Children, MemoryLease, MemoryRun
@@ -120,8 +121,10 @@ def _on_this_thread(run: Callable[[Start], Coroutine[Any, Any, T]]) -> T:
     return ended.result()
 
 
-def _run_child(task: Task[..., Any], children: Children, arguments: Any) -> Any:
-    return _on_this_thread(lambda start: _run(task, arguments, {"children": children}, start, is_child=True))
+def _run_child(child: Callable[..., object], children: Children, arguments: Payload) -> Any:
+    if not isinstance(child, Task):
+        return child(arguments.value("arguments"))
+    return _on_this_thread(lambda start: _run(child, arguments, {"children": children}, start, is_child=True))
 
 
 async def _run(
@@ -140,12 +143,13 @@ async def _run(
             if "restart" not in report:
                 memory.succeeded(report)
                 options.get("unread_signals", []).extend(memory.unread_signals)
-                return processor._result(to_json(report["result"]))
+                result = Payload.of(report, "result").copy()
+                return result if is_child else processor._result(result)
             if memory.must_stop:
                 memory.stop()
                 raise memory.stop_error
             memory.restart(report)
-            options.get("restarts", []).append(report["arguments"])
+            options.get("restarts", []).append(Payload.of(report, "arguments").value())
     finally:
         options.get("output", []).extend(memory.output.values)
         options.get("statuses", []).extend(memory.mailbox.statuses)
@@ -198,7 +202,7 @@ async def _run_batch(
     endings = await perform(BatchLease(leases), processor, options.get("middleware", ()), start, math.inf)
     options.get("output", []).extend(run.output.values for run in runs)
     return [
-        lease.error or processor._result(to_json(body["result"]))
+        lease.error or processor._result(Payload.of(body, "result").copy())
         for lease, (_, body) in zip(leases, endings, strict=True)
     ]
 
@@ -207,10 +211,7 @@ def _memory_runs(processor: Processor[..., Any], items: Sequence[Any], options: 
     if isinstance(processor, Task) and not processor.has_function:
         raise TypeError(f"task {processor.name!r} has no function: test the one that @worker.attach returns")
     signals, given = options.get("signals", ()), options.get("children", {})
-    children = {
-        name: functools.partial(_run_child, each, given) if isinstance(each, Task) else each
-        for name, each in given.items()
-    }
+    children = {name: functools.partial(_run_child, each, given) for name, each in given.items()}
     cancel = options.get("cancel", threading.Event())
     payments = MemoryPayments(options.get("payments", []), processor.batch.uses if processor.batch else None)
     runs, sent_value = [], functools.partial(_sent_value, processor)
@@ -218,7 +219,7 @@ def _memory_runs(processor: Processor[..., Any], items: Sequence[Any], options: 
         settings = _settings(processor, item, options)
         fields = {
             "id": f"0:{number}",
-            "arguments": settings.get("arguments", item),
+            **pack(settings.get("arguments", item), "arguments").fields("arguments"),
             "attempt": options.get("attempt", 1),
         }
         limit_ms = milliseconds(settings["finish_within"]) if settings.get("finish_within") else math.inf
@@ -227,19 +228,32 @@ def _memory_runs(processor: Processor[..., Any], items: Sequence[Any], options: 
     return runs
 
 
-def _sent_value(processor: Processor[..., Any], signal: Signal) -> Any:
+def _sent_value(processor: Processor[..., Any], signal: Signal) -> Payload:
     try:
         return processor._carried_signal(signal.name, signal.value)
-    except InvalidRequest:  # The wait refuses this value too.
-        return signal.value
+    except InvalidRequest:
+        payload = pack(signal.value, f"the value of signal {signal.name!r}")
+        if processor._signals is None or _accepts(functools.partial(processor._signals.convert, signal.name), payload):
+            raise
+        return payload  # The wait refuses this value too.
+
+
+def _accepts(convert: Callable[[Payload], object], payload: Payload) -> bool:
+    with contextlib.suppress(InvalidRequest):
+        convert(payload)
+        return True
+    return False
 
 
 def _settings(processor: Processor[..., Any], arguments: Any, options: Mapping[str, Any]) -> Json:
     """Returns the options and the arguments that the run would get from its submit."""
     run = {name: options[name] for name in ("attempts_max", "finish_within", "labels") if name in options}
-    with contextlib.suppress(InvalidRequest):  # The execution refuses these arguments too, and fails only their run.
-        run = processor._run_options(arguments, run)
-    return run
+    try:
+        return dict(processor._run_options(arguments, run))
+    except InvalidRequest:
+        if isinstance(processor, Task) and _accepts(processor.bind, pack(arguments, "arguments")):
+            raise
+        return run  # The execution refuses these arguments too, and fails only their run.
 
 
 def _fields(processor: Processor[..., Any], run: Json) -> Json:

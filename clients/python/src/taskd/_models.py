@@ -1,0 +1,250 @@
+"""Lets pydantic dump and validate values. It is imported at its first use, which is slow."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import functools
+import json
+import math
+import reprlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, get_origin
+
+from ._errors import InvalidRequest
+from ._payloads import Lost, Payload
+from ._records import (
+    SCALARS,
+    SEQUENCES,
+    fields_of,
+    generic_class,
+    is_model,
+    is_record,
+    is_unset,
+    is_wrapper,
+    read_keys,
+    relationships_of,
+    values_of,
+)
+
+_STRICT_FAULTS = ("int_type", "float_type", "bool_type")
+_OMISSIBLE: tuple[Callable[[Any], bool], ...] = (lambda _: True, lambda value: value is None, lambda _: False)
+"""The unset fields that validation can do without. A union may need some of them to choose its member."""
+
+
+@dataclass
+class Unset:
+    """In a dump, the value of a field that the receiver's validation must not get."""
+
+    value: Any
+
+
+@functools.lru_cache(maxsize=1024)
+def adapter_of(annotation: Any) -> Any:
+    """Returns None for a type that pydantic doesn't know."""
+    import pydantic
+
+    try:
+        return pydantic.TypeAdapter(annotation)
+    except pydantic.PydanticSchemaGenerationError:
+        return None
+
+
+def dumps_of(model: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
+    """Yields the forms in which the model may be sent, the best first, each with the details for `validated`.
+
+    A form is the model's own JSON, but a value that no serializer of the user has changed still has its type.
+    """
+    fields, config = fields_of(model), getattr(model, "model_config", {})
+    if config.get("table"):  # After a commit, SQLAlchemy loads a row's values when they are read.
+        for name in fields:
+            getattr(model, name)
+    reads_aliases = all((each.serialization_alias or name) in read_keys(name, each) for name, each in fields.items())
+    uses_aliases = config.get("serialize_by_alias") or (reads_aliases and config.get("validate_by_alias", True))
+    for by_alias in (True, False) if uses_aliases else (False, True):
+        native, plain = _dumps(model, by_alias)
+        for is_omissible in _OMISSIBLE:
+            yield _Merger(by_alias, is_omissible).merged(model, native, plain), {} if by_alias else {"byName": True}
+
+
+def _dumps(model: Any, by_alias: bool) -> tuple[Any, Any]:
+    """Returns the dumps in the modes "python" and "json". One stands in for what the other can't dump."""
+    dump = model.model_dump if is_model(model) else functools.partial(adapter_of(model.__class__).dump_python, model)
+    dump = functools.partial(dump, by_alias=by_alias, round_trip=True, warnings=False)
+    try:
+        native = dump()
+    except TypeError:  # A set of models would become a set of dicts.
+        return (plain := dump(mode="json")), plain
+    try:
+        return native, dump(mode="json")
+    except ValueError:  # such as for bytes that are not UTF-8
+        if is_wrapper(model) or not isinstance(native, dict):
+            return native, native
+    plain = dict(native)
+    for name in values_of(model):
+        with contextlib.suppress(ValueError):
+            plain |= dump(mode="json", include={name})
+    return native, plain
+
+
+@dataclass
+class _Merger:
+    by_alias: bool
+    is_omissible: Callable[[Any], bool]
+
+    def merged(self, sent: Any, native: Any, plain: Any) -> Any:
+        if type(native) in SCALARS:
+            return native if type(native) is float and plain is None and not math.isfinite(native) else plain
+        if is_wrapper(sent):
+            sent = sent.root
+        if isinstance(native, dict) and isinstance(plain, dict) and len(native) == len(plain):
+            return self._object(sent, native, plain)
+        if isinstance(native, SEQUENCES) and isinstance(plain, SEQUENCES) and len(native) == len(plain):
+            items = sent if isinstance(sent, SEQUENCES) and len(sent) == len(native) else native
+            return (tuple if isinstance(native, tuple) else list)(map(self.merged, items, native, plain))
+        return native if _is_usual_json(native, plain) else plain
+
+    def _object(self, sent: Any, native: dict[Any, Any], plain: dict[str, Any]) -> dict[Any, Any]:
+        unset, members = set(), sent if isinstance(sent, dict) else {}
+        if is_record(sent):
+            fields = fields_of(sent)
+            for name, value in values_of(sent).items():
+                key = (self.by_alias and getattr(fields.get(name), "serialization_alias", None)) or name
+                members[key] = value
+                if self.is_omissible(value) and is_unset(sent, name, value, fields.get(name)):
+                    unset.add(key)
+        merged = {}
+        for (key, each), (text, other) in zip(native.items(), plain.items(), strict=True):
+            value = self.merged(members.get(key), each, other)
+            key = key if key is text or key == text or _is_usual_json({key: 0}, {text: 0}) else text
+            merged[key] = Unset(value) if key in unset else value
+        return merged
+
+
+def _is_usual_json(native: Any, plain: Any) -> bool:
+    import pydantic_core
+
+    if hasattr(type(native), "get_secret_value"):
+        return False
+    try:
+        usual = pydantic_core.to_jsonable_python(native)
+    except ValueError:
+        return False
+    if isinstance(native, set | frozenset) and isinstance(plain, list):
+        return sorted(map(repr, usual)) == sorted(map(repr, plain))
+    return bool(usual == plain)
+
+
+def validated(payload: Payload, annotation: Any, adapter: Any, field: str) -> Any:
+    """Raises `InvalidRequest`, which names `field`, if pydantic refuses the value."""
+    import pydantic
+
+    form = (*(payload.details("model") or ()), None, None)[1]
+    form = form if isinstance(form, dict) else {}
+    payload = payload.where("json")
+    payload.value(field)  # Types that don't fit must not look like a refusal of one attempt.
+    payload = payload.without_unset()
+    faults: list[Any] = []
+    for validate, is_lax in _attempts(payload, annotation, adapter, form):
+        if is_lax and any(each["type"] in _STRICT_FAULTS for each in faults):
+            break
+        try:
+            return _with_marks(validate(), form, field)
+        except pydantic.ValidationError as error:
+            faults = error.errors()
+    place = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in faults[0]["loc"])
+    if faults[0]["type"] == "missing":
+        raise InvalidRequest(f"{field}{place} is missing: send it, or give it a default")
+    raise misfit(field + place, faults[0]["input"], annotation, faults[0]["msg"])
+
+
+def _attempts(
+    payload: Payload, annotation: Any, adapter: Any, form: dict[str, Any]
+) -> Iterator[tuple[Callable[[], Any], bool]]:
+    """Yields the ways to validate a payload, and whether each overrides a strict model. Each copies the JSON."""
+
+    def restored() -> Any:
+        return payload.copy().value(maps=True)
+
+    is_row = isinstance(annotation, type) and getattr(annotation, "model_config", {}).get("table")
+    # SQLModel validates a table's row only in `model_validate`, which has neither JSON nor names.
+    as_python = (lambda it, **_: annotation.model_validate(it)) if is_row else adapter.validate_python
+    as_json = (lambda it, **_: as_python(json.loads(it))) if is_row else adapter.validate_json
+    if payload.details("model") is not None:
+        is_own = isinstance(annotation, type) and payload.class_name == generic_class(annotation).__name__
+        by_name = bool(form.get("byName"))
+        keys = {"by_name": by_name or not is_own, "by_alias": not (by_name and is_own)}
+        if form.get("asPython"):
+            yield (lambda: as_python(restored(), strict=False, **keys)), False
+        else:
+            yield (lambda: as_json(json.dumps(payload.json), **keys)), False
+        if is_own:
+            return
+    if payload.types is not None:
+        with contextlib.suppress(Exception):  # A validator may expect only JSON.
+            value = as_python(restored(), by_name=True)
+            yield (lambda: value), False
+    yield (lambda: _with_bytes(as_python, payload.copy().json, by_name=True)), False
+    yield (lambda: as_json(json.dumps(payload.json), by_name=True)), False
+    yield (lambda: _with_bytes(as_python, payload.copy().json, by_name=True, strict=False)), True
+
+
+def _with_bytes(validate: Callable[..., Any], value: Any, **options: bool) -> Any:
+    """Decodes bytes that have come without types. Only pydantic knows where a model expects them."""
+    import pydantic
+
+    while True:
+        try:
+            return validate(value, **options)
+        except pydantic.ValidationError as error:
+            binary = {id(each["input"]) for each in error.errors() if each["type"] == "bytes_type"}
+            if not binary or (decoded := _decoded(value, binary)) == value:
+                raise
+        value = decoded
+
+
+def _decoded(value: Any, ids: set[int]) -> Any:
+    if isinstance(value, dict):
+        if id(value) in ids and list(value) == ["base64"]:
+            with contextlib.suppress(TypeError, ValueError):
+                return base64.b64decode(value["base64"], validate=True)
+        return {name: _decoded(each, ids) for name, each in value.items()}
+    return [_decoded(each, ids) for each in value] if isinstance(value, list) else value
+
+
+def _with_marks(model: Any, form: dict[str, Any], field: str) -> Any:
+    """Applies what the sender's own round trip has found. A path that the class no longer has is skipped."""
+    for mark in form.keys() & {"unset", "lost"}:
+        for path in form[mark] if isinstance(form[mark], list) else ():
+            with contextlib.suppress(LookupError, TypeError, ValueError):
+                *outer, name = path
+                record = functools.reduce(_member, outer, model)
+                if mark == "lost":
+                    cause = f"the field {name!r} of {type(record).__name__} in {field} has not arrived"
+                    _lose(record, name, Lost(f"{cause}, because the model's JSON lacks or changes it: send it beside"))
+                elif is_model(record):
+                    record.__pydantic_fields_set__.discard(name)
+    return model
+
+
+def _member(value: Any, key: str | int) -> Any:
+    if isinstance(key, str):
+        return values_of(value)[key]
+    return list(value.values())[key] if isinstance(value, dict) else value[key]
+
+
+def _lose(record: Any, name: str, lost: Lost) -> None:
+    for own in (getattr(record, "__pydantic_private__", None), getattr(record, "__pydantic_extra__", None)):
+        if own is not None and (name in own or name in getattr(record, "__private_attributes__", ())):
+            own[name] = lost
+            return
+    if is_model(record) and (name in fields_of(record) or name in relationships_of(record)):
+        vars(record)[name] = lost
+    elif name in fields_of(record):
+        object.__setattr__(record, name, lost)
+
+
+def misfit(field: str, value: Any, annotation: Any, why: str) -> InvalidRequest:
+    name = annotation if get_origin(annotation) else getattr(annotation, "__name__", annotation)
+    return InvalidRequest(f"{field} is {reprlib.repr(value)}, which doesn't fit the annotation {name}: {why}")

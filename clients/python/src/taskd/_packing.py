@@ -1,0 +1,349 @@
+"""Makes the payload of a value."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import dataclasses
+import functools
+import inspect
+import itertools
+import json
+import math
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from pathlib import Path, PurePath, PureWindowsPath
+from typing import Any, Literal
+from uuid import UUID
+
+from ._errors import InvalidRequest
+from ._models import Unset, adapter_of, dumps_of, validated
+from ._payloads import FACTORIES, Lost, Payload
+from ._records import Change, changes, class_of
+
+Purpose = Literal["input", "note", "result"]
+"""An input, such as arguments or a signal, is refused unless all of it arrives. A note, such as a status, is refused
+only if it has no JSON. After a result the work is done, so what can't arrive is marked as lost."""
+
+_EXACT_MAX = 2**53 - 1
+"""A reader that stores JSON's numbers as doubles rounds larger integers."""
+_PATH_LENGTH_MAX = 200
+
+_Packed = tuple[Any, Any]
+"""JSON and its types."""
+
+
+def pack(value: Any, field: str = "the value", purpose: Purpose = "input") -> Payload:
+    """Raises `InvalidRequest`, which names `field` and the path. Plain data is not copied."""
+    if type(value) is Payload:
+        return value
+    if is_plain(value):
+        return Payload(value)
+    try:
+        return Payload(*_Packer(purpose).pack(value))
+    except _Refusal as refusal:
+        raise InvalidRequest(f"{field}{refusal.path[:_PATH_LENGTH_MAX]} {refusal}") from None
+    except RecursionError:
+        raise InvalidRequest(f"{field} can't be sent as JSON: it is nested too deeply, so flatten it") from None
+
+
+def json_text(value: Any) -> str:
+    """For the body of a request. Values outside its payloads, such as a `UUID` as a key, lose their types."""
+    try:
+        return _encoder.encode(value)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise InvalidRequest(f"the value can't be sent as JSON: {error}") from None
+
+
+_encoder = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=lambda it: pack(it, purpose="note").json
+)
+
+
+def to_json(value: Any) -> Any:
+    """Returns a copy of the value's JSON."""
+    return json.loads(json_text(pack(value, purpose="note").json))
+
+
+def is_plain(value: Any) -> bool:
+    """True if the value is its own JSON."""
+    try:
+        return _are_plain((value,))
+    except RecursionError:
+        return False
+
+
+def _are_plain(values: Iterable[Any]) -> bool:
+    for each in values:
+        kind = type(each)
+        if kind is str or kind is bool or each is None:
+            continue
+        if kind is int:
+            if not -_EXACT_MAX <= each <= _EXACT_MAX:
+                return False
+        elif kind is dict:
+            for key in each:
+                if type(key) is not str:
+                    return False
+            if not _are_plain(each.values()):
+                return False
+        elif not (math.isfinite(each) if kind is float else kind is list and _are_plain(each)):
+            return False
+    return True
+
+
+class _Refusal(Exception):
+    path = ""
+
+
+def _unsendable(remedy: str) -> _Refusal:
+    return _Refusal(f"can't be sent as JSON: {remedy}")
+
+
+def _named(name: str, inner: Any = None, *details: Any) -> Any:
+    return name if inner is None and not details else [name, inner, *details]
+
+
+class _Packer:
+    def __init__(self, purpose: Purpose) -> None:
+        self._purpose = purpose
+        self._outer: set[int] = set()
+
+    def pack(self, value: Any) -> _Packed:
+        kind: Any = type(value)
+        if kind is str or kind is bool or value is None:
+            return value, None
+        if kind in _SCALARS:
+            return _SCALARS[kind](self, value)
+        if id(value) in self._outer:
+            raise _unsendable("it contains itself, so remove that circular reference")
+        self._outer.add(id(value))
+        try:
+            return _method_for(kind)(self, value)
+        finally:
+            self._outer.remove(id(value))
+
+    def _members(self, members: Iterable[tuple[Any, Any]], form: str) -> _Packed:
+        values, types = {}, {}
+        for key, each in members:
+            if type(each) is str:
+                values[key] = each
+                continue
+            try:
+                values[key], own = self.pack(each)
+            except _Refusal as refusal:
+                refusal.path = form.format(key) + refusal.path
+                raise
+            if own is not None:
+                types[key] = own
+        return values, types or None
+
+    def _list(self, items: Iterable[Any]) -> _Packed:
+        values, types = self._members(enumerate(items), "[{}]")
+        if types is None:
+            return list(values.values()), None
+        groups: dict[str, list[int]] = {}
+        for index, each in types.items():
+            groups.setdefault(repr(each), []).append(index)
+        by_group = {"*" if len(it) == len(values) else ",".join(map(str, it)): types[it[0]] for it in groups.values()}
+        return list(values.values()), by_group
+
+    def _collection(self, name: str, items: Iterable[Any], *details: Any) -> _Packed:
+        values, types = self._list(items)
+        return values, _named(name, types, *details)
+
+    def _set(self, items: set[Any] | frozenset[Any]) -> _Packed:
+        """All processes must store the same arguments for a job, so the order can't depend on hashes."""
+        packed = sorted((Payload(*self.pack(each)) for each in items), key=lambda it: (repr(it.json), repr(it.types)))
+        return self._collection("set" if isinstance(items, set) else "frozenset", packed)
+
+    def _dict(self, value: Mapping[Any, Any]) -> _Packed:
+        if all(type(key) is str for key in value):
+            values, types = self._members(value.items(), "[{!r}]")
+        else:
+            values, types = self._with_keys(value)
+        if type(value) is OrderedDict or type(value) is Counter:
+            types = _named(type(value).__name__, types)
+        elif isinstance(value, defaultdict) and (factory := value.default_factory) and factory in FACTORIES.values():
+            types = _named("defaultdict", types, factory.__name__)
+        return values, types
+
+    def _with_keys(self, value: Mapping[Any, Any]) -> _Packed:
+        try:
+            keys = [self.pack(key) for key in value]
+        except _Refusal as refusal:
+            raise _Refusal(f"has a key that {refusal}") from None
+        members, own = self._members(value.items(), "[{!r}]")
+        packed = [Payload(each, own and own.get(key)) for key, each in members.items()]
+        texts = {_key_text(key): _key_types(key, types) for key, types in keys if not isinstance(key, dict | list)}
+        if len(texts) < len(keys):
+            return self._collection("pairs", [[Payload(*key), each] for key, each in zip(keys, packed, strict=True)])
+        values, inner = self._members(zip(texts, packed, strict=True), "[{!r}]")
+        first = next(iter(texts.values()))
+        if any(each != first for each in texts.values()):
+            return values, ["keys", inner, {text: each for text, each in texts.items() if each is not None}]
+        return values, inner if first is None else ["keys", inner, first]
+
+    def _int(self, value: int) -> _Packed:
+        if -_EXACT_MAX <= value <= _EXACT_MAX:
+            return int(value), None
+        try:
+            int.__repr__(value)
+        except ValueError as error:
+            raise _unsendable(str(error)) from None
+        return int(value), "bigint"
+
+    def _float(self, value: float) -> _Packed:
+        return (float(value), None) if math.isfinite(value) else (json.dumps(float(value)), "number")
+
+    def _bytes(self, value: bytes | bytearray) -> _Packed:
+        return {"base64": base64.b64encode(value).decode()}, "bytes" if isinstance(value, bytes) else _BYTEARRAY
+
+    def _clock(self, value: datetime | time) -> _Packed:
+        name, text = ("time", value.isoformat()) if isinstance(value, time) else ("datetime", datetime.isoformat(value))
+        zone = None
+        if value.tzinfo is not None:
+            text = text[:-6] + "Z" if text.endswith("+00:00") else text  # as schemas in Node.js expect it
+            zone = getattr(value.tzinfo, "key", None) or getattr(value.tzinfo, "zone", None)  # ZoneInfo, or pytz
+            if zone is None and self._purpose == "input" and value.tzinfo.utcoffset(None) is None:
+                raise _Refusal("has a time zone without a name, which won't arrive: use a ZoneInfo, or UTC")
+        return text, [name, None, zone, 1] if value.fold else name if zone is None else [name, None, zone]
+
+    def _path(self, value: PurePath) -> _Packed:
+        pure = "PureWindowsPath" if isinstance(value, PureWindowsPath) else "PurePosixPath"
+        return str(value), "Path" if isinstance(value, Path) else pure
+
+    def _unset(self, field: Unset) -> _Packed:
+        value, types = self.pack(field.value)
+        return value, _named("unset", types)
+
+    def _enum(self, member: Enum) -> _Packed:
+        value, types = self.pack(member.value)
+        return value, types if isinstance(member, str | int | float) else ["object", types, type(member).__name__]
+
+    def _dataclass(self, record: Any) -> _Packed:
+        fields = ((each.name, getattr(record, each.name)) for each in dataclasses.fields(record))
+        values, types = self._members(fields, ".{}")
+        return values, ["dataclass", types, type(record).__name__]
+
+    def _model(self, model: Any) -> _Packed:
+        try:
+            first = next(dumps := dumps_of(model))
+        except Exception as error:  # such as for an expired row without a session
+            cause = type(error).__name__
+            return self._lost(f"an instance of {type(model).__name__} ({cause})", f"{cause}: {error}")
+        return self._best_form(model, itertools.chain([first], dumps))
+
+    def _best_form(self, model: Any, dumps: Iterable[tuple[Any, dict[str, Any]]]) -> _Packed:
+        """Takes the first form from which the model's own class restores it, or else the one that loses least."""
+        best: tuple[tuple[int, int], Payload, list[Change]] | None = None
+        for payload in self._payloads_of(model, dumps):
+            try:
+                found = list(changes(model, validated(payload, type(model), adapter_of(model.__class__), "")))
+            except Exception:  # The model may be only for output. A receiver that needs it will refuse it.
+                best = best or ((2**63, 0), payload, [])
+                continue
+            avoidable = [each.kind for each in found if each.kind != "hidden"]
+            score = (avoidable.count("changed") + avoidable.count("class"), len(avoidable))
+            if best is None or score < best[0]:
+                best = score, payload, found
+            if not avoidable:
+                break
+        assert best
+        _, payload, found = best
+        form = payload.types.pop()
+        for change in found:
+            if change.problem and self._purpose == "input":
+                refusal = _Refusal(change.problem)
+                refusal.path = change.place
+                raise refusal
+            if mark := {"set": "unset", "changed": "lost", "hidden": "lost"}.get(change.kind):
+                path = [each.key for each in change.path]
+                while path and not isinstance(path[-1], str):
+                    path.pop()
+                form.setdefault(mark, []).append(path)
+        return payload.json, [*payload.types, form] if form else payload.types
+
+    def _payloads_of(self, model: Any, dumps: Iterable[tuple[Any, dict[str, Any]]]) -> Iterator[Payload]:
+        seen = []
+        for dump, form in dumps:
+            if (packed := self.pack(dump)) not in seen:
+                seen.append(packed)
+                for mode in ({}, {"asPython": True}):
+                    yield Payload(packed[0], ["model", packed[1], class_of(model).__name__, form | mode])
+
+    def _other(self, value: Any) -> _Packed:
+        name = type(value).__name__
+        # pydantic would write a secret as asterisks.
+        if type(value) not in (object, Lost) and not hasattr(type(value), "get_secret_value"):
+            with contextlib.suppress(Exception):
+                values, types = self.pack(adapter_of(value.__class__).dump_python(value, mode="json"))
+                return values, ["object", types, name]
+        if inspect.isawaitable(value) or isinstance(value, Iterator):  # Its work is not done.
+            raise _unsendable(f"await the {name}" if inspect.isawaitable(value) else f"make a list of the {name}")
+        if isinstance(value, Lost):
+            return self._lost("a lost value", repr(value))
+        return self._lost(f"an instance of {name}", f"convert the {name} to a string, number, list, dict or dataclass")
+
+    def _lost(self, what: str, remedy: str) -> _Packed:
+        if self._purpose != "result":
+            raise _unsendable(remedy)
+        return None, ["lost", None, what]
+
+
+def _key_text(key: Any) -> str:
+    return key if isinstance(key, str) else json.dumps(key)
+
+
+def _key_types(key: Any, types: Any) -> Any:
+    if isinstance(key, str):
+        return types
+    return "literal" if types in (None, "bigint") else ["literal", None, types]
+
+
+_Method = Callable[[_Packer, Any], _Packed]
+
+_BYTEARRAY = ["bytearray", "bytes"]
+_SCALARS: dict[type, _Method] = {
+    str: lambda _, it: (str.__str__(it), None),
+    int: _Packer._int,
+    float: _Packer._float,
+    datetime: _Packer._clock,
+    time: _Packer._clock,
+    date: lambda _, it: (it.isoformat(), "date"),
+    timedelta: lambda _, it: (adapter_of(timedelta).dump_python(it, mode="json"), "timedelta"),
+    Decimal: lambda _, it: (str(it), "Decimal"),
+    UUID: lambda _, it: (str(it), "UUID"),
+    bytes: _Packer._bytes,
+    bytearray: _Packer._bytes,
+    memoryview: lambda self, it: self._bytes(bytes(it)),
+    Payload: lambda _, it: (it.json, it.types),
+}
+_METHODS: dict[type, _Method] = {
+    **_SCALARS,
+    dict: _Packer._dict,
+    list: _Packer._list,
+    tuple: lambda self, it: self._collection("tuple", it),
+    deque: lambda self, it: self._collection("deque", it, *([] if it.maxlen is None else [it.maxlen])),
+    set: _Packer._set,
+    frozenset: _Packer._set,
+    PurePath: _Packer._path,
+    Unset: _Packer._unset,
+}
+
+
+@functools.lru_cache(maxsize=1024)
+def _method_for(kind: type) -> _Method:
+    """An instance of a subclass, such as a `NamedTuple`, is sent as its built-in class."""
+    if issubclass(kind, Enum):
+        return _Packer._enum
+    if method := next((_METHODS[each] for each in kind.__mro__ if each in _METHODS), None):
+        return method
+    if hasattr(kind, "__pydantic_fields__"):
+        return _Packer._model
+    if dataclasses.is_dataclass(kind):
+        return _Packer._dataclass
+    return _Packer._dict if issubclass(kind, Mapping) else _Packer._other
