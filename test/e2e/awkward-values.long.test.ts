@@ -1,6 +1,6 @@
 /**
  * Sends each value of support/values/awkward-values.json along every way, from Node.js and Python to both. It arrives
- * equal, or a warning or an error names its path.
+ * as the table says, or an error names its path.
  */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -12,7 +12,16 @@ import { temporaryFolder } from '../support/broker-node.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';
 import { NodeSide, topic } from '../support/values/node-side.js';
-import { type Arrival, hasType, type Row, type Trip, table, tableFile, tripsOf } from '../support/values/trips.js';
+import {
+  type Arrival,
+  field,
+  hasType,
+  type Row,
+  type Trip,
+  table,
+  tableFile,
+  tripsOf,
+} from '../support/values/trips.js';
 
 const python = await installPackage();
 const [port, adminPort] = [await freePort(), await freePort()];
@@ -38,21 +47,16 @@ await client.topics.create(topic, { partitions: 1 });
 await client.close();
 
 /** Returns what is wrong with the trip, or undefined. */
-function problemOf(row: Row, trip: Trip, { is, shown, error }: Arrival, warnings: string[]): string | undefined {
-  const { key, way, mode, from, to } = trip;
-  // The key is also the name of the task, but there a quote or a colon follows it.
-  const path = new RegExp(`(at |\\.|\\[')${key}`);
-  const naming = [...warnings, error ?? ''].find((text) => path.test(text));
-  if (mode === 'codec' && error?.includes("the codec can't encode")) return undefined;
-  const isTyped = mode === 'typed' && from !== 'foreign' && hasType(row, way, from) && !row.notKeptOn?.includes(way);
-  const isKept = row.isPlain || mode === 'codec' || (isTyped && from === to);
-  if (isKept && is !== 'equal') return `must arrive equal, but gives ${shown ?? error}`;
-  // Only the asker knows the type of a reply, so its sender may warn.
-  if (isKept && way === 'reply' && mode === 'typed') return undefined;
-  if (isKept || is === 'as allowed') return naming && `must be quiet, but: ${naming}`;
-  const isDeclared = isTyped || (row.declaresItself && ['reply', 'status', 'output'].includes(way));
-  if (is === 'as declared' && isDeclared) return undefined;
-  return is === 'equal' || naming !== undefined ? undefined : `is not named, and gives ${shown ?? error}`;
+function problemOf(row: Row, { way, mode, from, to }: Trip, { isExpected, shown, error }: Arrival): string | undefined {
+  const isNamed = error !== undefined && [field, row.lostField].some((each) => each && error.includes(each));
+  if (mode === 'codec') return isExpected || error?.includes("the codec can't encode") ? undefined : (shown ?? error);
+  if (row.cannotArrive) {
+    // A model chooses its JSON, so in another language, an excluded field is simply missing.
+    const isMissing = from === 'python' && to === 'node' && row.lostField !== undefined && shown === 'undefined';
+    return isNamed || isMissing ? undefined : `must fail with its path, but gives ${shown ?? error}`;
+  }
+  const mayFail = row.needsAnnotation && !(mode === 'typed' && hasType(row, way, 'python'));
+  return isExpected || (mayFail && isNamed) ? undefined : `gives ${shown ?? error}`;
 }
 
 for (const [index, row] of table.values.entries()) {
@@ -67,10 +71,9 @@ for (const [index, row] of table.values.entries()) {
       ...own.map(async (trip) => ({ [trip.key]: await node.travel(trip) })),
     ]);
     const arrivals: Record<string, Arrival> = Object.assign(ofPython, ...ofNode);
-    const [warned] = await Promise.all([ask<string[]>('stop'), node.close()]);
-    const warnings = [...warned, ...node.warnings];
+    await Promise.all([ask('stop'), node.close()]);
     const problems = trips.flatMap((trip) => {
-      const problem = problemOf(row, trip, arrivals[trip.key]!, warnings);
+      const problem = problemOf(row, trip, arrivals[trip.key]!);
       return problem === undefined ? [] : `${trip.key} ${problem}`;
     });
     t.equal(problems.length, 0, [`${trips.length} trips`, ...problems].join('\n'));

@@ -1,7 +1,7 @@
 """The Python side of test/e2e/awkward-values.long.test.ts: `python awkward_values.py URL TABLE`.
 
 For each row of the table, it reads a line with the trips and starts a worker. At the next line, it acts as the client
-of its trips, and prints their arrivals. At the third, it stops the worker, and prints the warnings.
+of its trips, and prints their arrivals. At the third, it stops the worker.
 """
 
 import enum
@@ -9,7 +9,6 @@ import json
 import logging
 import re
 import sys
-import warnings
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext, suppress
@@ -19,12 +18,15 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, NamedTuple, TypedDict, cast
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import pydantic
+from random_values import exactly
 
 import taskd
 
 URL, TABLE = sys.argv[1], json.loads(Path(sys.argv[2]).read_text("utf-8"))
+FIELD = "awkward"
 
 
 class Size(enum.Enum):
@@ -49,19 +51,19 @@ class Login(pydantic.BaseModel):
     password: str = pydantic.Field("", exclude=True)
 
 
-CLASSES = (datetime, timedelta, timezone, deque, Decimal, UUID, Size, Line, Point, Update, Login)
+CLASSES = (ZoneInfo, datetime, timedelta, timezone, deque, Decimal, UUID, Size, Line, Point, Update, Login)
 NAMES = {"re": re} | {each.__name__: each for each in CLASSES}
 
 
 class Trip:
     def __init__(self, row: dict[str, Any], trip: dict[str, str], worker: taskd.Worker) -> None:
         self.row, self.key, self.way = row, trip["key"], trip["way"]
-        self.value = eval(row.get("python", "None"), dict(NAMES))
-        self.box = {self.key: self.value}
+        self.box, self.expected = {FIELD: eval(row.get("python", "None"), dict(NAMES))}, trip["expected"]
         self.kind: Any = Any
         if trip["mode"] == "typed" and "annotation" in row:
-            self.kind = cast(Any, TypedDict)("Box", {self.key: eval(row["annotation"], dict(NAMES))})
+            self.kind = cast(Any, TypedDict)("Box", {FIELD: eval(row["annotation"], dict(NAMES))})
         self.task = self._declare(worker)
+        self.task.omit_unset = trip["worker"] == "python"  # as after `declare_task`
 
     def _type_on(self, way: str) -> Any:
         return self.kind if way == self.way else Any
@@ -114,23 +116,14 @@ class Trip:
             return self._judge(next(each.value for each in client.watch(run_id) if each.type == "output"))
         return self._judge(reply if self.way == "reply" else result)
 
-    def _judge(self, box: Any) -> dict[str, str]:
-        got, sent = box[self.key], self.value
-        has_same_fields = getattr(got, "model_fields_set", None) == getattr(sent, "model_fields_set", None)
-        if "python" in self.row and type(got) is type(sent) and got == sent and has_same_fields:
-            return {"is": "equal", "shown": ascii(got)}
-        forms = {"becomes": "as allowed", "declared": "as declared"}
-        verdict = next((forms[it] for it in forms if it in self.row and got == self.row[it]), "changed")
-        return {"is": verdict, "shown": ascii(got)}
-
-
-class Notes(logging.Handler):
-    def __init__(self) -> None:
-        super().__init__(logging.WARNING)
-        self.lines: list[str] = []
-
-    def emit(self, record: logging.LogRecord) -> None:
-        self.lines.append(record.getMessage())
+    def _judge(self, box: Any) -> dict[str, Any]:
+        got, wanted = box[FIELD], eval(self.expected, dict(NAMES))
+        if name := self.row.get("lostField"):
+            got = got[name] if isinstance(got, dict) else getattr(got, name)
+        shown = ascii(f"{got}")  # This raises for a lost part.
+        text = exactly(got).replace("TzInfo(0)", "datetime.timezone.utc")  # pydantic has its own class for UTC.
+        has_same_fields = getattr(got, "model_fields_set", None) == getattr(wanted, "model_fields_set", None)
+        return {"isExpected": text == exactly(wanted) and has_same_fields, "shown": shown}
 
 
 def send_row(row: dict[str, Any], given: list[dict[str, str]], client: taskd.Client) -> None:
@@ -147,16 +140,12 @@ def send_row(row: dict[str, Any], given: list[dict[str, str]], client: taskd.Cli
 
 
 def main() -> None:
-    notes = Notes()
-    logging.getLogger().addHandler(notes)
-    logging.captureWarnings(True)
-    warnings.simplefilter("always", taskd.ValueChanged)
+    logging.getLogger("taskd").setLevel(logging.ERROR)  # Many runs fail on purpose.
     with taskd.Client(URL) as client:
         while line := sys.stdin.readline():
             index, trips = json.loads(line)
             send_row(TABLE["values"][index], trips, client)
-            print(json.dumps(notes.lines), flush=True)
-            notes.lines.clear()
+            print("null", flush=True)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { silentLogger } from '../../../src/base/logger.js';
 import { json, TaskdClient } from '../../../src/client/client.js';
 import { type TaskContext, task, Worker } from '../../../src/worker/worker.js';
-import type { Arrival, Row, Trip } from './trips.js';
+import { type Arrival, field, type Row, type Trip } from './trips.js';
 
 export const topic = 'values';
 
@@ -16,19 +16,17 @@ const codec = { encode: serialize, decode: deserialize };
 /** A codec belongs to an app. */
 const appOf = ({ mode }: Trip): string => (mode === 'codec' ? 'coded' : 'values');
 
-/** The clients and workers for one row. Each row has its own, because they limit how many warnings they give. */
+/** The clients and workers for one row. */
 export class NodeSide {
-  readonly warnings: string[] = [];
   readonly #row: Row;
-  readonly #value: unknown;
+  readonly #box: object;
   readonly #clients: Record<string, TaskdClient>;
   readonly #workers: Worker[];
 
   constructor(servers: string[], row: Row, trips: readonly Trip[]) {
     this.#row = row;
-    this.#value = row.node && evaluate(row.node);
-    const logger = { ...silentLogger, warn: (_: object, message: string) => this.warnings.push(message) };
-    const options = (app: string) => ({ servers, logger, ...(app === 'coded' && { codec }) });
+    this.#box = { [field]: row.node && evaluate(row.node) };
+    const options = (app: string) => ({ servers, logger: silentLogger, ...(app === 'coded' && { codec }) });
     const own = trips.filter(({ worker, way }) => worker === 'node' && way !== 'record');
     const apps = [...new Set(trips.map(appOf))];
     this.#clients = Object.fromEntries(apps.map((app) => [app, new TaskdClient(options(app))]));
@@ -60,10 +58,10 @@ export class NodeSide {
     const declared = this.#task(trip);
     const start = { box: null };
     if (way === 'record') return this.#judge(trip, await this.#throughTopic(client, trip));
-    if (way === 'arguments') return (await client.run(declared, { box: this.#box(trip) })) as Arrival;
+    if (way === 'arguments') return (await client.run(declared, { box: this.#box })) as Arrival;
     if (way === 'step') return (await client.run(declared, start)) as Arrival;
     if (way === 'signal') {
-      const { id } = await client.signal(declared, start, key, this.#box(trip));
+      const { id } = await client.signal(declared, start, key, this.#box);
       return (await resultOf(client, id)).value as Arrival;
     }
     const { id } = await client.submit(declared, start);
@@ -79,7 +77,7 @@ export class NodeSide {
   }
 
   async #throughTopic(client: TaskdClient, trip: Trip): Promise<unknown> {
-    const value = trip.from === 'foreign' ? `{"${trip.key}":${this.#row.foreign}}` : json(this.#box(trip));
+    const value = trip.from === 'foreign' ? `{"${field}":${this.#row.foreign}}` : json(this.#box);
     const { offset } = await client.producer().send(topic, { value });
     let box: unknown;
     await client.consumer({ topics: [topic], stopAtEnd: true }).run((record) => {
@@ -90,35 +88,29 @@ export class NodeSide {
 
   #task(trip: Trip) {
     const { key, way, mode } = trip;
-    const schema = z.object({ [key]: evaluate(this.#row.schema ?? 'z.any()') });
+    const schema = z.object({ [field]: evaluate(this.#row.schema ?? 'z.any()') });
     const run = async ({ box }: { box: unknown }, context: TaskContext): Promise<unknown> => {
       if (way === 'arguments') return this.#judge(trip, box);
       if (way === 'signal') return this.#judge(trip, (await context.waitFor(key)).value);
-      if (way === 'step') return this.#judge(trip, await context.step(key, () => this.#box(trip)));
-      if (way === 'reply') return (await context.waitFor(key)).reply(this.#box(trip));
-      if (way === 'status') return context.setStatus(this.#box(trip));
-      return way === 'output' ? context.emit(this.#box(trip)) : this.#box(trip);
+      if (way === 'step') return this.#judge(trip, await context.step(key, () => this.#box));
+      if (way === 'reply') return (await context.waitFor(key)).reply(this.#box);
+      if (way === 'status') return context.setStatus(this.#box);
+      return way === 'output' ? context.emit(this.#box) : this.#box;
     };
     const typed = { arguments: { schema: z.object({ box: schema }) }, signal: { signals: { [key]: schema } } };
     const types: object = (mode === 'typed' && (way === 'arguments' || way === 'signal') && typed[way]) || {};
     return task({ app: appOf(trip), name: key, idempotencyKey: () => key, retry: { attemptsMax: 1 }, ...types, run });
   }
 
-  #box({ key }: Trip): object {
-    return { [key]: this.#value };
-  }
-
-  #judge({ key, mode }: Trip, box: unknown): Arrival {
-    const got = (box as Record<string, unknown>)[key];
-    if (got === undefined) return { is: 'changed', shown: 'nothing' };
+  #judge({ mode, expected }: Trip, box: unknown): Arrival {
+    const got = (box as Record<string, Record<string, unknown>>)[field];
+    const { lostField } = this.#row;
+    if (lostField !== undefined && mode !== 'codec') return { shown: inspect(got?.[lostField]) };
     // What a codec itself changes is not taskd's doing.
-    const sent = mode === 'codec' ? deserialize(serialize(this.#value)) : this.#value;
+    const wanted = mode === 'codec' ? deserialize(serialize(this.#box))[field] : evaluate(expected);
     const shown = inspect(got);
     // Two invalid dates are not equal.
-    const isSame = isDeepStrictEqual(got, sent) || (got instanceof Date && shown === inspect(sent));
-    if (this.#row.node !== undefined && isSame) return { is: 'equal', shown };
-    if (isDeepStrictEqual(got, this.#row.becomes)) return { is: 'as allowed', shown };
-    return { is: isDeepStrictEqual(got, this.#row.declared) ? 'as declared' : 'changed', shown };
+    return { isExpected: isDeepStrictEqual(got, wanted) || (got instanceof Date && shown === inspect(wanted)), shown };
   }
 }
 

@@ -13,12 +13,13 @@ export interface Row {
   readonly python?: string;
   readonly schema?: string;
   readonly annotation?: string;
-  readonly isPlain?: boolean;
   readonly foreign?: string;
-  readonly becomes?: unknown;
-  readonly declared?: unknown;
-  readonly declaresItself?: boolean;
-  readonly notKeptOn?: readonly Way[];
+  readonly inNode?: string;
+  readonly inPython?: string;
+  readonly unlisted?: string;
+  readonly needsAnnotation?: boolean;
+  readonly cannotArrive?: boolean;
+  readonly lostField?: string;
 }
 
 interface Table {
@@ -28,7 +29,7 @@ interface Table {
 }
 
 export interface Trip {
-  /** The name of the task, step or signal, and of the field that holds the value. So each warning belongs to one trip. */
+  /** The name of the task, step or signal. */
   readonly key: string;
   readonly way: Way;
   /** With `typed`, each side that has a schema or an annotation for this way uses it. */
@@ -37,14 +38,19 @@ export interface Trip {
   readonly to: Language;
   readonly client: Language;
   readonly worker: Language;
+  /** What must arrive, as an expression of the receiver's language. */
+  readonly expected: string;
 }
 
 /** What the receiver has got, or the error that has ended the trip. */
 export interface Arrival {
-  readonly is?: 'equal' | 'as allowed' | 'as declared' | 'changed';
+  readonly isExpected?: boolean;
   readonly shown?: string;
   readonly error?: string;
 }
+
+/** The field that holds the value, and that an error must name. */
+export const field = 'awkward';
 
 export const tableFile: string = join(root, 'test', 'support', 'values', 'awkward-values.json');
 export const table: Table = JSON.parse(readFileSync(tableFile, 'utf8'));
@@ -55,16 +61,21 @@ const languages = ['node', 'python'] as const;
 export const hasType = (row: Row, way: Way, language: Language): boolean =>
   table.ways[way].types.includes(language) && (language === 'node' ? row.schema : row.annotation) !== undefined;
 
+function expectedOf(row: Row, from: Trip['from'], to: Language, isTyped: boolean): string {
+  const content = from === to ? row.unlisted : to === 'node' ? row.inNode : row.inPython;
+  return (isTyped ? undefined : content) ?? row[to] ?? (to === 'node' ? 'null' : 'None');
+}
+
 export function tripsOf(row: Row): Trip[] {
   const trips: Trip[] = [];
-  // Warnings that differ only in digits count as one, so the row's number is written in letters.
-  const letters = String(table.values.indexOf(row)).replace(/\d/g, (digit) => 'GHIJKLMNOP'[Number(digit)]!);
+  const index = table.values.indexOf(row);
   for (const way of Object.keys(table.ways) as Way[]) {
     const receiver = table.ways[way].to;
     const add = (mode: Trip['mode'], from: Trip['from'], to: Language): void => {
       const sender = from === 'foreign' ? to : from;
       const [client, worker] = receiver === 'worker' ? [sender, to] : [to, sender];
-      trips.push({ key: `${way}_${from}_${to}_${mode}_${letters}_`, way, mode, from, to, client, worker });
+      const expected = expectedOf(row, from, to, mode === 'typed' && hasType(row, way, to));
+      trips.push({ key: `${way}_${from}_${to}_${mode}_${index}`, way, mode, from, to, client, worker, expected });
     };
     for (const from of languages.filter((each) => row[each] !== undefined)) {
       for (const to of receiver === 'same worker' ? [from] : languages) {
