@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { asBuffer } from './bytes.js';
 import { invalid } from './errors.js';
 import { shown } from './options.js';
+import { spelled, unspelled } from './white-space.js';
 
 export const digestBytes = 32;
 export const digestTextLength = 71;
@@ -59,11 +60,17 @@ export function digestAt(digests: Uint8Array, index: number): Uint8Array {
   return digests.subarray(index * digestBytes, (index + 1) * digestBytes);
 }
 
-/** Finds each `sha256:…` string in `bytes`, and yields its hex digits in lower case. */
+const spelledPrefix = spelled(Buffer.from(prefix));
+
+/** Finds each `sha256:…` string in `bytes`, also in the trailer of a payload, and yields its hex digits in lower case. */
 export function* digestsIn(bytes: Uint8Array): Generator<string, void, undefined> {
   const buffer = asBuffer(bytes);
   for (let at = buffer.indexOf(prefix); at >= 0; at = buffer.indexOf(prefix, at + prefix.length)) {
     const text = buffer.toString('latin1', at, at + digestTextLength);
+    if (isDigestText(text)) yield text.slice(prefix.length).toLowerCase();
+  }
+  for (let at = buffer.indexOf(spelledPrefix); at >= 0; at = buffer.indexOf(spelledPrefix, at + spelledPrefix.length)) {
+    const text = unspelled(buffer, at, digestTextLength)?.toString('latin1');
     if (isDigestText(text)) yield text.slice(prefix.length).toLowerCase();
   }
 }

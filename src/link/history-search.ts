@@ -2,6 +2,8 @@
 
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
 import { type Run, runOf } from '../model/run.js';
+import { attached } from '../model/values/detached.js';
+import { shownPayload } from '../model/values/trailer.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { readRunDetail, searchHistory } from '../net/wire/methods.js';
 import type { Deadline } from './deadline.js';
@@ -78,11 +80,13 @@ export async function wholeRun(
     const warning = `the history has ${losses.filter(Boolean).join(', and has ')}: ${detailsRemedy}`;
     return { ...run, ...(argumentsBytes > 0 && { argumentsBytes }), ...(resultBytes > 0 && { resultBytes }), warning };
   }
+  const whole = (field: 'arguments' | 'result' | 'status'): Uint8Array =>
+    shownPayload(attached(piece[field], view.trailers?.[field]));
   return {
     ...run,
-    ...(argumentsBytes > 0 && { arguments: new Uint8Array(piece.arguments) }),
-    ...(resultBytes > 0 && { result: new Uint8Array(piece.result) }),
-    ...(statusBytes > 0 && { encodedStatus: new Uint8Array(piece.status) }),
+    ...(argumentsBytes > 0 && { arguments: whole('arguments') }),
+    ...(resultBytes > 0 && { result: whole('result') }),
+    ...(statusBytes > 0 && { encodedStatus: whole('status') }),
   };
 }
 

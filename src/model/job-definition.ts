@@ -8,7 +8,7 @@ import { formatDigest, parseDigest } from '../base/digest.js';
 import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { checkBoolean, checkInteger, type DateLike, dueInstantMs } from '../base/option-values.js';
-import { checkOptions, type OptionNames, shown } from '../base/options.js';
+import { checkOptions, isBytes, type OptionNames, shown } from '../base/options.js';
 import { dayMs } from '../base/typed-numbers.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Clock } from '../runtime/clock.js';
@@ -31,6 +31,8 @@ import { catalogue } from './setting-catalogue.js';
 import type { Origins } from './setting-origins.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
+import { lacksBody } from './values/detached.js';
+import { payloadOf } from './values/encoded.js';
 import { defaultBits, markedOrigins } from './work-origins.js';
 
 // Replay checks these limits too, so a change needs new replay rules.
@@ -280,7 +282,10 @@ interface WorkFields {
 }
 
 function checkedArtifact(work: Work): string {
-  if (work.arguments !== undefined) throw invalid('arguments and argumentsArtifact are both given: give one of them');
+  // A copy of a job or a run has the trailer of the artifact's bytes there.
+  const payload = isBytes(work.arguments) ? payloadOf(work.arguments) : undefined;
+  if (work.arguments !== undefined && !(payload && lacksBody(payload)))
+    throw invalid('arguments and argumentsArtifact are both given: give one of them');
   return formatDigest(parseDigest(work.argumentsArtifact, 'argumentsArtifact'));
 }
 

@@ -10,9 +10,11 @@ import { isBytes, shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import { payloadBytesMax } from './artifact-limits.js';
 import { type Classes, noClasses } from './values/classes.js';
+import { areOfCodec, areOfCodedBytes, codecTypes, isCodedBytes, untypedTypes } from './values/detached.js';
 import { isEncoded, payloadOf } from './values/encoded.js';
 import { parseExactly } from './values/exact-json.js';
 import { fromJson } from './values/from-json.js';
+import { hiddenDigests } from './values/hidden-digests.js';
 import { lose } from './values/lost-parts.js';
 import { type LossRules, toJson } from './values/to-json.js';
 import { bytesTypes, hasTrailer, joinPayload, shownPayload, splitPayload } from './values/trailer.js';
@@ -61,21 +63,20 @@ export function checkCodecOption(given: unknown): void {
 export interface Way extends LossRules {
   /** When a trailer says that a whole value is bytes. 'never': the record says it, see `isRawBytes`. */
   readonly marksBytes: 'always' | 'if they look like JSON' | 'never';
+  /** A digest in the value keeps no artifact. */
+  readonly isTransient?: true;
 }
 
 /** What is lost is refused before work begins. When the work is done, it is marked. @internal */
-export const ways: Readonly<Record<'arguments' | 'signal' | 'step' | 'output' | 'result', Way>> = {
+export const ways: Readonly<Record<'arguments' | 'signal' | 'step' | 'status' | 'output' | 'result', Way>> = {
   arguments: { marksBytes: 'always', marksLost: false, marksPromises: false },
   signal: { marksBytes: 'never', marksLost: false, marksPromises: false },
   /** Also for replies. */
   step: { marksBytes: 'never', marksLost: true, marksPromises: false },
-  /** Also for statuses. */
-  output: { marksBytes: 'if they look like JSON', marksLost: true, marksPromises: false },
+  status: { marksBytes: 'if they look like JSON', marksLost: true, marksPromises: false },
+  output: { marksBytes: 'if they look like JSON', marksLost: true, marksPromises: false, isTransient: true },
   result: { marksBytes: 'if they look like JSON', marksLost: true, marksPromises: true },
 };
-
-/** The types of a payload that a codec has made of bytes. @internal */
-export const codedBytesTypes = '["codec","bytes"]';
 
 /** The start of the JSON for `{ ...bytes }`, if the bytes begin with `{"`. The `arguments` of a job are such bytes. */
 const spreadJson = '{"0":123,"1":34,';
@@ -98,7 +99,7 @@ export function encodePayload(
   if (value === undefined) return noBytes;
   let bytes: Uint8Array;
   if (isBytes(value)) bytes = encodeBytes(value, what, format, way);
-  else bytes = isJson(format) ? encodeJson(value, what, format, way) : Buffer.from(encodeWith(format, value, what));
+  else bytes = isJson(format) ? encodeJson(value, what, format, way) : encodeByCodec(format, value, what, way);
   if (bytes.length <= payloadBytesMax) return bytes;
   const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
   throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
@@ -113,14 +114,13 @@ export function isRawBytes(value: unknown, format: PayloadFormat): boolean {
 function encodeBytes(bytes: Uint8Array, what: string, format: PayloadFormat, way: Way): Uint8Array {
   const payload = payloadOf(bytes);
   if (payload !== undefined && (way === ways.arguments || isEncoded(bytes))) return Buffer.from(payload);
-  if (!isJson(format))
-    return joinPayload(encodeWith(format, asBuffer(bytes).toString('base64'), what), codedBytesTypes);
+  if (!isJson(format)) return encodeByCodec(format, bytes, what, way);
   const isMarked = way.marksBytes === 'always' || (way.marksBytes !== 'never' && !isPlainlyBytes(bytes));
   return joinPayload(bytes, isMarked ? bytesTypes : '');
 }
 
-/** True if no reader can take these bytes for JSON, for `undefined` or for a payload with types. */
-function isPlainlyBytes(bytes: Uint8Array): boolean {
+/** True if no reader can take these bytes for JSON, for `undefined` or for a payload with types. @internal */
+export function isPlainlyBytes(bytes: Uint8Array): boolean {
   if (bytes.length === 0 || hasTrailer(bytes)) return false;
   if (!isUtf8(bytes)) return true;
   try {
@@ -129,6 +129,11 @@ function isPlainlyBytes(bytes: Uint8Array): boolean {
   } catch {
     return true;
   }
+}
+
+function encodeByCodec(codec: PayloadCodec, value: unknown, what: string, way: Way): Uint8Array {
+  const body = encodeWith(codec, isBytes(value) ? asBuffer(value).toString('base64') : value, what);
+  return joinPayload(body, codecTypes(isBytes(value), way.isTransient ? [] : hiddenDigests(value, body)));
 }
 
 function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Array {
@@ -212,14 +217,17 @@ function decode(
   if (body.length === 0) return undefined;
   let json: unknown;
   try {
-    if (!isJson(format)) return decodeWith(format, body, types === codedBytesTypes, what);
-    if (types === codedBytesTypes) throw invalid(`${what} were encoded by a codec: ${sameCodec}`);
-    json = parsePayload(asBuffer(body).toString(), what, types !== '');
+    if (!isJson(format)) return decodeWith(format, body, areOfCodedBytes(types), what);
+    if (areOfCodec(types)) throw invalid(`${what} were encoded by a codec: ${sameCodec}`);
+    if (types === untypedTypes) return parsePayload(asBuffer(body).toString(), what, JSON.parse);
+    json = parsePayload(asBuffer(body).toString(), what, types === '' ? parseExactly : parseWithTypes);
   } catch (error) {
     return ifOtherFormat(error, body);
   }
   return types === '' ? json : fromJson(json, types, what, format ?? noClasses, body.length);
 }
+
+const parseWithTypes = (json: string): unknown => parseExactly(json, true);
 
 const sameCodec = 'give all clients and workers of the app the same codec';
 
@@ -235,7 +243,7 @@ function decodeWith(codec: PayloadCodec, body: Uint8Array, isBase64: boolean, wh
 
 /** The arguments of a processor that takes bytes. Only bytes that have passed a codec are decoded. @internal */
 export function argumentBytes(payload: Uint8Array, format: PayloadFormat): Uint8Array {
-  if (splitPayload(payload).types !== codedBytesTypes) return shownPayload(payload);
+  if (!isCodedBytes(payload)) return shownPayload(payload);
   return decodePayload(payload, 'the arguments', format) as Uint8Array;
 }
 
@@ -245,7 +253,7 @@ export function argumentBytes(payload: Uint8Array, format: PayloadFormat): Uint8
  */
 export function withoutTypes(payload: Uint8Array, format: PayloadFormat): Uint8Array | undefined {
   const { body, types } = splitPayload(payload);
-  return types === '' || !isJson(format) || isPlainlyBytes(body) ? undefined : body;
+  return types === '' || types === untypedTypes || !isJson(format) || isPlainlyBytes(body) ? undefined : body;
 }
 
 /** The text of a payload's body, for `parsePayload`. */
@@ -253,11 +261,11 @@ export function payloadText(bytes: Uint8Array): string {
   return asBuffer(splitPayload(bytes).body).toString();
 }
 
-/** Parses JSON, and rounds no integer. Empty text gives `undefined`. Throws INVALID if the text is not JSON. */
-export function parsePayload(text: string, what: string, hasTypes = false): unknown {
+/** Parses JSON, and by default rounds no integer. Empty text gives `undefined`. Throws INVALID if the text is not JSON. */
+export function parsePayload(text: string, what: string, parse: (json: string) => unknown = parseExactly): unknown {
   if (text === '') return undefined;
   try {
-    return parseExactly(text, hasTypes);
+    return parse(text);
   } catch {
     throw invalid(`${what} are not JSON: read them as bytes, or give the worker their codec`);
   }

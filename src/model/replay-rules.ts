@@ -76,7 +76,7 @@ export const replayRulesDeclarations = 28;
 export const replayRulesShares = 29;
 /** Adds the pause of a worker, runs for one worker, the dialect `spring`, and the working days of a calendar. */
 export const replayRulesCentre = 30;
-/** A run may name the oldest library that can execute it. */
+/** A run may name the oldest library that can execute it. The libraries of these rules restore the types of payloads. */
 export const replayRulesLibraries = 31;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */

@@ -9,6 +9,7 @@ import { formatRunId } from './run-id.js';
 import { byInput, linksOf } from './run-links.js';
 import { settingsIn } from './run-settings.js';
 import type { RunId } from './tasks.js';
+import { attached } from './values/detached.js';
 import { shownPayload } from './values/trailer.js';
 
 export type { Run } from './generated/answers/runs.js';
@@ -88,7 +89,8 @@ export const isFinal = (state: taskd.RunState): boolean => finalStates.has(state
 
 /** @internal */
 export function runOf(view: taskd.RunView): Run {
-  const { shard, links } = view;
+  const { shard, links, trailers } = view;
+  if (trailers != null) view = withTrailers(view, trailers);
   const run: { -readonly [K in keyof Run]: Run[K] } = {
     id: formatRunId(shard, view.run),
     app: view.app,
@@ -136,6 +138,15 @@ export function runOf(view: taskd.RunView): Run {
   if (links.uses?.length) run.uses = usesIn(links.uses);
   if (links.inputs?.length) run.after = byInput(links, (id) => id);
   return run;
+}
+
+function withTrailers(view: taskd.RunView, trailers: taskd.RunTrailers.$Properties): taskd.RunView {
+  return new taskd.RunView({
+    ...view,
+    arguments: attached(view.arguments, trailers.arguments),
+    result: attached(view.result, trailers.result),
+    status: view.status == null ? null : attached(view.status, trailers.status),
+  });
 }
 
 /** @internal */

@@ -2,12 +2,14 @@
  * In the JSON of the HTTP API and of taskctl, a payload is two fields, such as `arguments` and `argumentsTypes`. This file
  * converts both ways. docs/internals/payloads.md has the stored form.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/bytes.js';
 import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { isRecord } from '../base/objects.js';
 import { atOnce } from '../base/sliced.js';
 import { payloadBytesMax } from '../model/artifact-limits.js';
+import { untypedTypes } from '../model/values/detached.js';
 import { asEncoded } from '../model/values/encoded.js';
 import { bytesTypes, hasTrailer, joinPayload, type PayloadParts, splitPayload } from '../model/values/trailer.js';
 import { bytesValue } from './json.js';
@@ -17,13 +19,14 @@ import { isStandIn } from './stand-in-mark.js';
 
 /**
  * Says whether a payload without types is bytes. 'result': yes, if it is not JSON. 'bytes': yes, and its record says so.
- * 'opaque': no; it is arguments, comes from a codec, or is truncated.
+ * 'opaque': no; it is arguments, comes from a codec, or is truncated. 'untyped': no, and any types that it has are left out.
  */
-export type PayloadForm = 'result' | 'bytes' | 'opaque';
+export type PayloadForm = 'result' | 'bytes' | 'opaque' | 'untyped';
 
 export type PayloadFields<N extends string> = Record<N, unknown> & Partial<Record<`${N}Types`, unknown>>;
 
 export function partsOfForm(payload: Uint8Array, form: PayloadForm): PayloadParts {
+  if (form === 'untyped') return { body: payload, types: '' };
   return form === 'bytes' ? { body: payload, types: bytesTypes } : splitPayload(payload);
 }
 
@@ -34,11 +37,15 @@ export function payloadFields<N extends string>(
   form: PayloadForm = name === 'arguments' ? 'opaque' : 'result',
 ): PayloadFields<N> {
   const fields: Record<string, unknown> = {};
-  if (isStandIn(payload)) {
-    fields[name] = new RawJson(Buffer.from(`${asBuffer(payload).toString().slice(0, -1)} ${name} ${form}"`));
+  const { body, types } = partsOfForm(payload, form);
+  if (types === untypedTypes) return payloadFields(name, body, 'untyped');
+  if (isStandIn(body)) {
+    // These types are from a detached trailer, which the artifact lacks.
+    const formOfBody = types === bytesTypes ? 'bytes' : types === '' ? form : 'opaque';
+    fields[name] = new RawJson(Buffer.from(`${asBuffer(body).toString().slice(0, -1)} ${name} ${formOfBody}"`));
+    if (types !== '' && types !== bytesTypes) fields[`${name}Types`] = rawJson(Buffer.from(types));
     return fields as PayloadFields<N>;
   }
-  const { body, types } = partsOfForm(payload, form);
   const json = types === bytesTypes ? undefined : rawJson(body);
   fields[name] = json === undefined ? bytesValue(body) : json;
   if (types !== '') fields[`${name}Types`] = rawJson(Buffer.from(types)) ?? types;

@@ -18,6 +18,7 @@ import { Adopter, type Adoption } from './adoption.js';
 import { Attempt } from './attempts/attempt.js';
 import { AttemptArtifacts } from './attempts/attempt-artifacts.js';
 import { type AttemptRules, AttemptRunner } from './attempts/attempt-runner.js';
+import { restorePayloads } from './attempts/dispatched-payloads.js';
 import { inFrames, reportsCountMax } from './attempts/report.js';
 import { RunLogs } from './attempts/run-logs.js';
 import { OwnThrottles } from './attempts/throttles.js';
@@ -422,6 +423,7 @@ export class LeaseDriver {
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor =
         this.#options.processors.get(dispatch.processor) ?? this.#options.anyProcessor?.(dispatch.processor);
+      restorePayloads(dispatch);
       const attempt = new Attempt(dispatch, shard, processor, this.logs);
       attempt.stepHost = this.#steps;
       attempt.outputHost = this.#output;

@@ -1,5 +1,7 @@
 /** Answers the owner's requests for the settings that a task computes. See proto/preparations.proto. */
+
 import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { attached } from '../model/values/detached.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { answerPreparations } from '../net/wire/methods.js';
 import type { Clock } from '../runtime/clock.js';
@@ -51,7 +53,7 @@ export class Preparer {
     const work = (this.#work ??= { calls: new Set(), inline: [], large: [], answers: [], loads: 0 });
     for (const request of requests) {
       // The arguments point into a reused receive buffer.
-      request.arguments = new Uint8Array(request.arguments);
+      request.arguments = new Uint8Array(attached(request.arguments, request.trailer));
       (request.argumentsArtifact === '' ? work.inline : work.large).push(request);
     }
   }
@@ -87,13 +89,15 @@ export class Preparer {
   }
 
   async #loadAndAnswer(work: Work, request: taskd.Preparation): Promise<void> {
-    const { number, processor, settings, argumentsArtifact } = request;
+    const { number, processor, settings, argumentsArtifact, arguments: trailer } = request;
     work.loads++;
     const prepared = await this.#payloads
       .load(argumentsArtifact)
       .then(
         (args) =>
-          work === this.#work ? this.#call(work, { processor, settings, arguments: args }) : { isReturned: true },
+          work === this.#work
+            ? this.#call(work, { processor, settings, arguments: attached(args, trailer) })
+            : { isReturned: true },
         unloaded,
       );
     work.loads--;

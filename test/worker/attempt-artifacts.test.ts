@@ -43,5 +43,5 @@ t.test('a transfer waits while the cluster has no server for artifacts', async (
   t.match(runLog, [/--role=artifacts/, /--role=artifacts/]);
   delete broker.error;
   await clock.advance(10_000);
-  t.same(await transfers, [new Uint8Array(1), 'digest']);
+  t.same(await transfers, [new Uint8Array(1), { digest: 'digest', trailer: null }]);
 });

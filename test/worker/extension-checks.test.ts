@@ -81,12 +81,11 @@ t.test('checkCodec', async (t) => {
   };
   const reused = Buffer.alloc(1_000_000);
   await checkCodec({ ...json, encode: (value) => reused.subarray(0, reused.write(JSON.stringify(value))) });
-  await checkCodec(zipped, { showsDigests: false });
+  await checkCodec(zipped);
   await t.rejects(checkCodec(json, { values: [new Date(0)] }), { message: /'1970-.*' instead of 1970-/ });
   let last: unknown;
   const wrong: [object, RegExp][] = [
     [text('latin1'), /é 调度/],
-    [zipped, /digest is not text/],
     [{ ...json, encode: JSON.stringify }, /must return a Uint8Array/],
     [{ ...json, encode: async () => Buffer.of(1) }, /must not be async/],
     [{ ...json, encode: (value: unknown) => (value === null ? Buffer.alloc(0) : json.encode(value)) }, /no bytes/],

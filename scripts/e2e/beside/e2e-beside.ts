@@ -1,7 +1,8 @@
 /**
  * `npm run e2e -- beside BUILT_CLONE_OF_THE_LAST_RELEASE`: clients and workers of that release work beside those of this tree, on a
- * server of this tree. It runs in Node.js, and then in Python.
+ * server of this tree. It runs in Node.js, and then in Python. values.ts then sends values between the two releases.
  */
+
 import { deepStrictEqual } from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,6 +13,7 @@ import { python, withDependencies } from '../../cache/python.js';
 import { libraryOf } from '../../support/library.js';
 import { root } from '../../support/programs.js';
 import { type TemporaryServer, withServer } from '../../support/temporary-server.js';
+import { checkValues } from './values.js';
 
 const release = resolve(process.argv[2] ?? '');
 if (process.argv.length !== 3 || !existsSync(join(release, 'build'))) {
@@ -130,4 +132,5 @@ const interpreter = await withDependencies(python, []);
 await withServer(async (server) => {
   await check(server, inNode(server));
   await check(server, inPython(server, interpreter));
+  await checkValues(server, release, interpreter);
 });

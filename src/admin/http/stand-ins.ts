@@ -10,6 +10,7 @@ import { isAmple } from '../../base/pool-sizes.js';
 import type { LoadThrough, StoredPayload } from '../../client/artifacts/large-payloads.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import type { Run } from '../../model/run.js';
+import { attached, trailerOf } from '../../model/values/detached.js';
 import type { PayloadForm } from '../../text/payload-fields.js';
 import { isClear } from '../../text/raw-json.js';
 import { standInMark as mark } from '../../text/stand-in-mark.js';
@@ -54,7 +55,7 @@ export function withStandIns(run: Run): Run {
   for (const field of ['arguments', 'result'] as const) {
     const [digest, bytes] = [run[`${field}Artifact`], run[`${field}Bytes`]];
     if (digest === undefined || bytes === undefined || bytes > payloadBytesMax) continue;
-    whole[field] = standIn(run.app, digest, bytes);
+    whole[field] = attached(standIn(run.app, digest, bytes), trailerOf(run[field]));
     delete whole[`${field}Bytes`];
   }
   return whole;

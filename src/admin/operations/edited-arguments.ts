@@ -1,8 +1,9 @@
 /** New arguments for a job or a run keep the types of the old ones. See model/values/kept-types.ts. */
+
 import { asBuffer } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
-import { codedBytesTypes } from '../../model/payload.js';
 import type { Run } from '../../model/run.js';
+import { areOfCodec, attached, trailerOf, untypedTypes } from '../../model/values/detached.js';
 import { keptTypes } from '../../model/values/kept-types.js';
 import { bytesTypes, hasTrailer, splitPayload } from '../../model/values/trailer.js';
 import { bytesOfJson, payloadOfJson } from '../../text/payload-fields.js';
@@ -40,8 +41,8 @@ export async function editedTypes(
   const { body, types } = splitPayload(old ?? noBytes);
   const wanted = given ?? types;
   if (wanted === bytesTypes) return bytesOfJson(json) === undefined ? '' : wanted;
-  // Only the codec could tell whether an edit of its output is still bytes.
-  if (wanted === codedBytesTypes) return wanted !== types || json.equals(body) ? wanted : '';
+  // Only the codec could tell what an edit of its output contains. An untyped payload has no types to follow.
+  if (areOfCodec(wanted) || wanted === untypedTypes) return wanted !== types || json.equals(body) ? wanted : '';
   if (old !== undefined && wanted === '') return '';
   if (old !== undefined && json.length <= bytesMax) {
     return keptTypes({ json: asBuffer(body).toString(), types }, json.toString(), given);
@@ -61,8 +62,10 @@ async function typedArguments(
     const { app, arguments: bytes = noBytes, argumentsArtifact: digest } = (await find()) ?? {};
     if (digest === undefined) return bytes;
     const { size } = await artifacts.stat(app!, digest);
-    if (!hasTrailer(await artifacts.read(app!, digest, { offset: Math.max(0, size - tailBytes) }))) return noBytes;
-    return size > bytesMax ? undefined : await artifacts.read(app!, digest);
+    const trailer = trailerOf(bytes);
+    if (!hasTrailer(trailer ?? (await artifacts.read(app!, digest, { offset: Math.max(0, size - tailBytes) }))))
+      return noBytes;
+    return size > bytesMax ? undefined : attached(await artifacts.read(app!, digest), trailer);
   } catch (error) {
     // The request itself says best what is missing or forbidden. New arguments can also replace damaged ones.
     if (isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.FORBIDDEN, ErrorCode.DATA_LOSS)) return noBytes;

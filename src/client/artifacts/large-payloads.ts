@@ -12,6 +12,10 @@ import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { historyPayloadBytesMax } from '../../model/history-limits.js';
 import type { Job } from '../../model/job.js';
 import type { Run } from '../../model/run.js';
+import { attached, trailerOf } from '../../model/values/detached.js';
+import { asShown } from '../../model/values/encoded.js';
+import { splitPayload } from '../../model/values/trailer.js';
+import { storePayload } from './payload-artifacts.js';
 import type { Transfers } from './transfers.js';
 
 /** The fields that RunSubmit, JobPut and JobRun share. */
@@ -30,6 +34,13 @@ export function needsArtifact({ arguments: bytes, argumentsArtifact }: WithArgum
  */
 function notStored(what: string, digest: string | undefined): string[] {
   return digest === undefined ? [] : [`${what} no longer stored: the artifact ${digest} has expired or is damaged`];
+}
+
+/** Joins an artifact's bytes with the trailer that stands in their place, and shows them as users see a payload. */
+function wholePayload(bytes: Uint8Array, inline: Uint8Array | undefined): Uint8Array {
+  const payload = attached(bytes, inline && trailerOf(inline));
+  // `shownPayload` would copy up to 64 MiB.
+  return asShown(payload.subarray(0, splitPayload(payload).body.length), payload);
 }
 
 export interface StoredPayload {
@@ -67,8 +78,9 @@ export class LargePayloads {
   async stored<R extends WithArguments>(app: App, record: R, deadline?: Deadline): Promise<R> {
     const given = record.argumentsArtifact;
     if (!given) {
-      const argumentsArtifact = await this.#transfers.store(app.name, record.arguments!, deadline);
-      return { ...record, arguments: new Uint8Array(0), argumentsArtifact };
+      const store = (bytes: Uint8Array): Promise<string> => this.#transfers.store(app.name, bytes, deadline);
+      const { digest, trailer } = await storePayload(record.arguments!, store);
+      return { ...record, arguments: trailer ?? new Uint8Array(0), argumentsArtifact: digest };
     }
     const digest = parseDigest(given);
     const { size, isFolder } = await this.#transfers.stat(app.name, digest, { renews: true, deadline });
@@ -96,9 +108,9 @@ export class LargePayloads {
     return {
       ...run,
       ...(warning === '' ? {} : { warning }),
-      ...(given === undefined ? {} : { arguments: given.bytes }),
+      ...(given === undefined ? {} : { arguments: wholePayload(given.bytes, run.arguments) }),
       ...(given?.fullBytes === undefined ? {} : { argumentsBytes: given.fullBytes }),
-      ...(result === undefined ? {} : { result: result.bytes }),
+      ...(result === undefined ? {} : { result: wholePayload(result.bytes, run.result) }),
       ...(result?.fullBytes === undefined ? {} : { resultBytes: result.fullBytes }),
     };
   }
@@ -112,7 +124,8 @@ export class LargePayloads {
 
   async job(job: Job): Promise<Job> {
     const given = await this.load(job.app, job.argumentsArtifact);
-    if (given !== undefined) return given.fullBytes === undefined ? { ...job, arguments: given.bytes } : job;
+    if (given !== undefined)
+      return given.fullBytes === undefined ? { ...job, arguments: wholePayload(given.bytes, job.arguments) } : job;
     const warnings = [job.warning || [], notStored('the arguments are', job.argumentsArtifact)];
     return { ...job, warning: warnings.flat().join('; ') };
   }

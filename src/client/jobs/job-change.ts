@@ -20,6 +20,7 @@ import { scheduleWarning } from '../../model/schedule-warning.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from '../../model/tasks.js';
+import { trailerOf } from '../../model/values/detached.js';
 import { asEncoded, payloadOf } from '../../model/values/encoded.js';
 import { changedOrigins, ownPart, withOrigins } from '../../model/work-origins.js';
 
@@ -104,7 +105,10 @@ export function jobChange(
 
 /** Returns the job's arguments in the form that a `JobDefinition` takes: `arguments` or `argumentsArtifact`. */
 export function argumentsOf(job: Job): Pick<JobDefinition, 'arguments' | 'argumentsArtifact'> {
-  if (job.argumentsArtifact !== undefined) return { argumentsArtifact: job.argumentsArtifact };
+  if (job.argumentsArtifact !== undefined) {
+    const trailer = trailerOf(job.arguments);
+    return { argumentsArtifact: job.argumentsArtifact, ...(trailer && { arguments: asEncoded(trailer) }) };
+  }
   return (payloadOf(job.arguments) ?? job.arguments).length === 0 ? {} : { arguments: job.arguments };
 }
 

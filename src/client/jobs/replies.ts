@@ -1,10 +1,12 @@
 /** Waits for the replies to accepted signals. */
+
 import { ErrorCode, invalid, mayRepeat, TaskdError } from '../../base/errors.js';
 import { lacksRoute } from '../../base/no-route.js';
 import { shown } from '../../base/options.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import { callDeadlineMs, restartMsMin, type Stored } from '../../link/schedulers.js';
 import { formatRunId } from '../../model/run-id.js';
+import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { awaitSignal, checkShardMarks } from '../../net/wire/methods.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -86,10 +88,10 @@ export class Replies {
   /** Loads the value of a reply, as `LargePayloads.load` does. Rejects with NOT_FOUND if its artifact is gone. */
   async load({ id, app, step }: Reply): Promise<{ bytes: Uint8Array; fullBytes?: number }> {
     const { payloads } = this.#sources;
-    const { value, valueArtifact } = step;
-    if (valueArtifact === '') return { bytes: new Uint8Array(value) };
+    const { value, valueArtifact, trailer } = step;
+    if (valueArtifact === '') return { bytes: new Uint8Array(attached(value, trailer)) };
     const loaded = await payloads.load(app, valueArtifact, undefined, payloads.runsThrough.result);
-    if (loaded !== undefined) return loaded;
+    if (loaded !== undefined) return { ...loaded, bytes: attached(loaded.bytes, trailer) };
     const message = `the reply of run ${id} is no longer stored: the artifact ${valueArtifact} has expired or is damaged`;
     throw new TaskdError(ErrorCode.NOT_FOUND, message);
   }

@@ -4,6 +4,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { type Part, partOf, type Run, stateNumber } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
+import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { listParts } from '../../net/wire/methods.js';
 import { formatOfId, formatOfRun } from './known-classes.js';
@@ -34,7 +35,7 @@ export async function* runParts(
     }
     for (const view of page.parts as taskd.PartView[]) {
       const result = view.resultArtifact ? await sources.payloads.result(page.app, view.resultArtifact) : view.result;
-      yield partOf(shard, view, result, format);
+      yield partOf(shard, view, attached(result, view.trailer), format);
     }
     from += page.parts.length;
     if (from >= page.total) return;

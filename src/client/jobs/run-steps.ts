@@ -5,6 +5,7 @@ import { detailsRemedy, entryFromHistory, readPiece } from '../../link/history-s
 import type { Schedulers } from '../../link/schedulers.js';
 import { withResult } from '../../model/payload.js';
 import type { PastAttempt, PastThrottles, RunStep, RunTimeline } from '../../model/steps.js';
+import { attached } from '../../model/values/detached.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps } from '../../net/wire/methods.js';
 import { formatOfId } from './known-classes.js';
@@ -131,10 +132,13 @@ export class RunSteps {
   }
 
   #stored(app: string, { step, outcome }: ListedStep): StoredStep {
-    const bytes = outcome?.value ?? noBytes;
     const artifact = outcome?.valueArtifact || undefined;
-    const load = async () =>
-      artifact === undefined ? { bytes } : this.#sources.payloads.load(outcome!.app || app, artifact);
+    const bytes = artifact === undefined ? attached(outcome?.value ?? noBytes, outcome?.trailer) : noBytes;
+    const load = async () => {
+      if (artifact === undefined) return { bytes };
+      const loaded = await this.#sources.payloads.load(outcome!.app || app, artifact);
+      return loaded && { ...loaded, bytes: attached(loaded.bytes, outcome!.trailer) };
+    };
     return {
       ...step,
       bytes,

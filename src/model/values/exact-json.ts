@@ -43,6 +43,14 @@ export function parseExactly(json: string, hasTypes = false): unknown {
   return copied === 0 ? value : withBigints(JSON.parse(quoted + json.slice(copied)));
 }
 
+/** False if `parseExactly` gives the same as `JSON.parse`, for JSON without types. */
+export function mayHaveBigints(json: string): boolean {
+  if (!hasLongDigits(json)) return false;
+  const integers = json.matchAll(new RegExp(`(?:^|[\\s:,[-])(\\d{${longDigits},${usualDigitsMax}})(?![\\d.eE])`, 'g'));
+  for (const [, digits] of integers) if (String(Number(digits)) !== digits) return true;
+  return false;
+}
+
 /** A reviver of `JSON.parse` is several times slower. */
 function withBigints(json: unknown): unknown {
   if (typeof json === 'string') return json.startsWith(mark) ? BigInt(json.slice(mark.length)) : json;

@@ -3,6 +3,7 @@
  * value's types, written in JSON's four white space characters. So every JSON parser sees only the body, and the types
  * follow the payload into jobs, artifacts and the history. docs/internals/payloads.md has the format.
  */
+import { spelled, unspelled } from '../../base/white-space.js';
 import { asShown, payloadOf } from './encoded.js';
 
 /** The types of a payload whose value is bytes. */
@@ -17,17 +18,10 @@ export interface PayloadParts {
   readonly types: string;
 }
 
-const digits = Buffer.from(' \t\n\r');
-const spelled = (byte: number): number[] => [6, 4, 2, 0].map((shift) => digits[(byte >> shift) & 3]!);
-/** The four characters for each byte, as one little-endian number. */
-const spellings = Int32Array.from({ length: 256 }, (_, byte) => Buffer.from(spelled(byte)).readInt32LE());
-/** The digit of each character. Any other character makes its byte negative. */
-const digitValues = Int32Array.from({ length: 256 }, (_, code) => digits.indexOf(code));
-
 /** A trailer ends with the size of the types in four bytes, and this mark. */
 const mark = 'type';
 const endBytes = 4 * (4 + mark.length);
-const spelledMark = Buffer.from([...Buffer.from(mark)].flatMap(spelled));
+const spelledMark = spelled(Buffer.from(mark));
 
 /** Returns a new payload. `types` is JSON text, or empty for none. */
 export function joinPayload(body: Uint8Array | string, types: string): Buffer {
@@ -38,9 +32,7 @@ export function joinPayload(body: Uint8Array | string, types: string): Buffer {
   const payload = Buffer.allocUnsafe(bodyBytes + 4 * plain.length);
   if (typeof body === 'string') payload.write(body);
   else payload.set(body);
-  const view = new DataView(payload.buffer, payload.byteOffset + bodyBytes);
-  for (let i = 0; i < plain.length; i++) view.setInt32(4 * i, spellings[plain[i]!]!, true);
-  return payload;
+  return spelled(plain, payload, bodyBytes);
 }
 
 export function hasTrailer(payload: Uint8Array): boolean {
@@ -59,17 +51,6 @@ export function splitPayload(given: Uint8Array): PayloadParts {
   const types = size > 0 && 4 * size <= end ? unspelled(payload, end - 4 * size, size) : undefined;
   if (types === undefined) return { body: payload, types: '' };
   return { body: payload.subarray(0, end - 4 * size), types: types.toString() };
-}
-
-function unspelled(payload: Uint8Array, start: number, size: number): Buffer | undefined {
-  const bytes = Buffer.allocUnsafe(size);
-  for (let i = 0, at = start; i < size; i++, at += 4) {
-    const high = (digitValues[payload[at]!]! << 6) | (digitValues[payload[at + 1]!]! << 4);
-    const byte = high | (digitValues[payload[at + 2]!]! << 2) | digitValues[payload[at + 3]!]!;
-    if (byte < 0) return undefined;
-    bytes[i] = byte;
-  }
-  return bytes;
 }
 
 /** Returns the body, as users see it in `run.arguments`. See `asShown`. */

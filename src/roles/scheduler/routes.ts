@@ -209,11 +209,12 @@ function addShardRoutes(services: CallRegistry, deps: SchedulerDeps, scheduler: 
   on(methods.readSteps, ({ steps }, driver, request, call) => steps.read(driver, request, call));
   on(methods.readEvents, ({ events }, driver, request, call) => events.read(driver, request, call));
   on(methods.storeSteps, (set, { shard, steps, sessions }, request, call) => {
-    const { appId, processors } = sessions.of(call.peer);
+    const session = sessions.of(call.peer);
+    const { appId, processors } = session;
     const calling = { shard, appId, processors };
     steps.store(
       request,
-      appId,
+      session,
       { directory: set.apps, childShard: (run, step) => childShard(set, calling, run, step) },
       call,
     );

@@ -4,6 +4,8 @@
 
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
+import { type PayloadArtifact, storePayload } from '../../client/artifacts/payload-artifacts.js';
+import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -48,7 +50,8 @@ export class AttemptArtifacts {
 
   async load(attempt: Attempt): Promise<Uint8Array> {
     try {
-      return await this.#transfer(attempt, 'loading', () => this.#store.load(attempt.argumentsArtifact));
+      const body = await this.#transfer(attempt, 'loading', () => this.#store.load(attempt.argumentsArtifact));
+      return attached(body, attempt.artifactTrailer);
     } catch (cause) {
       // Other errors stay retryable. That includes TOO_LARGE: the next attempt may reach a worker with a higher limit.
       if (!isTaskdError(cause, ErrorCode.NOT_FOUND, ErrorCode.INVALID)) throw cause;
@@ -56,8 +59,8 @@ export class AttemptArtifacts {
     }
   }
 
-  store(attempt: Attempt, result: Uint8Array): Promise<string> {
-    return this.#transfer(attempt, 'storing', () => this.#store.store(result));
+  store(attempt: Attempt, result: Uint8Array): Promise<PayloadArtifact> {
+    return this.#transfer(attempt, 'storing', () => storePayload(result, (bytes) => this.#store.store(bytes)));
   }
 
   /** Call this once an attempt's report has been created. */

@@ -1,4 +1,5 @@
 /** What steps add to an attempt. Its execution is in this thread, or `remote` stands for one elsewhere. */
+import { digestsIn } from '../../base/digest.js';
 import { invalid } from '../../base/errors.js';
 import { stepsInBatch } from '../../model/batches.js';
 import { leftArtifactsMax } from '../../model/steps.js';
@@ -45,7 +46,7 @@ export class AttemptFlow {
   repeatedLines: LogLine[] | undefined;
   /** Set when the processor has returned, if the run has waited for signals. */
   signalsRead: SignalsRead | undefined;
-  /** The digests of the artifacts in the journal, as far as a restart reports them. */
+  /** The digests of the artifacts of the arguments and the journal, as far as a restart reports them. */
   artifacts: Set<string> | undefined;
   /** The latest call of `restart`. */
   #restart: { readonly promise: StepPromise; hasFailed: boolean } | undefined;
@@ -173,9 +174,11 @@ export class AttemptFlow {
     return this.#restart !== undefined && !(this.#restart.hasFailed && StepPromise.wasRead(this.#restart.promise));
   }
 
-  usedArtifact(digest: string): void {
-    // The former arguments take one place.
-    if ((this.artifacts ??= new Set()).size < leftArtifactsMax - 1) this.artifacts.add(digest);
+  /** Notes the artifact of a large payload, and the one that its trailer may name. */
+  usedArtifact(digest: string, trailer?: Uint8Array | null): void {
+    const artifacts = (this.artifacts ??= new Set());
+    if (artifacts.size < leftArtifactsMax) artifacts.add(digest);
+    if (trailer) for (const hex of digestsIn(trailer)) this.usedArtifact(`sha256:${hex}`);
   }
 
   /** Resolves when no further step can begin. The run is suspended once the steps that execute are stored. */

@@ -226,6 +226,7 @@ export class AttemptRunner {
     const bytes = await this.artifacts.load(attempt);
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     attempt.setArguments(bytes);
+    attempt.flow.usedArtifact(attempt.argumentsArtifact, attempt.artifactTrailer);
     this.#startTimeout(attempt);
     const call = (): unknown => attempt.call();
     const signals = this.#signals();
@@ -269,7 +270,7 @@ export class AttemptRunner {
     }
     this.#signals()?.ended(attempt.token);
     this.artifacts.store(attempt, report.result!).then(
-      (resultArtifact) => this.#completed(attempt, { ...report, result: null, resultArtifact }, value),
+      ({ digest, trailer }) => this.#completed(attempt, { ...report, result: trailer, resultArtifact: digest }, value),
       (error: unknown) => this.#failed(attempt, error),
     );
   }

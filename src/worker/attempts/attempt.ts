@@ -115,6 +115,11 @@ export class Attempt extends DispatchedLease {
     return hasTrailer(this.#bytes) ? this.#bytes : undefined;
   }
 
+  /** The payload of the arguments, or its text. */
+  get storedArguments(): Uint8Array | string {
+    return this.#bytes.length === 0 ? this.#text : this.#bytes;
+  }
+
   get format(): PayloadFormat {
     return this.stepHost?.codec ?? this.classes;
   }
@@ -259,9 +264,8 @@ export class Attempt extends DispatchedLease {
     if (flow === undefined) return resultReport(value, this.format);
     const { signalsRead, artifacts = [] } = flow;
     if (value instanceof Restart) {
-      const leftArtifacts = [...(this.argumentsArtifact === '' ? [] : [this.argumentsArtifact]), ...artifacts];
       const outcome = taskd.Outcome.OUTCOME_RESTARTED;
-      return { outcome, result: value.bytes, leftArtifacts, ...(signalsRead && { signalsRead }) };
+      return { outcome, result: value.bytes, leftArtifacts: [...artifacts], ...(signalsRead && { signalsRead }) };
     }
     if (flow.hasCalledRestart)
       throw invalid(`the processor has called restart, but returned another value: ${returnRestart}`);

@@ -38,6 +38,8 @@ export class DispatchedLease extends HeldLease {
   readonly shard: number;
   /** The digest of the artifact that contains the arguments, or empty. */
   readonly argumentsArtifact: string;
+  /** The detached trailer of that artifact's bytes, if there is one. */
+  declare artifactTrailer?: Uint8Array;
   /** What the scheduler has sent about the run's key, fire and related runs. The results in `after` are payloads. */
   related: Related = unrelated;
   /** Only if the worker stands in for one outside the process. */
@@ -61,6 +63,7 @@ export class DispatchedLease extends HeldLease {
     this.createdMs = dispatch.createdMs;
     this.startByMs = dispatch.startByMs ?? undefined;
     this.argumentsArtifact = dispatch.argumentsArtifact;
+    if (dispatch.argumentsArtifact !== '') this.artifactTrailer = new Uint8Array(dispatch.trailer);
     if (dispatch.budgets.length > 0) this.budgets = dispatch.budgets;
     const { links } = dispatch;
     if (links != null) this.related = relatedOf(shard, links);

@@ -9,7 +9,9 @@
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { storePayload } from '../../client/artifacts/payload-artifacts.js';
 import type { PayloadCodec } from '../../model/payload.js';
+import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -32,6 +34,7 @@ import type {
   StoreAnswer,
 } from './journal-link.js';
 import { SuspendedRuns } from './suspended-runs.js';
+import { TypedValues } from './typed-values.js';
 import { type Suspended, suspendedOf, Wakes } from './wakes.js';
 
 /** Size at which a request is full. Its message may have 1 MiB, and the last lease may double this size. */
@@ -76,6 +79,7 @@ export interface StepEvents {
 /** What is kept for the journal of one attempt. */
 interface Lease {
   readonly attempt: Attempt;
+  readonly values: TypedValues;
   sequence: number;
   /** The number of entries that the execution was given. */
   known: number;
@@ -153,6 +157,7 @@ export class SessionSteps implements StepHost<Attempt> {
   linkOf(attempt: Attempt): JournalLink {
     const lease: Lease = {
       attempt,
+      values: new TypedValues(attempt),
       sequence: 1 + (attempt.adoption?.earlier?.storedSteps ?? 0),
       known: 0,
       length: attempt.flow.start.length,
@@ -309,7 +314,8 @@ export class SessionSteps implements StepHost<Attempt> {
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
     const steps: Step[] = [];
     let bytes = 0;
-    for (let step of given) {
+    for (const each of given) {
+      let step = lease.values.marked(each);
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {
         // Store the earlier steps first, so that a refusal is that of the first step.
         if (steps.length > 0) break;
@@ -328,10 +334,14 @@ export class SessionSteps implements StepHost<Attempt> {
 
   async #withArtifact(lease: Lease, step: Step): Promise<Step> {
     const { child, value, app } = step;
-    const digest = await this.#persist(lease, () => this.#payloads.store(child?.arguments ?? value!, app || undefined));
-    lease.attempt.flow.usedArtifact(digest);
-    if (child) return { ...step, child: { ...child, arguments: null, argumentsArtifact: digest } };
-    return { ...step, value: null, valueArtifact: digest };
+    const store = (bytes: Uint8Array): Promise<string> =>
+      this.#persist(lease, () => this.#payloads.store(bytes, app || undefined));
+    const { digest, trailer } = step.isBytes
+      ? { digest: await store(value!), trailer: null }
+      : await storePayload(child?.arguments ?? value!, store);
+    lease.attempt.flow.usedArtifact(digest, trailer);
+    if (child) return { ...step, child: { ...child, arguments: trailer, argumentsArtifact: digest } };
+    return { ...step, value: trailer, valueArtifact: digest };
   }
 
   #enqueue(sending: Sending): void {
@@ -437,9 +447,11 @@ export class SessionSteps implements StepHost<Attempt> {
       for (const { step } of entries) {
         const digest = step.valueArtifact;
         if (!digest) continue;
-        lease.attempt.flow.usedArtifact(digest);
-        step.value = await this.#persist(lease, () => this.#payloads.load(digest, step.app || undefined));
+        lease.attempt.flow.usedArtifact(digest, step.value);
+        const body = await this.#persist(lease, () => this.#payloads.load(digest, step.app || undefined));
+        step.value = attached(body, step.value);
       }
+      for (const { step } of entries) lease.values.read(step);
       if (entries.length > 0) this.#stopLingering(lease.attempt);
       lease.lastEntryMs = entries.at(-1)?.appendMs ?? lease.lastEntryMs;
       lease.known = Math.max(lease.known, from + entries.length);
@@ -550,8 +562,9 @@ function bytesOf({ name, value, error, errorCopy, child, traceparent }: Step): n
 
 /** Copies the value, which points into a reused receive buffer. */
 export function plainEntry({ id, step, childRun, appendMs }: taskd.StepEntry): JournalEntry {
-  const { kind, value } = step!;
-  const plain = { ...step, child: null, value: value?.length ? Buffer.from(value) : null };
+  const { kind, trailer } = step!;
+  const value = attached(step!.value ?? new Uint8Array(0), trailer);
+  const plain = { ...step, child: null, trailer: null, value: value.length > 0 ? Buffer.from(value) : null };
   // An entry has its own `sentMs` only if the signal was stored under rules that order signals.
   if (kind === taskd.StepKind.STEP_KIND_SIGNAL) plain.sentMs ||= appendMs;
   return { id, childRun, appendMs, step: plain };

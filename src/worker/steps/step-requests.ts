@@ -171,7 +171,7 @@ function waitEndMs(until: unknown, what: string, clock: Clock): number {
 }
 
 export function statusStep(name: string, status: unknown, format: PayloadFormat): Step {
-  const value = encodePayload(status, 'the contents of the status', format, ways.output);
+  const value = encodePayload(status, 'the contents of the status', format, ways.status);
   checkStatusSize(value);
   return { kind: StepKind.STEP_KIND_RESULT, name, value, isStatus: true };
 }

@@ -1,4 +1,3 @@
-import { digestsIn } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
@@ -6,19 +5,13 @@ import { difference, valueLine } from '../../base/user-code.js';
 import { checkCodecOption, decodePayload, encodePayload, type PayloadCodec } from '../../model/payload.js';
 import { codecUrl, loadCodec } from '../processors/processor-file.js';
 
-/** Adds to what `checkCodec` tests, or leaves a check out. */
+/** Adds to what `checkCodec` tests. */
 export interface CodecCases {
   /** Extra values that must survive encoding and decoding. A set of JSON values is always tested. */
   readonly values?: readonly unknown[];
-  /**
-   * Whether to check that artifact digests remain plain text in the encoded payload. taskd searches payloads for
-   * digests to learn which artifacts are in use. If the codec hides a digest, its artifact can be deleted while a run
-   * still needs it. Default true.
-   */
-  readonly showsDigests?: boolean;
 }
 
-const caseNames: OptionNames<CodecCases> = { values: true, showsDigests: true };
+const caseNames: OptionNames<CodecCases> = { values: true };
 
 /** Creates fresh objects for each check, because a faulty codec may mutate them. */
 const jsonValues = (): unknown[] => [
@@ -31,8 +24,7 @@ const jsonValues = (): unknown[] => [
  * Tests a payload codec. Rejects with INVALID unless:
  * - each value encodes to at least one byte, isn't mutated by encoding, and decodes to an equal value;
  * - payloads can be decoded in any order and more than once;
- * - the default export of the codec's `file`, if it has one, reads and writes the same format;
- * - artifact digests remain plain text in the payload.
+ * - the default export of the codec's `file`, if it has one, reads and writes the same format.
  */
 export async function checkCodec(codec: PayloadCodec, cases: CodecCases = {}): Promise<void> {
   checkCodecOption(codec ?? null);
@@ -45,7 +37,6 @@ export async function checkCodec(codec: PayloadCodec, cases: CodecCases = {}): P
       checkValues(codec, imported, values, ' by the default export of its file');
       checkValues(imported, codec, values, ' from the default export of its file');
     }
-    if (cases.showsDigests !== false) checkDigests(codec);
   } catch (cause) {
     throw new TaskdError(ErrorCode.INVALID, `the codec breaks a rule: ${(cause as Error).message}`, { cause });
   }
@@ -64,16 +55,4 @@ function checkValues(writer: PayloadCodec, reader: PayloadCodec, values: readonl
     return { value, bytes };
   });
   for (const { value, bytes } of payloads.reverse()) read(value, bytes, ', after other payloads,');
-}
-
-function checkDigests(codec: PayloadCodec): void {
-  const hex = '0123456789abcdef'.repeat(4);
-  // Compression hides digests, but some codecs compress only large payloads. Pad the payload, so that this check also
-  // catches such codecs.
-  const bytes = encodePayload({ file: `sha256:${hex}`, padding: hex.repeat(100) }, 'a digest', codec);
-  if ([...digestsIn(bytes)].includes(hex)) return;
-  throw new Error(
-    'a digest is not text in the payload, so its artifact may be deleted while a run needs it; if your payloads ' +
-      'never refer to artifacts, pass showsDigests: false',
-  );
 }

@@ -198,7 +198,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey',
-    'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks',
+    'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'trailers',
   ]);
 });
 

@@ -4,6 +4,7 @@ import { formatTicket, parseTicket, type ReplyTicket } from '../../../client/job
 import type { KeyedRun, SignalOptions } from '../../../client/jobs/signal-message.js';
 import type { AcceptedSignal } from '../../../client/jobs/signal-sender.js';
 import { sentSignal } from '../../../model/answers/outcomes.js';
+import { attached } from '../../../model/values/detached.js';
 import { payloadFields } from '../../../text/payload-fields.js';
 import { valueForm } from '../../operations/steps.js';
 import { schemaOf, shapeOf } from '../answer-shapes.js';
@@ -82,7 +83,10 @@ async function replyJson(
   const reply = await replies.wait(ticket, ms, gone, isFresh);
   if (reply === undefined) return { isReplied: false };
   const { bytes, fullBytes } = await replies.load(reply);
-  const whole = fullBytes === undefined ? bytes : standIn(reply.app, reply.step.valueArtifact, fullBytes);
+  const whole =
+    fullBytes === undefined
+      ? bytes
+      : attached(standIn(reply.app, reply.step.valueArtifact, fullBytes), reply.step.trailer);
   return { isReplied: true, ...payloadFields('value', whole, valueForm(reply.step)) };
 }
 

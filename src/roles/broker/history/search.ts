@@ -280,7 +280,7 @@ export async function withPayloads(
   const run = ended.run as taskd.RunView;
   if (!query.withPayloads) {
     run.arguments = run.result = new Uint8Array(0);
-    run.status = null;
+    run.status = run.trailers = null;
     ended.argumentsBytes = ended.resultBytes = ended.statusBytes = 0;
   }
   if (ended.argumentsBytes + ended.resultBytes === 0 || block.detailBytes === 0) return 0;

@@ -10,6 +10,7 @@ import { checkName, checkNewProcessor } from '../../../model/job-definition.js';
 import { checkedPolicy, debounceProblem } from '../../../model/policy-rules.js';
 import { replayRulesNewest } from '../../../model/replay-rules.js';
 import { checkedTraceparent } from '../../../model/trace-option.js';
+import { lacksBody } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { newSubmitFields, noBytes, readSubmit } from '../core/hot-records.js';
 import type { JobSnapshot } from '../core/queries/snapshots.js';
@@ -88,14 +89,15 @@ export function checkedStart<T extends taskd.JobRun.$Properties | taskd.RunRepla
   checkedTraceparent(given.traceparent ?? '');
   const argumentsArtifact = checkedArtifact(given);
   // Replay ignores the artifact unless `arguments` is present.
-  return argumentsArtifact === '' ? given : { ...given, argumentsArtifact, arguments: noBytes };
+  return argumentsArtifact === '' ? given : { ...given, argumentsArtifact, arguments: given.arguments ?? noBytes };
 }
 
 /** Throws INVALID or TOO_LARGE. */
 export function checkedSignal(given: taskd.RunSignal.$Properties): taskd.RunSignal.$Properties {
   checkedTraceparent(given.traceparent ?? '');
   const signal = given as taskd.RunSignal;
-  const refusal = signalRefusal(signal) ?? (signal.runKey || signal.start ? keyRefusal(signal) : undefined);
+  const refusal =
+    signalRefusal(signal, replayRulesNewest) ?? (signal.runKey || signal.start ? keyRefusal(signal) : undefined);
   if (refusal !== undefined) throw new TaskdError(refusal.code, refusal.message);
   const start = signal.start && checkedSubmit(new taskd.RunSubmit({ ...signal.start, idempotencyKey: signal.runKey }));
   const valueArtifact = signal.valueArtifact && formatDigest(parseDigest(signal.valueArtifact, 'value_artifact'));
@@ -110,6 +112,6 @@ function checkedArtifact(work: Pick<taskd.JobRun.$Properties, 'arguments' | 'arg
     throw new TaskdError(ErrorCode.TOO_LARGE, limit);
   }
   if (!work.argumentsArtifact) return '';
-  if (bytes > 0) throw invalid('arguments and arguments_artifact are both set: set one of them');
+  if (!lacksBody(work.arguments)) throw invalid('arguments and arguments_artifact are both set: set one of them');
   return formatDigest(parseDigest(work.argumentsArtifact, 'arguments_artifact'));
 }

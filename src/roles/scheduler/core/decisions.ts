@@ -97,11 +97,11 @@ export class Decisions {
     this.add(type, value);
   }
 
-  /** Adds a LeaseBegun, AttemptTimedOut, LeaseReturned or LeaseLost. They have the same fields. */
-  addOnLease(row: number, type: number): void {
+  /** Adds a LeaseBegun, AttemptTimedOut, LeaseReturned or LeaseLost. They have the same fields, except for `libraryRules`. */
+  addOnLease(row: number, type: number, libraryRules: number | null = null): void {
     const { runs, ownership } = this.#state;
-    const message = { epoch: ownership.epoch, run: runs.id.get(row), token: runs.lease.get(row) };
-    this.addOnRun(row, type, taskd.LeaseLost.encode(message).finish());
+    const message = { epoch: ownership.epoch, run: runs.id.get(row), token: runs.lease.get(row), libraryRules };
+    this.addOnRun(row, type, taskd.LeaseReturned.encode(message).finish());
     if (type === taskd.RecordType.LEASE_LOST || type === taskd.RecordType.LEASE_RETURNED) this.#ending.add(row);
   }
 

@@ -1,3 +1,4 @@
+import { replayRulesLibraries } from '../../../model/replay-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import { externalIdOf } from './dispatch/external-ids.js';
 import type { LeaseNote } from './dispatch/lease-notes.js';
@@ -6,6 +7,7 @@ import type { Session } from './dispatch/session.js';
 import { noBytes } from './hot-records.js';
 import { Flag, Trait } from './runs/run-table.js';
 import type { Tables } from './shard-state.js';
+import type { UntypedInput } from './steps/journal.js';
 
 /**
  * Side effects that the core requests. The driver performs them in the order in which they were requested. If an effect
@@ -124,6 +126,8 @@ export interface DispatchEffect {
   readonly createdMs: number;
   /** Null if the run has no journal. */
   readonly journal: taskd.JournalHead.$Properties | null;
+  /** See `Journal.untypedInput`. Only for a library with types. */
+  readonly untyped: UntypedInput;
   /** 0: no limit. */
   readonly timeoutMs: number;
   /**
@@ -188,6 +192,8 @@ export function dispatchOf(
   const links = state.relations.links(runs, row);
   // A part can be replayed while the summary waits for a worker. Its result is still missing, so it counts as failed.
   if (links?.parts?.succeeded != null) links.parts.failed = links.parts.total! - links.parts.succeeded;
+  const journal = state.journals.of(row);
+  const knowsTypes = (session.info.libraryRules ?? 0) >= replayRulesLibraries;
   return {
     kind: 'dispatch',
     sessionId: session.info.sessionId,
@@ -201,7 +207,8 @@ export function dispatchOf(
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
-    journal: state.journals.of(row)?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row)) ?? null,
+    journal: journal?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row)) ?? null,
+    untyped: knowsTypes ? journal?.untypedInput(runs.argumentsAt(row)) : undefined,
     timeoutMs,
     number: session.nextNumber,
     guarded: runs.hasFlag(row, Flag.UNBEGUN),

@@ -616,7 +616,8 @@ export class Replayer {
     const message = this.#decisionOnRun(taskd.LeaseBegun, value);
     if (message === undefined) return false;
     const { run, token } = message;
-    if (type === RecordType.LEASE_RETURNED) return this.runs.returned(run, token, offset, appendMs);
+    if (type === RecordType.LEASE_RETURNED)
+      return this.runs.returned(run, token, offset, appendMs, tryDecode(taskd.LeaseReturned, value)?.libraryRules);
     if (type === RecordType.LEASE_LOST) return this.runs.lost(run, token, offset, appendMs);
     if (type === RecordType.LEASE_BEGUN) return this.runs.begun(message, appendMs);
     return type === RecordType.ATTEMPT_TIMED_OUT && this.runs.timedOut(run, token);

@@ -2,6 +2,7 @@ import { sameBytes } from '../../../base/bytes.js';
 import { atOnce, isBreak, type Sliced } from '../../../base/sliced.js';
 import type { LabelList } from '../../../model/labels.js';
 import { releaseFor } from '../../../model/releases.js';
+import { replayRulesNewest } from '../../../model/replay-rules.js';
 import type { MemoryLevel } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -549,6 +550,18 @@ export class ShardCore {
     });
   }
 
+  /**
+   * Takes the run from the session, whose library would misread one of its payloads. The run then goes only to workers
+   * with `libraryRules`.
+   */
+  requireLibrary(sessionId: number, run: number, libraryRules: number): void {
+    const { runs } = this.#state;
+    const row = runs.find(run);
+    if (!this.#owner.isActive || row === 0 || !runs.isLeased(row)) return;
+    if (this.#owner.sessions.holderOf(row)?.info.sessionId === sessionId)
+      this.#owner.leaseEnds.handBack(row, libraryRules);
+  }
+
   /** Handles a worker's answers to the effects `prepare`. */
   prepared(sessionId: number, answers: readonly taskd.PreparationAnswer[]): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -587,9 +600,9 @@ export class ShardCore {
    * Checks the steps that a worker of the app wants to store. Append the records with batch class OWNER. When they have
    * been replayed, or if there are none, call `storedSteps`. Call this only while this process owns the shard.
    */
-  checkSteps(appId: number, lease: taskd.LeaseSteps): CheckedSteps {
+  checkSteps(appId: number, lease: taskd.LeaseSteps, libraryRules: number = replayRulesNewest): CheckedSteps {
     if (lease.busyMs != null) return checkWake(this.#state, appId, lease);
-    const checked = checkSteps(this.#state, appId, lease);
+    const checked = checkSteps(this.#state, appId, lease, libraryRules);
     if (checked.records.length === 0) return checked;
     const row = leasedRow(this.#state, appId, lease);
     // A repeated request begins with steps that are stored already, and those must not count twice.

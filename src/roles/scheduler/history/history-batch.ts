@@ -5,6 +5,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { ShardCore } from '../core/shard-core.js';
 import type { Timeline } from '../core/steps/timeline.js';
+import { detachOfRun } from '../queries/detached-trailers.js';
 import { type RunDetails, runDetails, statusIn } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { historyEntry } from './history-entry.js';
@@ -64,7 +65,7 @@ export class HistoryBatch {
     const cached = run.state === taskd.RunState.SUCCEEDED ? core.unwritten.payloads.take(run.causeAt) : undefined;
     if (cached !== undefined && !run.isReplay && !run.isErased && (timeline ?? run.statusAt) === undefined) {
       const details = { arguments: cached.arguments, result: cached.result, error: '', replayOf: null };
-      this.#records.push(this.#entry(driver, run, details));
+      this.#records.push(this.#entry(driver, run, detachOfRun(details)));
       return;
     }
     this.#addUnread(driver, run, timeline);
@@ -132,6 +133,7 @@ export class HistoryBatch {
       const details = runDetails(run, records[3 * i], records[3 * i + 1], records[3 * i + 2]);
       details.arguments = jobArguments[i] ?? details.arguments;
       if (run.statusAt !== undefined) details.status = statusIn(await nextRecord());
+      detachOfRun(details);
       if (timeline === undefined && !isCut(details)) {
         this.#records[index] = this.#entry(driver, run, details);
         continue;

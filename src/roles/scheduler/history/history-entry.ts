@@ -29,7 +29,7 @@ export function historyEntry(
   const digests = digestsIfCut(given) + digestsIfCut(result);
   const { status } = details;
   const isStatusCut = status !== undefined && status.length > historyPayloadBytesMax;
-  const rare = rareFields(run, isStatusCut ? undefined : status);
+  const rare = rareFields(run, isStatusCut ? undefined : status, details.trailers);
   const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + (rare?.pos ?? 0);
   fields.begin((32 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
@@ -68,11 +68,16 @@ export function historyEntry(
 }
 
 /** Encodes the last fields of `RunView`, which a plain run doesn't have. */
-function rareFields(run: RunSnapshot, status: Uint8Array | undefined): ReturnType<typeof encodeBriefly> | undefined {
+function rareFields(
+  run: RunSnapshot,
+  status: Uint8Array | undefined,
+  trailers: RunDetails['trailers'],
+): ReturnType<typeof encodeBriefly> | undefined {
   const { links, stops, isErased, outputLeases, policy, idempotencyKey, idempotencyMs, progress } = run;
   const { unreadSignals = 0, restarts = 0 } = run;
   if (
-    (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status ?? run.undoLeft) === undefined &&
+    (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status ?? trailers ?? run.undoLeft) ===
+      undefined &&
     stops + unreadSignals + restarts === 0 &&
     !isErased
   )
@@ -86,6 +91,7 @@ function rareFields(run: RunSnapshot, status: Uint8Array | undefined): ReturnTyp
     idempotencyMs: idempotencyMs ?? null,
     progress: progress ?? null,
     status: status ?? null,
+    trailers: trailers ?? null,
     unreadSignals: unreadSignals || null,
     restarts: restarts || null,
     isUndoIncomplete: run.undoLeft !== undefined || null,

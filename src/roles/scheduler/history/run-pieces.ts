@@ -4,6 +4,7 @@ import { historyPayloadBytesMax, historyPieceBytes, historyValuesBytesMax } from
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { Timeline } from '../core/steps/timeline.js';
+import { withValueDetached } from '../queries/detached-trailers.js';
 import type { RunDetails } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { inboxEntry, pastAttemptOf, shownEntry } from '../steps/step-entries.js';
@@ -57,6 +58,7 @@ export class RunPieces {
       if (record === undefined) this.#lacksSteps = true;
       if (record === undefined || this.#lacksSteps) continue;
       const kept = this.#kept(shownEntry(this.#driver, entry, record));
+      kept.step = withValueDetached(kept.step!);
       this.#withRoom(sizeOf(kept)).entries.push(kept);
     }
   }

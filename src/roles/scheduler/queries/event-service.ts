@@ -2,6 +2,7 @@
  * Answers `readEvents` (proto/events.proto). Each request says where its reader is, so nothing is stored for a reader,
  * and any owner of the shard can continue.
  */
+
 import { notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax } from '../../../model/history-limits.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -14,6 +15,7 @@ import { isAfter } from '../core/runs/ended-runs.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import { detachOfRun } from './detached-trailers.js';
 import { forgetOnCancel, type QueryService, waiterOf } from './query-service.js';
 import { runDetails, runView } from './run-view.js';
 
@@ -147,7 +149,7 @@ async function endedRuns(driver: ShardDriver, app: string, ids: readonly number[
     const view = Object.assign(runView(shard, app, run), runDetails(run, read[3 * i], read[3 * i + 1], cause));
     bytes += taskd.RunView.encode(view).len;
     if (bytes > historyPageBytes && i > 0) break;
-    page.push({ run: view, cause: run.causeAt });
+    page.push({ run: detachOfRun(view), cause: run.causeAt });
   }
   return page;
 }

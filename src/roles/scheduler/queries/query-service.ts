@@ -14,6 +14,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot, Verdict } from '../core/queries/snapshots.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import { detachOfRun, withResultDetached } from './detached-trailers.js';
 import { JobPage } from './job-page.js';
 import { queryProcessors } from './processor-query.js';
 import { jobView, listedRunView, runOutcome, statusIn, wholeRunView } from './run-view.js';
@@ -129,7 +130,7 @@ export class QueryService {
           if (status !== undefined) view.status = statusIn(status) ?? null;
           if (this.#hasUndoneCaller(driver, view)) view.hasUndoneCaller = true;
           if (view.hasUndoneCaller || this.#hasSupersededCaller(view)) view.hasSupersededCaller = true;
-          call.reply({ run: view, applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) });
+          call.reply({ run: detachOfRun(view), applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) });
         },
         (error: unknown) => call.fail(error),
       );
@@ -486,7 +487,8 @@ async function withOutcomes(
     bytes += result.length + 3 * error.length;
     if (bytes > pageOutcomeBytesMax && i > 0) break;
     const isErased = part.cause < 0 && isFinal(part.state!);
-    page.push({ ...part, result, resultArtifact, error: isErased ? 'the run was erased or has expired' : error });
+    const shownError = isErased ? 'the run was erased or has expired' : error;
+    page.push(withResultDetached({ ...part, result, resultArtifact, error: shownError }));
   }
   return page;
 }

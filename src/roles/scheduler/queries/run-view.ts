@@ -132,8 +132,9 @@ export interface RunDetails {
   resultArtifact?: string;
   error: string;
   replayOf: number | null;
-  /** Only for the history. */
+  /** The last two are only for the history. */
   status?: Uint8Array | undefined;
+  trailers?: taskd.RunTrailers.$Properties;
 }
 
 type RunEnd = Pick<RunSnapshot, 'state' | 'attempt'> &

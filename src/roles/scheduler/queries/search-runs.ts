@@ -2,6 +2,7 @@
  * Answers `scheduler.searchRuns` and `scheduler.countRuns`. A page is collected in rounds. In each, the core finds some runs, and their records are
  * read from the log. Runs may change between rounds, but their positions don't.
  */
+
 import { invalid, notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
 import { checkedFilter, needsHistory } from '../../../model/run-filter.js';
@@ -20,6 +21,7 @@ import type { Position } from '../core/runs/run-order.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import { detachOfRun } from './detached-trailers.js';
 import type { FailureService } from './failure-service.js';
 import type { QueryService } from './query-service.js';
 import { wholeRunView } from './run-view.js';
@@ -140,7 +142,7 @@ async function pageOf(
         if (!request.withPayloads) view.arguments = view.result = null;
         bytes += taskd.RunView.encode(view).len;
         if (runs.length === countMax || (bytes > historyPageBytes && runs.length > 0)) return pageUntil(before);
-        runs.push({ run: view });
+        runs.push({ run: detachOfRun(view) });
       }
       before = { createdMs: view.createdMs!, run: view.run! };
     }

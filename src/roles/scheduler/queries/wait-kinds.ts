@@ -2,6 +2,7 @@
  * For each kind of `Wait` (proto/waits.proto): what it waits for, and its answer. A wait never fails. In any unusual case
  * it ends without an answer, and the client gets the error from the wait's own call.
  */
+
 import { isFinal } from '../../../model/run.js';
 import { settingsLength } from '../../../model/run-settings.js';
 import type { Peer, ServerCall } from '../../../net/rpc/service.js';
@@ -14,6 +15,7 @@ import { lacksValues, type OutputService } from '../output/output-service.js';
 import { mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { answerAwaitSignal } from '../steps/await-signal.js';
+import { detachOfRun } from './detached-trailers.js';
 import { isAsSeen, type QueryService } from './query-service.js';
 import { endedRunView } from './run-view.js';
 import type { Waiter } from './waiters.js';
@@ -118,7 +120,8 @@ function ownRunOf({ apps }: WaitServices, driver: ShardDriver, id: number, runId
     // A replay, or a run with a status, needs other records than the one that ended it.
     if (cause === undefined || run.isReplay || run.statusAt !== undefined) return { id };
     const ended = endedRunView(driver.shard, apps.nameOf(run.appId), run, cause);
-    return { id, ended, bytes: viewBytes + ended.result!.length + 3 * (ended.error!.length + settingsLength(ended)) };
+    const bytes = viewBytes + ended.result!.length + 3 * (ended.error!.length + settingsLength(ended));
+    return { id, ended: detachOfRun(ended), bytes };
   };
   const cause = driver.records.justReplayed(run.causeAt);
   if (cause !== undefined) return outcomeOf(cause);

@@ -1,4 +1,5 @@
 import { isTaskdError, Retry } from '../../../base/errors.js';
+import { isCodedBytes } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -57,6 +58,7 @@ export class DispatchSender {
   dispatch(session: SessionStream, effect: DispatchEffect): void {
     let line = this.#lines.get(session);
     if (isComplete(effect)) {
+      if (this.#isTakenBack(session, effect)) return;
       if (line === undefined) session.dispatch(effect);
       else line.add({ dispatch: effect });
       return;
@@ -100,11 +102,19 @@ export class DispatchSender {
   #send(session: SessionStream, dispatch: Complete): void {
     const { sessions, core } = this.#driver;
     const lease = core.leaseOf(dispatch.run, dispatch.token);
-    if (sessions.find(session.id) !== session || lease === 'ended') return;
+    if (sessions.find(session.id) !== session || lease === 'ended' || this.#isTakenBack(session, dispatch)) return;
     session.dispatch(dispatch);
     // If the run was cancelled or throttled meanwhile, the worker learned that before the dispatch, and ignored it.
     if (lease === 'cancelling') session.cancel(dispatch.token);
     else if (lease === 'throttled') session.hold(dispatch.token);
+  }
+
+  /** Takes the run back if the worker's library would misread its input. */
+  #isTakenBack(session: SessionStream, { run, arguments: given, links }: Complete): boolean {
+    if (session.knowsTypes) return false;
+    if (!isCodedBytes(given) && !links?.inputs?.some(({ result }) => isCodedBytes(result))) return false;
+    this.#driver.sessions.requireTypes(session, run);
+    return true;
   }
 
   /** Reads the missing data from the log. Calls `done` only if that succeeds. */

@@ -1,4 +1,5 @@
 import { isTaskdError, Retry } from '../../../base/errors.js';
+import { isCodedBytes } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { PrepareEffect } from '../core/effects.js';
 import { argumentsOf } from '../core/runs/arguments-cache.js';
@@ -8,17 +9,22 @@ import type { SessionService } from './session-service.js';
 /** Sends a request for computed settings to its worker. If the arguments can't be read, answers in the worker's place. */
 export function sendPreparation(sessions: SessionService, records: RecordReader, effect: PrepareEffect): void {
   const { sessionId, number, run, processor, settings } = effect;
-  if (effect.arguments !== undefined) {
-    sessions.touch(sessionId)?.prepare({ number, run, processor, settings, arguments: effect.arguments });
-    return;
-  }
   const answer = (fields: taskd.PreparationAnswer.$Properties): void =>
     sessions.prepared(sessions.find(sessionId), [new taskd.PreparationAnswer({ ...fields, number })]);
+  const send = (given: Pick<taskd.Preparation.$Properties, 'arguments' | 'argumentsArtifact'>): void => {
+    const session = sessions.touch(sessionId);
+    if (session?.knowsTypes === false && isCodedBytes(given.arguments)) answer({ isReturned: true });
+    else session?.prepare({ number, run, processor, settings, ...given });
+  };
+  if (effect.arguments !== undefined) {
+    send({ arguments: effect.arguments });
+    return;
+  }
   const unread = 'the arguments of the run could not be read';
   records.at(effect.argumentsAt).then(
     (record) => {
       if (record === undefined) answer({ problem: `${unread}: they are no longer in the log` });
-      else sessions.touch(sessionId)?.prepare({ number, run, processor, settings, ...argumentsOf(record) });
+      else send(argumentsOf(record));
       sessions.flush();
     },
     (error: unknown) => {

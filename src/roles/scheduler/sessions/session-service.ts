@@ -4,6 +4,7 @@ import { batchSizeMax, batchWaitMsMax } from '../../../model/batches.js';
 import { paymentRequestsMax } from '../../../model/budget-rules.js';
 import { tagsMax } from '../../../model/policy-rules.js';
 import { libraryRulesOf } from '../../../model/releases.js';
+import { replayRulesLibraries } from '../../../model/replay-rules.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -170,6 +171,7 @@ export class SessionService {
     session.appId = request.appId;
     session.processors = request.processors;
     session.incarnation = request.incarnation;
+    session.libraryRules = info.libraryRules;
     this.#warnOfSameId(session, request.workerId);
     this.#byWorker.set(session.worker, session);
     stream.onClose(() => {
@@ -225,7 +227,11 @@ export class SessionService {
     this.#deps.changed();
   }
 
-  /** Returns the session on this connection. Throws if there is none. */
+  on(peer: Peer): SessionStream | undefined {
+    return this.#byPeer.get(peer.id);
+  }
+
+  /** Like `on`, but throws if the connection has no session. */
   of(peer: Peer): SessionStream {
     const session = this.#byPeer.get(peer.id);
     if (session === undefined) throw this.#deps.noSession();
@@ -244,6 +250,12 @@ export class SessionService {
     const session = this.#byPeer.get(peer.id);
     if (session === undefined) return;
     this.#core.returned(session.id, request.runs, request.tokens);
+    this.#deps.changed();
+  }
+
+  /** See `ShardCore.requireLibrary`. */
+  requireTypes(session: SessionStream, run: number): void {
+    this.#core.requireLibrary(session.id, run, replayRulesLibraries);
     this.#deps.changed();
   }
 

@@ -1,9 +1,12 @@
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { nameLengthMax } from '../../../base/limits.js';
 import { listsLength } from '../../../model/labels.js';
+import { replayRulesLibraries } from '../../../model/replay-rules.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Effect } from '../core/effects.js';
+import type { UntypedInput } from '../core/steps/journal.js';
+import { withArgumentsDetached, withResultDetached } from '../queries/detached-trailers.js';
 
 type Push = taskd.SessionPush.$Properties;
 type Stream = ServerStream<Push>;
@@ -31,6 +34,8 @@ export interface LastRead {
   appendMs: number;
 }
 
+type WholeDispatch = taskd.Dispatch.$Properties & { readonly untyped?: UntypedInput };
+
 interface WaitingPing {
   readonly sentMs: number;
   readonly call: ServerCall<taskd.ISessionPingResponse>;
@@ -56,6 +61,8 @@ export class SessionStream {
   appId = 0;
   processors: readonly string[] = [];
   incarnation = 0;
+  /** See `Abilities.libraryRules`. */
+  libraryRules = 0;
   isDraining = false;
   readonly #stream: Stream;
   readonly #lastRead: LastRead;
@@ -90,6 +97,10 @@ export class SessionStream {
     return this.#stream.peer;
   }
 
+  get knowsTypes(): boolean {
+    return this.libraryRules >= replayRulesLibraries;
+  }
+
   /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
     const tokens = this.#cancels.length + this.#begun.length + this.#held.length + this.#awaited.length;
@@ -97,7 +108,8 @@ export class SessionStream {
   }
 
   /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
-  dispatch(dispatch: taskd.Dispatch.$Properties): void {
+  dispatch(whole: WholeDispatch): void {
+    const dispatch = withTrailersDetached(whole);
     if (dispatch.startByMs == null) {
       this.#dispatches.push(dispatch);
       return;
@@ -136,7 +148,7 @@ export class SessionStream {
   }
 
   prepare(request: taskd.Preparation.$Properties): void {
-    this.#preparations.push(request);
+    this.#preparations.push(withArgumentsDetached(request));
   }
 
   /** Makes the worker open a new session. Waiting dispatches are dropped, because its claim decides on their leases. */
@@ -243,8 +255,8 @@ export class SessionStream {
   #fittingPreparations(): taskd.Preparation.$Properties[] {
     if (this.#preparations.length === 0) return noPreparations;
     let bytes = 0;
-    const end = this.#preparations.findIndex(({ processor, arguments: args }, i) => {
-      bytes += 2 * dispatchBytes + 3 * processor!.length + (args?.length ?? 0);
+    const end = this.#preparations.findIndex(({ processor, arguments: args, trailer }, i) => {
+      bytes += 2 * dispatchBytes + 3 * processor!.length + (args?.length ?? 0) + (trailer?.length ?? 0);
       return i > 0 && bytes > pushBytesMax;
     });
     return end < 0 ? this.#preparations : this.#preparations.slice(0, end);
@@ -258,6 +270,7 @@ export class SessionStream {
       const { job, processor, traceparent, argumentsArtifact } = dispatch;
       bytes += dispatchBytes + (dispatch.arguments?.length ?? 0) + 3 * ((job?.length ?? 0) + (processor?.length ?? 0));
       bytes += (traceparent?.length ?? 0) + (argumentsArtifact?.length ?? 0) + 3 * (dispatch.externalId?.length ?? 0);
+      bytes += dispatch.trailer?.length ?? 0;
       if (dispatch.links != null) bytes += linksBytes(dispatch.links);
       if (count > 0 && (bytes > pushBytesMax || count >= pushCountMax)) break;
       count++;
@@ -291,7 +304,18 @@ export class SessionStream {
   }
 }
 
+function withTrailersDetached(whole: WholeDispatch): taskd.Dispatch.$Properties {
+  const { links, untyped } = whole;
+  const dispatch = withArgumentsDetached(whole, untyped === 'all');
+  if (!links?.inputs?.length) return dispatch;
+  const inputs = links.inputs.map((input) => withResultDetached(input, untyped !== undefined));
+  return { ...dispatch, links: { ...links, inputs } };
+}
+
 function linksBytes({ key, labels, inputs }: taskd.RunLinks.$Properties): number {
-  const inputBytes = (inputs ?? []).reduce((sum, { result }) => sum + 3 * nameLengthMax + (result?.length ?? 0), 0);
+  const inputBytes = (inputs ?? []).reduce(
+    (sum, { result, trailer }) => sum + 3 * nameLengthMax + (result?.length ?? 0) + (trailer?.length ?? 0),
+    0,
+  );
   return dispatchBytes + 3 * ((key?.length ?? 0) + listsLength({ labels: labels ?? null })) + inputBytes;
 }

@@ -64,7 +64,8 @@ export class ClusterJobs implements JobDirectory, InputReader {
         const text = `run ${id} of the job ${input.of?.job} was erased or has expired: run that job again`;
         throw new TaskdError(ErrorCode.NOT_FOUND, text);
       }
-      return { ...input, result: runOutcome(succeeded, record).result };
+      const { result, resultArtifact } = runOutcome(succeeded, record);
+      return { ...input, result: resultArtifact ? null : result };
     });
     return { ...links, inputs: await Promise.all(inputs) };
   }

@@ -1,10 +1,12 @@
 /** Serves AwaitSignal: says which run has got a signal, and waits for the reply. */
+
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { Receipt } from '../core/steps/receipts.js';
+import { withValueDetached } from '../queries/detached-trailers.js';
 import { checkAccepted, forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
@@ -78,7 +80,7 @@ function awaitChange(
 
 async function readReply({ records, shard }: ShardDriver, at: number): Promise<taskd.Step.$Properties> {
   const record = await records.undamagedAt(at);
-  if (record?.type === taskd.RecordType.RUN_STEP) return taskd.RunStep.decode(record.value!).step!;
+  if (record?.type === taskd.RecordType.RUN_STEP) return withValueDetached(taskd.RunStep.decode(record.value!).step!);
   const remedy = 'check the log with "taskctl log" (see docs/reference/procedures/repair.md)';
   throw new TaskdError(ErrorCode.DATA_LOSS, `the reply can't be read from offset ${at} of shard ${shard}: ${remedy}`);
 }

@@ -9,6 +9,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import { noBytes } from '../core/hot-records.js';
 import type { FailedAttempt } from '../core/runs/past-attempts.js';
 import type { Entry, Signal } from '../core/steps/journal.js';
+import { withValueDetached } from '../queries/detached-trailers.js';
 import { childOutcome, errorCopyIn, runOutcome } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
@@ -30,13 +31,14 @@ const readShare = 0.5;
 /**
  * Returns the first of `entries` that fit into a page and into the call's time, and at least one. A caller repeats a read
  * that is late, so a slow log would otherwise get ever more reads, and finish none in time. Rejects with DATA_LOSS if an
- * entry is unreadable.
+ * entry is unreadable. The first `untyped` entries are marked as such.
  */
 export async function readEntries(
   driver: ShardDriver,
   run: number,
   entries: readonly Entry[],
   call: Pick<ServerCall<unknown>, 'remainingMs' | 'isCancelled'>,
+  untyped = 0,
 ): Promise<StepEntry[]> {
   const page: StepEntry[] = [];
   const leftMsMin = call.remainingMs() * (1 - readShare / growthMax);
@@ -48,6 +50,7 @@ export async function readEntries(
       const record = records[i];
       if (record === undefined) throw unreadable(driver.shard, run, entry);
       const read = shownEntry(driver, entry, record);
+      read.step = withValueDetached(read.step!, page.length < untyped);
       bytes += taskd.StepEntry.encode(read).len + 4;
       if (bytes > pageBytesMax && page.length > 0) return page;
       page.push(read);

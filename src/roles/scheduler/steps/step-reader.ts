@@ -1,4 +1,6 @@
-import { busy, type TaskdError } from '../../../base/errors.js';
+import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
+import { ownRelease } from '../../../model/releases.js';
+import { isCodedBytes } from '../../../model/values/detached.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -107,7 +109,14 @@ export class StepReader {
     const head = { length, isOver, isIdle, isForgotten, app: this.#apps.nameOf(view.appId), rules: driver.core.rules };
     const inbox = withTimeline ? listed(view.inbox) : [];
     const attempts = withTimeline ? await readAttempts(driver, view.attempts) : [];
-    return { ...head, inbox, attempts, entries: await readEntries(driver, run, view.entries, call) };
+    const worker = driver.sessions.on(call.peer);
+    const entries = await readEntries(driver, run, view.entries, call, worker?.knowsTypes ? view.untyped : 0);
+    if (worker?.knowsTypes === false && entries.some(({ step }) => isCodedBytes(step!.trailer))) {
+      driver.sessions.requireTypes(worker, run);
+      const problem = "the run has got bytes through a codec, which this worker's library can't restore";
+      throw new TaskdError(ErrorCode.CONFLICT, `${problem}: upgrade the worker to ${ownRelease.name}`);
+    }
+    return { ...head, inbox, attempts, entries };
   }
 }
 

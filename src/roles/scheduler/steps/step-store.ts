@@ -31,6 +31,12 @@ interface Apps {
   childShard(run: number, step: taskd.Step): number | null;
 }
 
+/** The caller's session. */
+interface Worker {
+  readonly appId: number;
+  readonly libraryRules: number;
+}
+
 /** See `MemoryWatch`. */
 export interface StepMemory {
   readonly pressure: Pressure | undefined;
@@ -88,15 +94,14 @@ export class StepStore {
     this.#deps = deps;
   }
 
-  /** `appId` is the app of the caller's session. */
-  store(request: taskd.StoreStepsRequest, appId: number, apps: Apps, call: StoreCall): void {
+  store(request: taskd.StoreStepsRequest, worker: Worker, apps: Apps, call: StoreCall): void {
     const missing = missingApps(request.leases as taskd.LeaseSteps[], apps, call.peer.principal);
     if (missing === undefined) {
-      this.#write(request, appId, apps, call, undefined);
+      this.#write(request, worker, apps, call, undefined);
       return;
     }
     createApps(missing, apps)
-      .then((problems) => this.#write(request, appId, apps, call, problems))
+      .then((problems) => this.#write(request, worker, apps, call, problems))
       .catch((error: unknown) => call.fail(error));
   }
 
@@ -132,7 +137,7 @@ export class StepStore {
 
   #write(
     request: taskd.StoreStepsRequest,
-    appId: number,
+    { appId, libraryRules }: Worker,
     apps: Apps,
     call: StoreCall,
     problems: ReadonlyMap<string, TaskdError> | undefined,
@@ -157,7 +162,7 @@ export class StepStore {
       const badCall = prepareCalls(before(held, lease), appId, apps, call.peer.principal, problems, core);
       if (badCall?.refusal.code === ErrorCode.STORAGE_FULL && this.#deps.memory?.isShort) core.holdForApp(appId, lease);
       const cut = badCall ?? held;
-      const checked = core.checkSteps(appId, before(cut, lease));
+      const checked = core.checkSteps(appId, before(cut, lease), libraryRules);
       this.#deps.memory?.charge(checked.records);
       if (checked.records.length > 0) tokens.push(lease.token);
       for (const record of checked.records) records.push(record);

@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../../../../src/base/errors.js';
+import { replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { Principal } from '../../../../src/net/rpc/access.js';
 import type { Peer, ServerCall } from '../../../../src/net/rpc/service.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
@@ -42,7 +43,7 @@ function start() {
     };
     store.store(
       request,
-      sessionAppId,
+      { appId: sessionAppId, libraryRules: replayRulesNewest },
       { directory, childShard: () => 1 },
       call as ServerCall<taskd.IStoreStepsResponse>,
     );

@@ -36,8 +36,8 @@ export class LeaseEnds {
   /** The rows of the detached leases that need a timer. */
   readonly #unplanned = new Set<number>();
   readonly #hung = new RowSet();
-  /** Leases whose attempts never started, and which need a LeaseReturned: run id → token. */
-  readonly #toReturn = new Map<number, number>();
+  /** Leases whose attempts never started, and which need a LeaseReturned: run id → its fields. */
+  readonly #toReturn = new Map<number, { readonly token: number; readonly libraryRules: number | undefined }>();
   /** The rows of the cancelled runs whose timers were prolonged for the function of a step. */
   readonly #awaitingStep = new Set<number>();
 
@@ -302,9 +302,9 @@ export class LeaseEnds {
   // Leases whose attempts never started.
 
   /** Queues a LeaseReturned for the run's current lease. */
-  handBack(row: number): void {
+  handBack(row: number, libraryRules?: number): void {
     const { runs } = this.#state;
-    this.#toReturn.set(runs.id.get(row), runs.lease.get(row));
+    this.#toReturn.set(runs.id.get(row), { token: runs.lease.get(row), libraryRules });
   }
 
   /** Withdraws a queued LeaseReturned. */
@@ -314,7 +314,7 @@ export class LeaseEnds {
 
   #returnLeases(): void {
     const { runs } = this.#state;
-    for (const [run, token] of this.#toReturn) {
+    for (const [run, { token, libraryRules }] of this.#toReturn) {
       if (this.#owner.decisions.room === 0) return;
       const row = runs.find(run);
       // Leave the run in `#toReturn` until its pending decision has been read back. If that decision is a LeaseBegun,
@@ -323,7 +323,7 @@ export class LeaseEnds {
       this.#toReturn.delete(run);
       if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) continue;
       if (this.#owner.reports.has(row)) continue;
-      this.#owner.decisions.addOnLease(row, RecordType.LEASE_RETURNED);
+      this.#owner.decisions.addOnLease(row, RecordType.LEASE_RETURNED, libraryRules);
     }
   }
 
@@ -353,7 +353,7 @@ export class LeaseEnds {
       const token = runs.lease.get(row);
       const hasStarted = this.#owner.starts.hasStarted(row) && !unstarted.has(token);
       if (hasStarted || this.#isUnsettled(row)) continue;
-      if (this.#toReturn.get(runs.id.get(row)) === token) continue;
+      if (this.#toReturn.get(runs.id.get(row))?.token === token) continue;
       this.handBack(row);
       blockers.delete(token);
       session.leaseReturned(this.#state.queues.of(row));

@@ -5,7 +5,10 @@ import { dialectNames, mergedMax } from '../../../../model/job.js';
 import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
-import { floorRelease } from '../../../../model/releases.js';
+import { floorRelease, ownRelease } from '../../../../model/releases.js';
+import { replayRulesLibraries } from '../../../../model/replay-rules.js';
+import { areOfCodec } from '../../../../model/values/detached.js';
+import { splitPayload } from '../../../../model/values/trailer.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
@@ -230,6 +233,11 @@ export class JobPlanner {
         ErrorCode.INVALID,
         `this client is older than ${floorRelease.name}, and could drop settings: upgrade it`,
       );
+    if (dropsCodecTrailer(job, put))
+      return refuse(
+        ErrorCode.INVALID,
+        `this client is older than ${ownRelease.name}, and would change the job's large arguments: upgrade it`,
+      );
     const problem = putProblem(put) || aboutProblem(put) || newNames(job, put) || this.#policyProblem(job, put);
     if (problem !== '') return refuse(ErrorCode.INVALID, problem);
     const plan = hasDialects ? this.#firstOf(job, put, wallMs) : this.#firstByOldRules(job, put, wallMs);
@@ -349,4 +357,11 @@ function putProblem(put: taskd.JobPut): string {
   if (put.priority > priorityMax) return `priority ${put.priority} is outside the range 0 to ${priorityMax}`;
   const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();
   return runSpec(retry, put.timeoutMs).problem;
+}
+
+/** True for an update that keeps the artifact with a codec's output, but comes from a library that knows no trailers. */
+function dropsCodecTrailer(job: Job, { knowsRules, expectedVersion, argumentsArtifact }: taskd.JobPut): boolean {
+  if (knowsRules === 0 || knowsRules >= replayRulesLibraries || !expectedVersion) return false;
+  if (argumentsArtifact === '' || argumentsArtifact !== job.put?.argumentsArtifact) return false;
+  return areOfCodec(splitPayload(job.arguments).types);
 }

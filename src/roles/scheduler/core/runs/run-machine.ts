@@ -41,6 +41,7 @@ import {
   replayRulesDetached,
   replayRulesFirst,
   replayRulesGateway,
+  replayRulesLibraries,
   replayRulesMailbox,
   replayRulesPayments,
   replayRulesStops,
@@ -262,10 +263,13 @@ export class RunMachine {
     return true;
   }
 
-  /** LeaseReturned: the attempt never started. */
-  returned(run: number, token: number, offset: number, appendMs: number): boolean {
+  /** LeaseReturned: the attempt never started, or needs a library with `libraryRules` to go on. */
+  returned(run: number, token: number, offset: number, appendMs: number, libraryRules = 0): boolean {
+    const { detached, journals, rules } = this.#state;
     const row = this.#leasedRow(run, token);
-    if (row === 0 || this.#state.detached.has(row)) return false;
+    if (row === 0 || detached.has(row)) return false;
+    if (libraryRules > 0 && rules >= replayRulesLibraries)
+      journals.ensure(row).requireLibrary(Math.min(libraryRules, rules));
     this.takeBack(row, offset, appendMs);
     return true;
   }

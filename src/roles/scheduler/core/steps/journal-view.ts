@@ -17,6 +17,8 @@ export interface JournalView {
   readonly length: number;
   readonly entries: readonly Entry[];
   /** Not a copy: read it before the next record is replayed. */
+  /** How many of `entries` belong to `Journal.untypedEntries`. */
+  readonly untyped: number;
   readonly inbox: readonly Signal[];
   /** Those of the run that was asked for, while that is in memory. */
   readonly attempts: readonly FailedAttempt[];
@@ -53,6 +55,7 @@ export function journalView(
     isIdle: !runs.isLeased(row),
     length,
     entries,
+    untyped: Math.max(0, (journal?.untypedEntries ?? 0) - from),
     inbox: journal?.inbox ?? [],
     attempts: isErased ? [] : pastAttempts.of(runs.find(id) || row),
     isForgotten: journals.forgotten.get(row) === 1,

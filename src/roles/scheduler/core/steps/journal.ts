@@ -23,6 +23,8 @@ export interface Entry {
   readonly isAccepted?: true;
 }
 
+export type UntypedInput = 'all' | 'results of jobs' | undefined;
+
 /** A wait that is open. */
 export interface Wait {
   /** Offset of the RunStep that opened it. */
@@ -102,6 +104,8 @@ export class Journal {
   busyMs = 0;
   /** The oldest library that can read all entries, or 0 for any. See ../dispatch/requirements.ts. */
   libraryRules = 0;
+  /** Libraries with types have stored all steps from this index on. Null unless one has stored the latest. */
+  typedFrom: number | null = null;
   /** The open waits by their id, oldest first. Undefined if there are none. */
   waits: SmallMap<Wait> | undefined;
   /** Oldest first. Undefined if it is empty. */
@@ -185,6 +189,23 @@ export class Journal {
     this.libraryRules = Math.max(this.libraryRules, rules);
   }
 
+  /**
+   * The number of entries up to the last step that a library without types has stored. Its code may have got their values,
+   * and the run's input, so every later execution must get them as that library gave them.
+   */
+  get untypedEntries(): number {
+    if (this.typedFrom !== null) return this.typedFrom;
+    let count = this.length;
+    while (count > 0 && this.at(count - 1).closes >= 0) count--;
+    return count;
+  }
+
+  /** To which input that applies. A replay or a change of the job may have given the run newer arguments. */
+  untypedInput(argumentsAt: number): UntypedInput {
+    const count = this.untypedEntries;
+    return count === 0 ? undefined : argumentsAt < this.at(count - 1).at ? 'all' : 'results of jobs';
+  }
+
   /** Call this before the call's wait is closed. */
   childEnded(call: number, end: ChildEnd): void {
     this.marks?.childEnded(call, end, this.waits?.get(call)?.name);
@@ -260,6 +281,7 @@ export class Journal {
     for (const [id, place] of this.places ?? []) this.places!.set(id, keptBefore[place] ?? this.length);
     if (this.seenEntries !== null) this.seenEntries = keptBefore[this.seenEntries] ?? this.length;
     this.answeredEntries = keptBefore[this.answeredEntries] ?? this.length;
+    if (this.typedFrom !== null) this.typedFrom = keptBefore[this.typedFrom] ?? this.length;
     if (this.leasedEntries !== null) this.leasedEntries = keptBefore[this.leasedEntries] ?? this.length;
     if (this.waits?.size === 0) this.waits = undefined;
   }

@@ -202,6 +202,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     bytes: journal.bytes,
     busyMs: journal.busyMs,
     libraryRules: journal.libraryRules || null,
+    typedFrom: journal.typedFrom,
     isWoken: journal.isWoken,
     stoppingChildren: journal.stoppingChildren,
     compensatesSinceMs: journal.compensatesSinceMs,
@@ -282,6 +283,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.bytes = saved.bytes;
   journal.busyMs = saved.busyMs;
   journal.libraryRules = saved.libraryRules;
+  journal.typedFrom = saved.typedFrom ?? null;
   journal.isWoken = saved.isWoken;
   journal.stoppingChildren = saved.stoppingChildren;
   journal.compensatesSinceMs = saved.compensatesSinceMs;

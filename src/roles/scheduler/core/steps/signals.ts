@@ -9,8 +9,9 @@ import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { takesSignal } from '../../../../model/event-order.js';
 import { runKeyBytesMax } from '../../../../model/policy-rules.js';
-import { replayRulesMailbox } from '../../../../model/replay-rules.js';
+import { replayRulesLibraries, replayRulesMailbox } from '../../../../model/replay-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
+import { lacksBody } from '../../../../model/values/detached.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { Tables } from '../shard-state.js';
@@ -28,7 +29,10 @@ const startBytesMax = 16 * 1024;
 export type Submit = (offset: number, value: Uint8Array, appendMs: number) => void;
 
 /** Returns why no run can take this signal, or undefined. */
-export function signalRefusal({ name, value, valueArtifact, idempotencyKey }: taskd.RunSignal): Refusal | undefined {
+export function signalRefusal(
+  { name, value, valueArtifact, idempotencyKey }: taskd.RunSignal,
+  rules: number,
+): Refusal | undefined {
   const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
   if (name === '' || name.length > stepNameLengthMax) {
     return invalid(`a signal's name must have 1 to ${stepNameLengthMax} characters, not ${name.length}`);
@@ -38,7 +42,8 @@ export function signalRefusal({ name, value, valueArtifact, idempotencyKey }: ta
       `the signal's idempotency key has more than ${runKeyBytesMax} bytes: use a shorter one, or its hash`,
     );
   }
-  if (valueArtifact !== '' && (valueArtifact.length !== digestTextLength || value.length > 0)) {
+  const hasBody = (): boolean => (rules < replayRulesLibraries ? value.length > 0 : !lacksBody(value));
+  if (valueArtifact !== '' && (valueArtifact.length !== digestTextLength || hasBody())) {
     return invalid('value_artifact must be the digest of an artifact, and replaces value: set one of them');
   }
   if (value.length <= runArgumentsBytesMax) return undefined;
@@ -87,7 +92,7 @@ export class SignalMachine {
   apply(signal: taskd.RunSignal, offset: number, appendMs: number): Refusal | boolean {
     const { runs, journals, rules } = this.#state;
     const isByKey = signal.appId != null && rules >= replayRulesMailbox;
-    const refusal = signalRefusal(signal) ?? (isByKey ? keyRefusal(signal) : undefined);
+    const refusal = signalRefusal(signal, rules) ?? (isByKey ? keyRefusal(signal) : undefined);
     if (refusal !== undefined) return refusal;
     const start = isByKey && signal.start != null ? settingsOf(signal) : undefined;
     if (start !== undefined && start.length > startBytesMax) {

@@ -90,7 +90,10 @@ export class StepMachine {
     if (step.closes == null) noteTry(journal, step, offset);
     if (rules >= replayRulesUndo && isMarking(step)) journal.marks ??= new Marks();
     journal.marks?.stored(step, offset);
-    if (rules >= replayRulesLibraries) journal.requireLibrary(Math.min(step.libraryRules, rules));
+    if (rules >= replayRulesLibraries) {
+      journal.requireLibrary(Math.min(step.libraryRules, rules));
+      journal.typedFrom = message.knowsTypes ? journal.untypedEntries : null;
+    }
     if (journal.undoing !== undefined) noteUndoingStep(journal.undoing, step, offset);
     const isFirstWait = journal.waits === undefined && opensWait(step.kind);
     const isRetrying = journal.tries !== undefined && (journal.marks === undefined || isRetry(journal, step));

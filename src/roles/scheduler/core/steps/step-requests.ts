@@ -2,6 +2,7 @@
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { traceparentLength } from '../../../../base/traceparent.js';
+import { replayRulesLibraries } from '../../../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../storage/batch/record.js';
@@ -20,10 +21,12 @@ const leaseEnded: Refusal = {
   message: 'the lease has ended, so this execution can store no more steps',
 };
 
+/** `libraryRules` are those of the worker's library. */
 export function checkSteps(
   state: Tables<'runs' | 'queues' | 'journals' | 'rules'>,
   appId: number,
   lease: taskd.LeaseSteps,
+  libraryRules: number,
 ): CheckedSteps {
   const { run, token, sequence: first } = lease;
   const records: NewRecord[] = [];
@@ -36,6 +39,7 @@ export function checkSteps(
     return { records, refusal: { code: ErrorCode.INVALID, message } };
   }
   const usage = usageOf(journal);
+  const knowsTypes = Math.min(libraryRules, state.rules) >= replayRulesLibraries || null;
   const lastWait = first + lease.steps.findLastIndex(isEvent);
   for (let sequence = next; sequence < first + lease.steps.length; sequence++) {
     const step = lease.steps[sequence - first] as taskd.Step;
@@ -47,7 +51,10 @@ export function checkSteps(
     if (step.error.length > errorLengthMax) step.error = step.error.slice(0, errorLengthMax);
     if (step.errorName.length > stepNameLengthMax) step.errorName = step.errorName.slice(0, stepNameLengthMax);
     if (step.traceparent.length > traceparentLength) step.traceparent = '';
-    const value = taskd.RunStep.encode({ run, token, sequence, step, more: sequence < lastWait || null }).finish();
+    // A proxy asks for its own library, which would keep the run from the worker that it stands for.
+    if (Math.min(step.libraryRules, state.rules) > libraryRules) step.libraryRules = 0;
+    const more = sequence < lastWait || null;
+    const value = taskd.RunStep.encode({ run, token, sequence, step, more, knowsTypes }).finish();
     records.push({ type: taskd.RecordType.RUN_STEP, value });
   }
   return { records, refusal: undefined };

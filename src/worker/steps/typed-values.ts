@@ -1,0 +1,58 @@
+/**
+ * Notices when an execution gets a value that a library without types would give differently. Its steps may depend on
+ * that value, so they keep the run from such libraries: see `Step.library_rules`.
+ */
+import { asBuffer } from '../../base/bytes.js';
+import { isPlainlyBytes } from '../../model/payload.js';
+import { replayRulesLibraries } from '../../model/replay-rules.js';
+import { areOfCodec, areOfCodedBytes, untypedTypes } from '../../model/values/detached.js';
+import { mayHaveBigints } from '../../model/values/exact-json.js';
+import { hasTrailer, splitPayload } from '../../model/values/trailer.js';
+import { taskd } from '../../net/wire/generated/messages.js';
+import type { Attempt } from '../attempts/attempt.js';
+import type { Step } from './journal-link.js';
+
+export class TypedValues {
+  readonly #attempt: Attempt;
+  /** An HTTP worker without types gets no bytes as such, and its proxy may hold no more than a stand-in for an artifact. */
+  readonly #isProxy: boolean;
+  #isInputChecked = false;
+  #hasAny = false;
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt;
+    this.#isProxy = attempt.adoption !== undefined;
+  }
+
+  /** Call this for each entry that was read, with its whole value. */
+  read({ kind, closes, value, valueArtifact, isBytes }: Step): void {
+    if (this.#hasAny || closes == null || !value || isBytes) return;
+    this.#hasAny = this.#differs(value, Boolean(valueArtifact), kind === taskd.StepKind.STEP_KIND_RESULT);
+  }
+
+  /** Returns the step to store. */
+  marked(step: Step): Step {
+    if (!this.#isInputChecked) this.#hasAny ||= this.#inputDiffers();
+    this.#isInputChecked = true;
+    // The code doesn't get a status or a reply back.
+    if (step.value && !step.isStatus && step.repliesTo == null)
+      this.#hasAny ||= step.isBytes ? this.#isProxy : hasTrailer(step.value) && this.#differs(step.value);
+    return this.#hasAny ? { ...step, libraryRules: replayRulesLibraries } : step;
+  }
+
+  #inputDiffers(): boolean {
+    const { adoption, argumentsArtifact, related, storedArguments } = this.#attempt;
+    // Only the proxy that has begun the attempt had its input.
+    if (adoption?.earlier !== undefined) return adoption.earlier.storedSteps === 0;
+    if (this.#differs(storedArguments, argumentsArtifact !== '')) return true;
+    return Object.values(related.after ?? {}).some(({ value }) => this.#differs(value as Uint8Array, false, true));
+  }
+
+  #differs(payload: Uint8Array | string, isArtifact = false, isResult = false): boolean {
+    if (typeof payload === 'string') return mayHaveBigints(payload);
+    const { body, types } = splitPayload(payload);
+    if (types !== '') return areOfCodec(types) ? areOfCodedBytes(types) : types !== untypedTypes;
+    if (this.#isProxy) return isArtifact || (isResult && isPlainlyBytes(body));
+    return this.#attempt.stepHost!.codec === undefined && mayHaveBigints(asBuffer(body).toString('latin1'));
+  }
+}
