@@ -30,6 +30,9 @@ export interface RunWithValue<R = unknown> extends Run {
   readonly value: R | undefined;
 }
 
+/** The stored copies of the errors of dead letters. They are no field of a run, so that logs don't show them. @internal */
+export const errorCopies: WeakMap<Run, string> = new WeakMap();
+
 /** Adds `value` and `status` to `run`. `R` is what the caller knows about the run's state and result. @internal */
 export function withValue<R extends RunWithValue = RunWithValue>(run: Run, format: PayloadFormat): R {
   const hasValue = run.state === 'SUCCEEDED' && run.resultBytes === undefined;
@@ -132,6 +135,7 @@ export function runOf(view: taskd.RunView): Run {
   if (view.hasSupersededCaller) run.hasSupersededCaller = true;
   if (view.hasUndoneCaller) run.hasUndoneCaller = true;
   if (view.isErased) run.isErased = true;
+  if (view.errorCopy) errorCopies.set(run, view.errorCopy);
   if (links == null) return run;
   linksOf(shard, links, run);
   if (links.ordered) run.ordered = true;

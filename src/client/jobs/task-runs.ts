@@ -5,6 +5,7 @@ import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { shareErrorClass } from '../../base/package-copies.js';
 import type { Schedulers } from '../../link/schedulers.js';
+import { copiedError } from '../../model/copied-error.js';
 import {
   checkSubmitOptions,
   checkTask,
@@ -17,6 +18,8 @@ import {
 import type { Submission } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import type { Submitted, UnsuccessfulRun } from '../../model/run.js';
+import { errorCopies } from '../../model/run.js';
+import { noClasses } from '../../model/values/classes.js';
 import type { Decoding, KnownClasses } from './known-classes.js';
 import type { Runs } from './runs.js';
 import { keyTaken } from './shared-keys.js';
@@ -28,8 +31,17 @@ export class RunFailed extends Error {
   /** The run, with its `state` and its `error`. */
   readonly run: UnsuccessfulRun;
 
-  constructor(run: UnsuccessfulRun) {
-    super(`run ${run.id} of "${run.processor}" has ended as ${run.state}${run.error && `: ${run.error}`}`);
+  /**
+   * For a dead letter whose task has thrown: a copy of that error, like the `cause` of `StepFailed`. Undefined if the run is
+   * only in the history.
+   */
+  declare readonly cause?: Error;
+
+  constructor(run: UnsuccessfulRun, cause?: Error) {
+    super(
+      `run ${run.id} of "${run.processor}" has ended as ${run.state}${run.error && `: ${run.error}`}`,
+      cause && { cause },
+    );
     this.run = run;
   }
 }
@@ -88,7 +100,7 @@ export class TaskRuns {
       throw keyTaken(task.name, id, run.processor);
     }
     if (run.state === 'SUCCEEDED') return run.value;
-    throw new RunFailed(run);
+    throw new RunFailed(run, copiedError(errorCopies.get(run) ?? '', run.error, partsOf(task).classes ?? noClasses));
   }
 
   async submitMany(

@@ -282,7 +282,7 @@ export class AttemptRunner {
   }
 
   #failed(attempt: Attempt, thrown: unknown): void {
-    const report = failureReport(thrown, attempt.stopCause);
+    const report = failureReport(thrown, attempt.stopCause, attempt.classes);
     if (!this.#finishFailed(attempt, report, thrown)) return;
     const throttle = throttleOf(report);
     const { outcome } = attempt.report!;

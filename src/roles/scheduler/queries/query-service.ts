@@ -17,7 +17,7 @@ import type { ShardDriver } from '../shard/shard-driver.js';
 import { detachOfRun, withResultDetached } from './detached-trailers.js';
 import { JobPage } from './job-page.js';
 import { queryProcessors } from './processor-query.js';
-import { jobView, listedRunView, runOutcome, statusIn, wholeRunView } from './run-view.js';
+import { errorCopyIn, jobView, listedRunView, runOutcome, showsErrorCopy, statusIn, wholeRunView } from './run-view.js';
 import { taskPage } from './task-page.js';
 
 /** Maximum number of runs, parts or fires in one page. */
@@ -125,8 +125,10 @@ export class QueryService {
       Promise.all([
         wholeRunView(driver.shard, app, run, read),
         run.statusAt === undefined ? undefined : read(run.statusAt),
+        showsErrorCopy(run) ? read(run.causeAt) : undefined,
       ]).then(
-        ([view, status]) => {
+        ([view, status, cause]) => {
+          if (cause !== undefined) view.errorCopy = errorCopyIn(cause);
           if (status !== undefined) view.status = statusIn(status) ?? null;
           if (this.#hasUndoneCaller(driver, view)) view.hasUndoneCaller = true;
           if (view.hasUndoneCaller || this.#hasSupersededCaller(view)) view.hasSupersededCaller = true;

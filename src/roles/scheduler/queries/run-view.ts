@@ -121,7 +121,13 @@ export function endedRunView(shard: number, app: string, run: RunSnapshot, cause
   view.result = result;
   view.error = error;
   if (resultArtifact) view.resultArtifact = resultArtifact;
+  if (showsErrorCopy(run)) view.errorCopy = errorCopyIn(cause);
   return view;
+}
+
+/** See `RunView.error_copy`. */
+export function showsErrorCopy({ state, isErased, causeAt }: RunSnapshot): boolean {
+  return state === taskd.RunState.DEAD && !isErased && causeAt >= 0;
 }
 
 /** The fields of a run that must be read from the log. */

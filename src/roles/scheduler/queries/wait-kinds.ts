@@ -120,7 +120,8 @@ function ownRunOf({ apps }: WaitServices, driver: ShardDriver, id: number, runId
     // A replay, or a run with a status, needs other records than the one that ended it.
     if (cause === undefined || run.isReplay || run.statusAt !== undefined) return { id };
     const ended = endedRunView(driver.shard, apps.nameOf(run.appId), run, cause);
-    const bytes = viewBytes + ended.result!.length + 3 * (ended.error!.length + settingsLength(ended));
+    const texts = ended.error!.length + (ended.errorCopy?.length ?? 0) + settingsLength(ended);
+    const bytes = viewBytes + ended.result!.length + 3 * texts;
     return { id, ended: detachOfRun(ended), bytes };
   };
   const cause = driver.records.justReplayed(run.causeAt);
