@@ -25,7 +25,7 @@ const workMax = { base: 4_000_000, perCharacter: 100 };
  * old ones, they may be stale. Otherwise they replace those. Throws INVALID if the types are too intricate to follow.
  */
 export function keptTypes(old: TypedJson, json: string, given?: string): string {
-  const [oldTypes, givenTypes] = [old.types, given ?? ''].map(parsed);
+  const [oldTypes, givenTypes] = [old.types, given ?? ''].map((text) => parsed(text, JSON.parse));
   if (given === undefined ? oldTypes === null : givenTypes === null) return '';
   try {
     const ids = new ValueIds();
@@ -35,7 +35,7 @@ export function keptTypes(old: TypedJson, json: string, given?: string): string 
     let kept: unknown;
     if (given !== undefined && ids.of(givenTypes) !== ids.of(oldTypes)) kept = keep(givenTypes, now, false);
     else {
-      const before = parsed(old.json);
+      const before = parsed(old.json, (text) => parseExactly(text, true));
       // A program may send new arguments that have the same types. Its items must not be taken for moved ones.
       const isRight = given !== undefined && keep(oldTypes, before, false) === oldTypes;
       kept = isRight ? oldTypes : keep(oldTypes, before, true);
@@ -48,9 +48,9 @@ export function keptTypes(old: TypedJson, json: string, given?: string): string 
 }
 
 /** Null for text that is not JSON, such as that of a codec. */
-function parsed(text: string): unknown {
+function parsed(text: string, parse: (text: string) => unknown): unknown {
   try {
-    return parseExactly(text, true);
+    return parse(text);
   } catch {
     return null;
   }

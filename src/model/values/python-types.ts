@@ -73,7 +73,9 @@ function isHashable(json: unknown, types: unknown): boolean {
 function fitsKey(key: string, types: unknown): boolean {
   const name = nameOf(types);
   if (textChecks.has(name)) return fitsText(name, key);
-  return name !== 'literal' || /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?)$/i.test(key);
+  if (name === 'literal') return /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/.test(key);
+  if (name === 'number') return /^(?:NaN|-?Infinity)$/.test(key);
+  return !Array.isArray(types) || fitsKey(key, types[1]);
 }
 
 /** The types of the keys are the same for all, or else are given by key. A key that doesn't fit becomes a string. */
@@ -92,11 +94,14 @@ const pairs: Check = ({ json, inner }, details) => {
   return Array.isArray(json) && json.every(isPair) && details;
 };
 
+const isPath = (path: unknown): path is (string | number)[] =>
+  Array.isArray(path) && path.every((key) => typeof key !== 'object');
+
 /** A model lists the paths of the fields that were not set or are lost. One that was edited is neither. */
 const model: Check = (part, [className, form, ...rest]) => {
   if (!isRecord(form)) return form === undefined ? [className] : [className, form, ...rest];
   const left = (paths: unknown): unknown =>
-    Array.isArray(paths) ? paths.filter((path) => Array.isArray(path) && part.isUnchanged(path)) : paths;
+    Array.isArray(paths) ? paths.filter((path) => isPath(path) && part.isUnchanged(path)) : paths;
   return [className, Object.fromEntries(Object.entries(form).map(([key, each]) => [key, left(each)])), ...rest];
 };
 
@@ -119,7 +124,11 @@ const checks = new Map<unknown, Check>([
   ],
   ['tuple', when(({ json }) => Array.isArray(json))],
   // A deque would drop the items beyond its limit.
-  ['deque', ({ json }, details) => Array.isArray(json) && (json.length > Number(details[0]) ? [] : details)],
+  [
+    'deque',
+    ({ json }, details) =>
+      Array.isArray(json) && (typeof details[0] === 'number' && json.length > details[0] ? [] : details),
+  ],
   ['bytearray', when(({ inner }) => inner === 'bytes')],
   ['unset', when((part) => part.isUnchanged([]))],
   ...Object.entries({

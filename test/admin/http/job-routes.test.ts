@@ -3,7 +3,7 @@ import { job, nowMs } from '../../support/fake-control-client.js';
 import { bytes, failure, falsyValues, iso, testRows } from './route-rig.js';
 
 const path = '/apps/shop/jobs/j';
-const fakes = { 'jobs.put': job, 'jobs.update': job, 'jobs.run': {} };
+const fakes = { 'jobs.get': job, 'jobs.put': job, 'jobs.update': job, 'jobs.run': {} };
 const patch = (body: object, change = body) => ({
   request: `PATCH ${path}`,
   body,
