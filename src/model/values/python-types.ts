@@ -70,6 +70,12 @@ function isHashable(json: unknown, types: unknown): boolean {
   return ['frozenset', 'bytes', 'model', 'dataclass', 'object'].includes(name as string);
 }
 
+/** Node.js skips other characters and fields. */
+function isBase64(json: unknown): boolean {
+  const text = isRecord(json) && Object.keys(json).length === 1 && json['base64'];
+  return typeof text === 'string' && /^[A-Za-z\d+/]*={0,2}$/.test(text);
+}
+
 function fitsKey(key: string, types: unknown): boolean {
   const name = nameOf(types);
   if (textChecks.has(name)) return fitsText(name, key);
@@ -129,6 +135,7 @@ const checks = new Map<unknown, Check>([
     ({ json }, details) =>
       Array.isArray(json) && (typeof details[0] === 'number' && json.length > details[0] ? [] : details),
   ],
+  ['bytes', when(({ json }) => isBase64(json))],
   ['bytearray', when(({ inner }) => inner === 'bytes')],
   ['unset', when((part) => part.isUnchanged([]))],
   ...Object.entries({
