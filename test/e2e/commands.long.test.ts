@@ -258,6 +258,8 @@ t.test('taskctl warns of wrong arguments when the job is put', async (t) => {
     runProgram('taskctl', ['--server', servers, 'jobs', 'put', app, 'typo', '--processor', 'exec', '--args', args]);
   t.match(await put('{"cmd":"a"}'), { code: 0, err: /WARNING: .*typo: .*there is no field cmd/ });
   t.notMatch((await put('{"command":"a"}')).err, /WARNING/);
+  await client.jobs.put(app, 'typo', { processor: 'exec', arguments: { command: 'a', args: new Set(['b']) } });
+  t.notMatch((await put('{"command":"a","args":["c"]}')).err, /WARNING/, 'a set is a list for the command');
 });
 
 t.test('a wrong command line is refused with the remedy', async (t) => {

@@ -10,6 +10,7 @@ import { type Job, originsOfJob, storedJob } from '../../model/job.js';
 import { aboutOf } from '../../model/job-about.js';
 import { type JobDefinition, jobPut, withFormat1 } from '../../model/job-definition.js';
 import { policyOf } from '../../model/policy.js';
+import { splitPayload } from '../../model/values/trailer.js';
 import { withOrigins } from '../../model/work-origins.js';
 import { planCron } from '../../timer/cron-plan.js';
 import { ExitCode, exitCodeOf } from '../exit-codes.js';
@@ -149,7 +150,8 @@ async function loadLinks(client: ControlClient, { app, name }: JobAddress): Prom
 }
 
 function isSame(before: Job | undefined, after: Job | undefined): boolean {
-  return before !== undefined && after !== undefined && isDeepStrictEqual(definitionOf(before), definitionOf(after));
+  const stateOf = (job: Job): unknown => [definitionOf(job), splitPayload(job.arguments).types];
+  return before !== undefined && after !== undefined && isDeepStrictEqual(stateOf(before), stateOf(after));
 }
 
 /**

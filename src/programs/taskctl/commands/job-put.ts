@@ -7,6 +7,7 @@ import { needing } from '../../../link/needed-right.js';
 import type { Job } from '../../../model/job.js';
 import type { JobDefinition } from '../../../model/job-definition.js';
 import { resultValue } from '../../../model/payload.js';
+import { splitPayload } from '../../../model/values/trailer.js';
 import { InputError } from '../../../text/input-error.js';
 import { jobTimeHelp } from '../../../text/instants.js';
 import { optionName, scheduleNames, settingNames, withInstants } from '../../../text/job-settings.js';
@@ -214,7 +215,8 @@ async function noteArguments(output: Output, jobs: readonly Job[]): Promise<void
     const { argumentsProblem } = await (processor === 'exec'
       ? import('../../../processors/exec/exec-processor.js')
       : import('../../../processors/http/http-processor.js'));
-    const problem = argumentsProblem(resultValue(bytes));
+    // These processors read the JSON without its types.
+    const problem = argumentsProblem(resultValue(splitPayload(bytes).body));
     if (problem === undefined) continue;
     output.note(`WARNING: ${app}/${name}: "taskd --role=worker" would refuse these arguments: ${problem}`);
   }
