@@ -69,10 +69,10 @@ t.test('arguments, variables, folder and input arrive as they were given', async
 });
 
 t.test('a command gets the plain JSON of dates, sets and large integers', async (t) => {
-  const command = script('plain.sh', 'printf "[%s]" "$@" "$DAY"; cat');
+  const command = script('plain.sh', 'printf "[%s]" "$@" "$REPORT_DAY"; cat');
   const [date, iso] = [new Date(0), '1970-01-01T00:00:00.000Z'];
   const args = new Set([2n ** 64n, new URL('https://example.com/')]);
-  const { value } = await run({ command, args, env: { DAY: date }, input: date, cwd: undefined });
+  const { value } = await run({ command, args, env: { REPORT_DAY: date }, input: date, cwd: undefined });
   t.match(value, { stdout: `[18446744073709551616][https://example.com/][${iso}]${iso}` });
 });
 
