@@ -7,6 +7,7 @@
  * Signatures start with 32,768 bits. To save space, a sparse signature is *folded*: its second half is ORed into the
  * first, and then dropped. A bit's index in a folded signature is its original index modulo the new length.
  */
+import { splitPayload } from '../../../model/values/trailer.js';
 import { historyTextBytesMax } from '../../../model/history-limits.js';
 import type { Range } from '../../../net/wire/fields.js';
 import type { Entry } from './entry.js';
@@ -37,8 +38,12 @@ export function textOf(entry: Entry): Buffer {
   let end = writeLine(writeId(entry), value, entry.job);
   end = writeLine(end, value, entry.processor);
   end = writeLine(end, value, entry.error);
-  end = writeLine(end, value, entry.result);
-  return scratch.subarray(0, writeLine(end, value, entry.arguments));
+  end = writeLine(end, value, bodyIn(value, entry.result));
+  return scratch.subarray(0, writeLine(end, value, bodyIn(value, entry.arguments)));
+}
+
+function bodyIn(value: Uint8Array, { start, end }: Range): Range {
+  return { start, end: start + splitPayload(value.subarray(start, end)).body.length };
 }
 
 /** Writes the first line of a run's text to `scratch`, and returns its length. */
@@ -109,7 +114,8 @@ export function runBits(shard: number, run: number): Uint16Array {
 }
 
 /**
- * Computes the signature of one group of runs. Its bits are those of `textBits(textOf(entry))` and `runBits`.
+ * Computes the signature of one group of runs. Its bits are those of `textBits(textOf(entry))` and `runBits`, and
+ * those of the payloads' trailers.
  *
  * This touches each byte of a run's text. So it reads four bytes at a time, straight from the entry,
  * and collects the bits in a table with one byte per bit, which it can write without reading.

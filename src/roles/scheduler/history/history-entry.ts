@@ -1,3 +1,4 @@
+import { splitPayload } from '../../../model/values/trailer.js';
 import { digestsIn } from '../../../base/digest.js';
 import { historyPayloadBytesMax } from '../../../model/history-limits.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fields.js';
@@ -21,8 +22,8 @@ export function historyEntry(
   pieces = 0,
 ): Uint8Array {
   const { arguments: given, result, error, replayOf, argumentsArtifact = '', resultArtifact = '' } = details;
-  const givenBytes = Math.min(given.length, historyPayloadBytesMax);
-  const resultBytes = Math.min(result.length, historyPayloadBytesMax);
+  const givenBytes = keptBytes(given);
+  const resultBytes = keptBytes(result);
   const nameBytes =
     textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
   const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
@@ -65,6 +66,12 @@ export function historyEntry(
   fields.optional(0x30, pieces);
   if (isStatusCut) fields.number(0x38, status.length);
   return fields.finish();
+}
+
+/** A payload that is cut keeps nothing of its trailer, because readers would take a part of that for the body. */
+function keptBytes(payload: Uint8Array): number {
+  if (payload.length <= historyPayloadBytesMax) return payload.length;
+  return Math.min(splitPayload(payload).body.length, historyPayloadBytesMax);
 }
 
 /** Encodes the last fields of `RunView`, which a plain run doesn't have. */
