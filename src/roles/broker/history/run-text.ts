@@ -7,8 +7,9 @@
  * Signatures start with 32,768 bits. To save space, a sparse signature is *folded*: its second half is ORed into the
  * first, and then dropped. A bit's index in a folded signature is its original index modulo the new length.
  */
-import { splitPayload } from '../../../model/values/trailer.js';
+
 import { historyTextBytesMax } from '../../../model/history-limits.js';
+import { splitPayload } from '../../../model/values/trailer.js';
 import type { Range } from '../../../net/wire/fields.js';
 import type { Entry } from './entry.js';
 

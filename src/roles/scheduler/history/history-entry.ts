@@ -1,6 +1,6 @@
-import { splitPayload } from '../../../model/values/trailer.js';
 import { digestsIn } from '../../../base/digest.js';
 import { historyPayloadBytesMax } from '../../../model/history-limits.js';
+import { splitPayload } from '../../../model/values/trailer.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { encodeBriefly } from '../../../net/wire/protobuf.js';

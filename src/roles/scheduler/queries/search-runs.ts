@@ -2,13 +2,14 @@
  * Answers `scheduler.searchRuns` and `scheduler.countRuns`. A page is collected in rounds. In each, the core finds some runs, and their records are
  * read from the log. Runs may change between rounds, but their positions don't.
  */
-import { splitPayload } from '../../../model/values/trailer.js';
+
 import { invalid, notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
 import { checkedFilter, needsHistory } from '../../../model/run-filter.js';
 import { formatRunId } from '../../../model/run-id.js';
 import { checkedGrouping } from '../../../model/run-tally.js';
 import { TextSearch } from '../../../model/text-search.js';
+import { splitPayload } from '../../../model/values/trailer.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { pageSize } from '../../../runtime/paging.js';
@@ -185,7 +186,13 @@ async function viewsOf(
 
 /** The text in which the history searches too: see `textOf` in broker/history/run-text.ts. */
 function textOf({ shard, run, job, processor, error, result, arguments: given }: taskd.RunView.$Properties): Buffer {
-  const lines = [formatRunId(shard!, run!), job, processor, error, ...[result, given].map((each) => each && splitPayload(each).body)];
+  const lines = [
+    formatRunId(shard!, run!),
+    job,
+    processor,
+    error,
+    ...[result, given].map((each) => each && splitPayload(each).body),
+  ];
   const bytesOf = (field: string | Uint8Array): Uint8Array => (typeof field === 'string' ? Buffer.from(field) : field);
   return Buffer.concat(lines.flatMap((line) => [bytesOf(line ?? '').subarray(0, historyTextBytesMax), lineBreak]));
 }

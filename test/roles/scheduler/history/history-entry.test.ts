@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Arbitrary } from 'fast-check';
+import { joinPayload } from '../../../../src/model/values/trailer.js';
 import type { Range } from '../../../../src/net/wire/fields.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { Entry } from '../../../../src/roles/broker/history/entry.js';
@@ -42,5 +43,16 @@ t.test('entries have the same bytes as with the generated codec, and the broker 
       );
       assert.ok(!entry.read(value.subarray(0, -1)), 'a cut entry is refused');
     }),
+  );
+});
+
+t.test('a payload that is cut inside its trailer keeps only its JSON', async (t) => {
+  const json = JSON.stringify('x'.repeat(8_180));
+  const payload = joinPayload(json, '"URL"');
+  const more = { arguments: payload, result: payload, error: '', replayOf: null };
+  const { run, resultBytes } = taskd.EndedRun.decode(historyEntry(0, 'shop', fc.sample(runs, 1)[0]!, more));
+  t.same(
+    [`${Buffer.from(run!.arguments!)}`, `${Buffer.from(run!.result!)}`, resultBytes],
+    [json, json, payload.length],
   );
 });
