@@ -10,6 +10,7 @@ export const echo: WorkerTask<unknown, unknown> = task({
   app: 'a',
   name: 'echo',
   classes,
+  idempotencyKey: (value: unknown) => value?.constructor.name,
   async run(value: unknown, { step, call, waitFor, caller }: TaskContext): Promise<unknown> {
     if (caller !== undefined) throw new Refused('no');
     const failed = call('child', { processor: 'echo', retry: { attemptsMax: 1 } });

@@ -136,7 +136,9 @@ t.test('with a real server', async (t) => {
       worker.on('completed', ({ job }, value) => job === 'second' && resolve(value)),
     );
     const { id } = await jsonClient.jobs.run('json', 'first');
-    t.strictSame(((await second) as Echo).after, { first: { runId: id, value: { args: [1] } } });
+    t.strictSame(JSON.parse(JSON.stringify(((await second) as Echo).after)), {
+      first: { runId: id, value: { args: [1] } },
+    });
   });
 
   await t.test('invalid extensions are refused with a remedy', async (t) => {

@@ -4,6 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { context, trace } from '@opentelemetry/api';
+import { resultValue } from '../../src/model/payload.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { NodeClock } from '../../src/runtime/node/node-clock.js';
 import type { LogSink } from '../../src/worker/attempts/attempt.js';
@@ -42,7 +43,7 @@ for (const runIn of ['thread', 'process'] as const) {
     });
     t.equal(Buffer.from(await run('names')).toString(), '["shop","pooled",7]');
     t.equal(Buffer.from(await run('labels')).toString(), '{"__proto__":"acme"}');
-    t.equal(Buffer.from(await run('bytes')).toString(), '1.10');
+    t.equal(String(resultValue(await run('bytes'))), '1.10');
 
     t.equal(
       String(Buffer.from(await run('talk'))),
@@ -186,7 +187,7 @@ t.test('a run is not lost if SIGTERM ends its process during the start', async (
   t.teardown(() => process.execArgv.pop());
   const pool = new ProcessorPool(new NodeClock(), 'pooled', { file, runIn: 'process' });
   t.teardown(() => pool.close());
-  t.equal(String(Buffer.from((await attemptOf(pool, 'bytes').call()) as Uint8Array)), '1.10');
+  t.equal(String(resultValue((await attemptOf(pool, 'bytes').call()) as Uint8Array)), '1.10');
   t.notOk(existsSync(join(folder, 'sign')));
 });
 

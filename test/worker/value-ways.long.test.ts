@@ -36,7 +36,7 @@ t.test('random values take every way', (t) =>
         }
         const stored = await step('step', () => value);
         seen.set(seen.has('step') ? 'resumed step' : 'step', stored);
-        await sleep('leave the worker', 60_000);
+        await sleep('leave the worker', 20_000);
         seen.set('call', await call('child', echo, value));
         const message = await waitFor('go');
         seen.set('signal', message.value);
@@ -50,7 +50,7 @@ t.test('random values take every way', (t) =>
     const client = stage.newClient({});
     await client.jobs.put(app, 'first', { processor: echo });
     await client.jobs.put(app, 'second', { processor: look, after: ['first'] });
-    for (const value of [Buffer.from('{}'), Buffer.of(), new Order([1]), ...fc.sample(carriedValue, cases(60))]) {
+    for (const value of [Buffer.from('{}'), Buffer.of(), new Order([1]), ...fc.sample(carriedValue, cases(100))]) {
       [hasRestarted, round] = [false, round + 1];
       seen.clear();
       const { id } = await client.submit(flow, value);

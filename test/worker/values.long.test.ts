@@ -36,7 +36,7 @@ for (const runIn of ['inline', 'thread', 'process'] as const) {
     await worker.start();
     for (const value of [{ tags: new Set([1n]), order: new Order([2]) }, Buffer.from('{}'), new Date(0)]) {
       const { id } = await client.submit(echo, value);
-      await client.runs.signal(id, 'go', value);
+      await client.signal(echo, value, 'go', value);
       const expected = [value, value, value, { name: 'Refused', reasons: [{ rule: 4 }] }];
       t.strictSame([(await client.runs.result(id)).value, results.pop()], [expected, expected]);
     }

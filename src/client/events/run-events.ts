@@ -3,6 +3,8 @@ import { checkSignal, onAbort } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import type { OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
+import { noClasses } from '../../model/values/classes.js';
+import { type LossRules, toJson } from '../../model/values/to-json.js';
 import { StderrLogger } from '../../runtime/node/stderr-logger.js';
 import type { RunEvent } from '../jobs/run-watch.js';
 import type { Runs } from '../jobs/runs.js';
@@ -26,6 +28,7 @@ export interface RunEventsOptions<R = unknown, V = unknown> {
    */
   readonly signal?: AbortSignal | undefined;
 }
+const forBrowsers: LossRules = { marksLost: true, marksPromises: false, omitsStacks: true };
 const optionNames: OptionNames<RunEventsOptions> = { data: true, signal: true };
 
 /**
@@ -122,8 +125,10 @@ function open<T extends TaskMap<T>, P extends ProcessorName<T>>(
       if (gone.aborted || shutdown?.aborted) stop.abort();
       signal.throwIfAborted();
       for await (const event of client.runs.watch(id, { after: after || undefined, signal })) {
-        const json = JSON.stringify(await data(event)) ?? (event.type === 'end' ? 'null' : undefined);
-        if (json !== undefined) yield eventText(event.type, json, 'cursor' in event ? event.cursor : undefined);
+        const shown = await data(event);
+        if (shown === undefined && event.type !== 'end') continue;
+        const { json } = toJson(shown, 'the data of an event', noClasses, forBrowsers);
+        yield eventText(event.type, json, 'cursor' in event ? event.cursor : undefined);
       }
     } catch (thrown) {
       if (gone.aborted) return;

@@ -17,6 +17,8 @@ export interface LossRules {
   readonly marksLost: boolean;
   /** False: a promise is refused, because an `await` is probably missing. An array of promises always is. */
   readonly marksPromises: boolean;
+  /** For readers outside the system, who must not see where the code is. */
+  readonly omitsStacks?: boolean;
 }
 
 export interface TypedJson {
@@ -246,6 +248,7 @@ class Writer {
     for (const name of isOwnForm ? ['stack'] : ['stack', 'cause', 'errors']) {
       if (name in error && !enumerable.includes(name)) fields[name] = Reflect.get(error, name);
     }
+    if (this.#rules.omitsStacks) delete fields['stack'];
     Object.assign(fields, { name: String(error.name), message: String(error.message) });
     const json = this.#named('Error', this.#fields(fields), [className, enumerable]);
     return [json, className === 'DOMException' ? DOMException.prototype : fields];

@@ -53,7 +53,12 @@ for (const [way, read] of Object.entries(ways)) {
       text: ':\n\nid: c\nevent: output\ndata: {"value":"a\\nb","passage":1}\n\nevent: end\ndata: {"state":"SUCCEEDED"}\n\n',
     });
     t.equal((await read(watch, headers, { data: () => {} })).text, ':\n\nevent: end\ndata: null\n\n');
-    t.match((await read(watch, headers, { data: () => 1n })).text, /event: failed\n.*INTERNAL/);
+    const typed = await read(watch, headers, { data: () => [new Set([2n ** 64n]), new Error('no')] });
+    t.ok(
+      typed.text.includes('data: [[18446744073709551616],{"name":"Error","message":"no"}]'),
+      'all content, no stack',
+    );
+    t.match((await read(watch, headers, { data: () => JSON.parse('') })).text, /event: failed\n.*INTERNAL/);
     await t.rejects(read(watch, headers, { data: true }), /data is no function/);
     await t.rejects(read(watch, headers, { date: true }), /no option date/);
   });

@@ -31,7 +31,7 @@ t.test('an ask resolves with its reply, by task, key and id', (t) =>
   onStage(async (stage) => {
     const { client } = stage;
     await work(stage);
-    for (const value of [{ a: 1 }, undefined, null, new Uint8Array([49]), 'x'.repeat(100_000)])
+    for (const value of [{ a: 1 }, undefined, null, Buffer.of(49), 'x'.repeat(100_000)])
       t.strictSame(await client.ask(box, args, 'echo', value), value);
     const { id } = (await client.runs.withKey('a', 'box:one'))!;
     t.equal(await stage.newClient().runs.ask(id, 'echo', 1, { idempotencyKey: 'once' }), 1);
