@@ -91,3 +91,13 @@ function setStacks(error: unknown, description: string): void {
   const members: unknown = (error as AggregateError).errors;
   if (Array.isArray(members)) for (const [i, each] of errors.entries()) setStacks(members[i], each);
 }
+
+/** Returns the copy with only what a library without types reads of it. Other text is returned as it is. */
+export function untypedCopy(text: string): string {
+  const plain = ({ fields, cause }: ErrorCopy): ErrorCopy => ({ fields, ...(cause && { cause: plain(cause) }) });
+  try {
+    return JSON.stringify(plain(JSON.parse(text, (key, value) => (key === errorKey ? plain(value) : value))));
+  } catch {
+    return text;
+  }
+}

@@ -27,12 +27,13 @@ export async function olderWorker(
   t: { teardown(callback: () => unknown): void },
   servers: string,
   app: string,
+  workerId = 'older',
 ): Promise<OlderWorker> {
   const address = { host: '127.0.0.1', port: Number(servers.split(':').at(-1)) };
   const connection = await dial(nodeRuntime(silentLogger), address, { clientId: 'older', kind: 'worker' });
   const { appId, shard } = (await connection.call(methods.resolveApp, { app, create: true })).message;
   const abilities = { announces: true, readsArtifacts: true, takesSteps: true, software: 'taskd-node/0.5.0' };
-  const request = { shard, appId, workerId: 'older', incarnation: 1, processors: ['p'], capacity: 10, ...abilities };
+  const request = { shard, appId, workerId, incarnation: 1, processors: ['p'], capacity: 10, ...abilities };
   const dispatches: taskd.Dispatch[] = [];
   const push = (pushed: taskd.SessionPush): void => {
     // The received bytes are reused.

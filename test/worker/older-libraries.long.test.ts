@@ -258,3 +258,33 @@ t.test(
     await worker.drain();
   },
 );
+
+t.test('a failure keeps the class with which a flow has got it, or keeps having none', async (t) => {
+  const app = 'failures';
+  const fail = () => Promise.reject(new RangeError('too far'));
+  const q = new Worker({ ...common, app, processors: { q: fail } });
+  await q.start();
+  const child = { processor: 'q', retry: { attemptsMax: 1 } };
+  const older = await olderWorker(t, servers, app);
+  const halfway = await client.runs.submit(app, { processor: 'p' });
+  const lease = await older.take();
+  await lease.store({ kind: StepKind.STEP_KIND_CALL, name: 'early', child });
+  await poll(async () => (await lease.read()).length === 2);
+  await lease.store(result('handled'));
+  older.drain();
+  lease.end();
+
+  const hasClass: boolean[] = [];
+  const worker = await newerWorker(app, async (_, context) => {
+    hasClass.length = 0;
+    for (const name of ['early', 'late'])
+      await context.call(name, child).catch(({ cause }) => hasClass.push(cause instanceof RangeError));
+    await context.waitFor('go');
+  });
+  await poll(async () => (await client.runs.steps(halfway.id)).some(({ name }) => name === 'go'));
+  t.same(hasClass, [false, true]);
+  await Promise.all([worker.drain(), q.drain()]);
+  await olderWorker(t, servers, app, 'second');
+  await client.runs.signal(halfway.id, 'go');
+  await t.resolves(needsLibrary(halfway.id));
+});

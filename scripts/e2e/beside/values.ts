@@ -1,6 +1,7 @@
 /** Values with types, between the libraries of 0.5.0, which know none, and those of this tree. */
 import { deepStrictEqual, match, rejects } from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
@@ -19,7 +20,7 @@ const due = new Date(0);
 const typed = { due, tags: new Set(['a']), prices: new Map([['tea', 2]]), file: Buffer.from('hi') };
 const plain = { due: due.toISOString(), tags: ['a'], prices: [['tea', 2]], file: { base64: 'aGk=' } };
 const jsonBytes = Buffer.from('{"a":1}');
-const largeBytes = Buffer.alloc(100_000, 7);
+const largeBytes = randomBytes(100_000);
 
 /** Like one that encrypts, it hides digests and refuses bytes after its output. */
 const codec: PayloadCodec = {
@@ -129,10 +130,7 @@ async function checkCodec(older: Side, newer: Side): Promise<void> {
     },
   };
   const options = { app, codec, processors };
-  for (const value of [
-    { digest },
-    { digest, other: `sha256:${'0'.repeat(64)}`, text: crypto.getRandomValues(new Uint8Array(65_536)) },
-  ]) {
+  for (const value of [{ digest }, { digest, other: `sha256:${'0'.repeat(64)}`, text: largeBytes.toString('hex') }]) {
     const id = await submit(newer.coded, app, 'flow', value);
     await newer.working(options, () => hasBegun(newer.coded, id, 'go'));
     await newer.coded.runs.signal(id, 'go', value);

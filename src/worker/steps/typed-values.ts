@@ -2,7 +2,9 @@
  * Notices when an execution gets a value that a library without types would give differently. Its steps may depend on
  * that value, so they keep the run from such libraries: see `Step.library_rules`.
  */
+
 import { asBuffer } from '../../base/bytes.js';
+import { untypedCopy } from '../../model/copied-error.js';
 import { isPlainlyBytes } from '../../model/payload.js';
 import { replayRulesLibraries } from '../../model/replay-rules.js';
 import { areOfCodec, areOfCodedBytes, untypedTypes } from '../../model/values/detached.js';
@@ -25,7 +27,8 @@ export class TypedValues {
   }
 
   /** Call this for each entry that was read, with its whole value. */
-  read({ kind, closes, value, valueArtifact, isBytes }: Step): void {
+  read({ kind, closes, value, valueArtifact, isBytes, errorCopy }: Step): void {
+    if (closes != null && errorCopy) this.#noteError(errorCopy);
     if (this.#hasAny || closes == null || !value || isBytes) return;
     this.#hasAny = this.#differs(value, Boolean(valueArtifact), kind === taskd.StepKind.STEP_KIND_RESULT);
   }
@@ -34,10 +37,16 @@ export class TypedValues {
   marked(step: Step): Step {
     if (!this.#isInputChecked) this.#hasAny ||= this.#inputDiffers();
     this.#isInputChecked = true;
+    if (step.errorCopy && step.kind === taskd.StepKind.STEP_KIND_FAILURE) this.#noteError(step.errorCopy);
     // The code doesn't get a status or a reply back.
     if (step.value && !step.isStatus && step.repliesTo == null)
       this.#hasAny ||= step.isBytes ? this.#isProxy : hasTrailer(step.value) && this.#differs(step.value);
     return this.#hasAny ? { ...step, libraryRules: replayRulesLibraries } : step;
+  }
+
+  /** An HTTP worker gets no classes of errors. */
+  #noteError(copy: string): void {
+    this.#hasAny ||= !this.#isProxy && untypedCopy(copy) !== copy;
   }
 
   #inputDiffers(): boolean {

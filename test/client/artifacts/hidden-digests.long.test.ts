@@ -1,10 +1,16 @@
 /** A digest in a value keeps its artifact, although a codec hides it. */
+
 import { deserialize, serialize } from 'node:v8';
+import { digestsIn } from '../../../src/base/digest.js';
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { entryFromHistory, wholeRun } from '../../../src/link/history-search.js';
 import { encodePayload, type PayloadCodec } from '../../../src/model/payload.js';
 import { splitPayload } from '../../../src/model/values/trailer.js';
+import { dial } from '../../../src/net/rpc/connection.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { type TaskContext, Worker } from '../../../src/worker/worker.js';
 import { openHttpServer } from '../../support/http-server.js';
 import { poll } from '../../support/poll.js';
@@ -109,3 +115,30 @@ for (const [way, store] of Object.entries(ways)) {
     }
   });
 }
+
+t.test('the history keeps the artifact and the payloads of a run, until that is erased', async (t) => {
+  const address = { host: '127.0.0.1', port: Number(servers.split(':').at(-1)) };
+  const connection = await dial(nodeRuntime(silentLogger), address, { clientId: 'reader', kind: 'client' });
+  t.teardown(() => connection.close());
+  const brokers: Parameters<typeof wholeRun>[0] = {
+    ask: async (method, request) => (await connection.call(method, request)).message,
+  };
+  for (const size of [0, 20_000, 70_000]) {
+    const app = `history-${size}`;
+    const worker = new Worker({ ...common, app, processors });
+    await worker.start();
+    const { digest } = await client.artifacts.putBytes(app, Buffer.from('named'));
+    const bytes = Buffer.from(digest + 'x'.repeat(size));
+    values.set(app, bytes);
+    const { id } = await client.runs.submit(app, { processor: 'result', arguments: bytes });
+    await client.runs.result(id);
+    let entry: taskd.EndedRun | undefined;
+    await poll(async () => (entry = await entryFromHistory(brokers, id)) !== undefined);
+    t.ok([...digestsIn(taskd.EndedRun.encode(entry!).finish())].includes(digest.slice('sha256:'.length)));
+    const run = await client.payloads.run(await wholeRun(brokers, entry!), { withArguments: true });
+    t.strictSame([client.decode(run.arguments), client.decode(run.result)], [bytes, bytes]);
+    await client.runs.erase(id);
+    await t.resolves(poll(async () => !(await isKept(app, digest))));
+    await worker.drain();
+  }
+});

@@ -1,5 +1,6 @@
 /** Moves trailers into their own fields, just before a message is sent. See model/values/detached.ts. */
 
+import { untypedCopy } from '../../../model/copied-error.js';
 import { type Detached, detached, isCodedBytes, untypedTypes } from '../../../model/values/detached.js';
 import { joinPayload } from '../../../model/values/trailer.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -37,6 +38,7 @@ export function withResultDetached<M extends { readonly result?: Bytes }>(messag
 }
 
 export function withValueDetached(step: taskd.Step.$Properties, isUntyped = false): taskd.Step.$Properties {
+  if (isUntyped && step.errorCopy) return { ...step, errorCopy: untypedCopy(step.errorCopy) };
   const hasPayload = !step.isBytes && (step.value?.length || step.valueArtifact);
   const parts = hasPayload ? partsOf(step.value, isUntyped) : undefined;
   return parts === undefined ? step : { ...step, value: parts.body, trailer: parts.trailer };

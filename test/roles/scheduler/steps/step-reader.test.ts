@@ -19,7 +19,11 @@ async function readPage(recordMs: number, isCancelled = false): Promise<{ count:
   const reader = new StepReader(new ManualClock(), { nameOf: () => 'shop' }, queries as never, {} as never);
   const page = await new Promise<taskd.IReadStepsResponse>((reply, fail) => {
     const call = { reply, fail, isCancelled, remainingMs: () => deadlineMs - usedMs };
-    reader.read({ shard: 0, core, records: { shared } } as never, new taskd.ReadStepsRequest(), call as never);
+    reader.read(
+      { shard: 0, core, records: { shared }, sessions: { on() {} } } as never,
+      new taskd.ReadStepsRequest(),
+      call as never,
+    );
   });
   return { count: page.entries!.length, usedMs };
 }
