@@ -173,8 +173,9 @@ def test_an_annotation_converts_from_the_json(annotation: Any, value: Any, arriv
     ],
 )
 def test_an_argument_that_would_not_arrive_is_refused(annotation: Any, value: Any, text: str) -> None:
-    with pytest.raises(taskd.InvalidRequest, match=re.escape(text)):
+    with pytest.raises(taskd.InvalidRequest, match=re.escape(text)) as raised:
         arriving(annotation, value)
+    assert "its types" not in str(raised.value)
 
 
 def test_each_way_to_submit_is_checked(worker: taskd.Worker, client: taskd.Client, app: str) -> None:

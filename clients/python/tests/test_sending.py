@@ -111,6 +111,10 @@ class Export(BaseModel):
     _token: str | None = None
 
 
+class Signup(BaseModel):
+    password: str = Field(exclude=True)
+
+
 class Guarded(BaseModel):
     _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
 
@@ -261,6 +265,7 @@ LOSSES = [
     ("annotation", "value", "text"),
     [
         *LOSSES,
+        (Signup, Signup(password="a"), ".password is excluded"),
         (Home, Home(pet=Cat(), rest=Change()), ".rest is sent as Change, but will arrive as dict"),
         (Order, Order(change=Urgent(reason="a")), ".change is sent as Urgent, but will arrive as Change"),
     ],

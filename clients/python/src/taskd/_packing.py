@@ -22,7 +22,7 @@ from uuid import UUID
 from ._errors import InvalidRequest
 from ._models import Unset, adapter_of, dumps_of, validated
 from ._payloads import FACTORIES, Lost, Payload
-from ._records import Change, changes, class_of
+from ._records import Change, changes, class_of, excluded_in
 
 Purpose = Literal["input", "note", "result"]
 """An input, such as arguments or a signal, is refused unless all of it arrives. A note, such as a status, is refused
@@ -244,7 +244,7 @@ class _Packer:
             try:
                 found = list(changes(model, validated(payload, type(model), adapter_of(model.__class__), "")))
             except Exception:  # The model may be only for output. A receiver that needs it will refuse it.
-                best = best or ((2**63, 0), payload, [])
+                best = best or ((2**63, 0), payload, list(excluded_in(model)))
                 continue
             avoidable = [each.kind for each in found if each.kind != "hidden"]
             score = (avoidable.count("changed") + avoidable.count("class"), len(avoidable))

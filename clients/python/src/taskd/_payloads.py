@@ -172,6 +172,8 @@ class _Reader:
                 restored[key] = self.read(value[key], each)
                 self.path.pop()
             return restored
+        except InvalidRequest:
+            raise
         except _MISFITS as error:
             raise _misfit(self._place, value, types, error) from None
 

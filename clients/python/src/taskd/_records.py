@@ -19,6 +19,7 @@ SEQUENCES = (list, tuple, deque)
 _CONSTANT_FACTORIES = (str, bytes, int, float, bool, Decimal, timedelta)
 _CHANGED = "will arrive with another value, because it changes when its model is dumped and validated again"
 _BESIDE = "so its value won't arrive: send it beside the model"
+_EXCLUDED = f"is excluded from the model's JSON, {_BESIDE}"
 
 
 @functools.lru_cache(maxsize=1024)
@@ -181,7 +182,7 @@ def _changes_of_record(sent: Any, arrived: Any, path: tuple[Step, ...]) -> Itera
         elif not getattr(fields.get(name), "exclude", False):
             yield from changes(value, got[name], at(name))
         elif not is_same(value, got[name]):
-            yield Change(at(name), "hidden", f"is excluded from the model's JSON, {_BESIDE}")
+            yield Change(at(name), "hidden", _EXCLUDED)
     if not is_model(sent):
         return
     private = arrived.__pydantic_private__ or {}
@@ -194,6 +195,14 @@ def _changes_of_record(sent: Any, arrived: Any, path: tuple[Step, ...]) -> Itera
     for name in relationships_of(sent):
         if (related := vars(sent).get(name)) is not None and (type(related) is Lost or related):
             yield Change(at(name), "hidden", "is a relationship, so its rows won't arrive: send ids, and load the rows")
+
+
+def excluded_in(model: Any) -> Iterator[Change]:
+    """For a model that can't read its own JSON, so that there is nothing to compare."""
+    fields = fields_of(model)
+    for name, value in values_of(model).items():
+        if getattr(fields.get(name), "exclude", False) and not is_default(value, fields[name]):
+            yield Change((Step(name, f".{name}"),), "hidden", _EXCLUDED)
 
 
 def relationships_of(record: Any) -> Any:
