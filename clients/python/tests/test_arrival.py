@@ -15,7 +15,7 @@ from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
-from conftest import Taskd
+from conftest import Taskd, until
 
 import taskd
 from taskd._packing import pack
@@ -267,3 +267,14 @@ def test_an_edit_replaces_the_types_of_a_job(client: taskd.Client, app: str) -> 
     assert client.update_job(app, "job", paused=True).arguments == {"price": PRICE}
     assert client.get(client.run_job(app, "job", {"price": "20"})).arguments == {"price": "20"}
     assert client.update_job(app, "job", arguments={"price": "20"}).arguments == {"price": "20"}
+
+
+def test_a_job_gets_the_result_of_its_upstream(worker: taskd.Worker, client: taskd.Client, app: str) -> None:
+    seen = []
+    client.put_job(app, "first", worker.processor(lambda ctx: {PRICE}, name="first"))
+    second = worker.processor(lambda ctx: seen.append(ctx.after["first"]["value"]), name="second")
+    client.put_job(app, "second", second, after=["first"])
+    with worker:
+        client.run_job(app, "first")
+        until(lambda: seen)
+    assert seen == [{PRICE}]

@@ -71,7 +71,7 @@ class _BaseContext:
     def __init__(self, lease: Lease, journal: Journal, processor: Processor[..., Any]) -> None:
         self._lease, self._journal, self._processor = lease, journal, processor
         self.raw: Json = lease.run
-        """All fields of the run, such as `part`, `parts` and `after`."""
+        """All fields of the run, such as `part` and `parts`."""
         self.run_id: str = self.raw["id"]
         self.job: str | None = self.raw["job"]
         self.labels: Mapping[str, str] = self.raw.get("labels", {})
@@ -93,6 +93,14 @@ class _BaseContext:
         It changes with `restart`, and in the replay of a run that was undone.
         """
         return str(self.raw["stableId"])
+
+    @cached_property
+    def after(self) -> Mapping[str, Json]:
+        """For a job with `after`: the upstream runs by job, each with its `runId`, and its result as `value`."""
+        upstream = self.raw.get("after", {}).items()
+        return {
+            job: {**run, "value": Payload.of(run, "value").value(f"the result of {job!r}")} for job, run in upstream
+        }
 
     @cached_property
     def log(self) -> logging.Logger:

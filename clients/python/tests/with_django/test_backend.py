@@ -70,7 +70,7 @@ def test_results_and_errors(start: Start, pool: str, client: taskd.Client, app: 
 
     assert finished(hang.enqueue()).status == "FAILED"
     assert finished(async_connection_id.enqueue()).return_value
-    assert finished(chain.enqueue()).return_value == "3"
+    assert finished(chain.enqueue()).return_value == Decimal(3)
 
     client.put_job(app, "nightly", connection_id.module_path, cron="0 3 * * *")
     assert finished(connection_id.get_result(client.run_job(app, "nightly"))).return_value

@@ -156,7 +156,7 @@ def test_unusual_results(client: taskd.Client) -> None:
     [error] = result(state="RETRY_WAIT", error='Traceback:\n  File "a.py"\n    pay()\nKeyError: 1').errors
     assert error.exception_class is KeyError
     for field in ("resultBytes", "warning"):
-        with patch.object(taskd.Client, "result", side_effect=taskd.TaskdError), pytest.raises(taskd.TaskdError):
+        with patch.object(taskd.Client, "_result_of", side_effect=taskd.TaskdError), pytest.raises(taskd.TaskdError):
             result(state="SUCCEEDED", **{field: 1})
 
 

@@ -68,7 +68,7 @@ def result_of(client: Client, task: Task, alias: str, result_id: str, run: Run) 
     if text and f"{text}\n" not in (each.traceback for each in result.errors[-1:]):
         result.errors.append(_stored_error(task, {"error": text}))
     if status == "SUCCESSFUL":
-        # If the value is missing or cut, `Client.result` raises with the reason.
+        # If the value is missing or cut, the client raises with the reason.
         is_doubtful = run.raw.keys() & {"resultBytes", "warning"}
         value = client._result_of(None, run.id, None) if is_doubtful else Payload.of(run.raw, "result")
         update(result, _return_value=return_value(task, value))
