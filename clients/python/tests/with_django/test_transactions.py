@@ -92,7 +92,7 @@ def test_the_id_reads_and_cancels(start: Start, server: Taskd, client: taskd.Cli
     assert client.cancel(ids[0]).state == "CANCELLED"
     assert decline.get_result(ids[0]).status == "FAILED"
     start("manage.py taskd_worker --slots 1")
-    assert finished(parent).return_value == client.result(ids[1]) == "3", "its child has the same label"
+    assert finished(parent).return_value == client.result(ids[1]) == 3, "its child has the same label"
     assert finished(retried).return_value == [1, ids[2]]
     assert [cancelled.id, parent.id, retried.id] == ids
     assert asyncio.run(taskd.AsyncClient(server.url).get(ids[1])).processor == chain.module_path
