@@ -34,6 +34,18 @@ def test_steps_outlast_retries_and_waits(client: taskd.Client, worker: taskd.Wor
     assert keys == [keys[0]] * 2
 
 
+def test_a_failed_step_shows_where_it_failed(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    def count_the_lines(_: object) -> None:
+        raise KeyError("lines") from OSError("empty file")
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        ctx.step("parse", count_the_lines, retry=taskd.Retry(1))
+
+    with worker, pytest.raises(taskd.RunFailed, match="(?s)in count_the_lines.*'parse' has failed"):
+        client.result(client.submit(app, "flow"))
+
+
 def test_final_failures(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     tries = []
 

@@ -12,6 +12,7 @@ import itertools
 import json
 import math
 import sys
+import traceback
 from collections.abc import Iterator, Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
@@ -27,10 +28,15 @@ from ._payloads import Payload
 from ._values import converted
 
 _TEXT_LENGTH_MAX = 4_000
+_FRAMES_LENGTH_MAX = 1_200
 _VALUES_MAX = 200
 _DEPTH_MAX = 4
 _RESERVED = ("name", "message", "cause", "python", "errorClass")
 _CONVERTED = (Decimal, date, time, timedelta, UUID, Enum, bytes, set, frozenset)
+
+
+class OriginalTraceback(Exception):
+    """The context of a copy. It shows where the original was raised, which may have been in another process."""
 
 
 class _Object(SimpleNamespace):
@@ -56,6 +62,7 @@ def error_fields(error: BaseException, depth: int = 0) -> Json:
     fields |= {"name": type(error).__name__, "message": _message_of(error)}
     if depth == 0:
         fields["errorClass"] = class_path(error)
+        fields["python"]["frames"] = "".join(traceback.format_tb(error.__traceback__))[-_FRAMES_LENGTH_MAX:].rstrip()
     if error.__cause__ is not None and depth < _DEPTH_MAX:
         fields["cause"] = error_fields(error.__cause__, depth + 1)
     return fields
@@ -88,6 +95,11 @@ def error_from(fields: Json) -> Exception:
             break
     if isinstance(fields.get("cause"), dict):
         error.__cause__ = error_from(fields["cause"])
+    if frames := python.get("frames"):
+        innermost: BaseException = error
+        while innermost.__cause__ is not None:  # A traceback shows no context beside a cause.
+            innermost = innermost.__cause__
+        innermost.__context__ = OriginalTraceback(f"\n{frames}")
     return error
 
 
