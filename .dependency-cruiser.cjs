@@ -69,7 +69,10 @@ const layers = {
   client: { layers: [...shared, 'runtime/node'], packages: ['node:stream'] },
   link: { layers: [...shared, 'runtime/node'] },
   discovery: { layers: ['model', ...net, 'timer', 'runtime', 'runtime/node', 'base'] },
-  model: { layers: ['net/wire', 'timer', 'runtime', 'runtime/node', 'base'] },
+  model: {
+    layers: ['net/wire', 'timer', 'runtime', 'runtime/node', 'base'],
+    packages: ['node:buffer', 'node:crypto', 'node:util'],
+  },
 
   'net/rpc': { layers: ['net/transport', 'net/wire', 'runtime', 'base'] },
   'net/transport': { layers: ['net/wire', 'runtime', 'base'] },

@@ -1,9 +1,10 @@
-// Keeps Map, Set, Date and bigint. Only Node.js programs can read this format.
+// Compresses V8's format, which only Node.js programs can read.
 import { deserialize, serialize } from 'node:v8';
+import { gunzipSync, gzipSync } from 'node:zlib';
 
 /** @type {import('taskd/worker').PayloadCodec} */
 export default {
-  encode: serialize,
-  decode: deserialize,
+  encode: (value) => gzipSync(serialize(value)),
+  decode: (bytes) => deserialize(gunzipSync(bytes)),
   file: import.meta.url,
 };

@@ -2,7 +2,6 @@ import { type DeclaredTask, partsOf } from '../../model/declared-task.js';
 import type { PayloadCodec, PayloadFormat } from '../../model/payload.js';
 import type { Run } from '../../model/run.js';
 import type { Classes } from '../../model/values/classes.js';
-import { RunLookup, type RunSources } from './run-lookup.js';
 
 /** The classes of the tasks that a client was given. It restores them in what their runs return and emit. @internal */
 export class KnownClasses {
@@ -30,9 +29,3 @@ export interface Decoding {
 
 /** @internal */
 export const formatOfRun = ({ codec, classes }: Decoding, run: Run): PayloadFormat => codec ?? classes?.of(run);
-
-/** Like `formatOfRun`. It asks for the run only if the answer depends on it. @internal */
-export async function formatOfId(sources: RunSources, id: string): Promise<PayloadFormat> {
-  if (sources.codec !== undefined || sources.classes?.isEmpty !== false) return sources.codec;
-  return formatOfRun(sources, await new RunLookup(sources, id).find(sources.schedulers.queryDeadline()));
-}

@@ -4,6 +4,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Schedulers } from '../../link/schedulers.js';
+import type { PayloadFormat } from '../../model/payload.js';
 import { type Run, runOf } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -12,7 +13,7 @@ import type { Clock } from '../../runtime/clock.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
 import type { ClientNetwork, TopicSource } from '../client-network.js';
 import type { Waits } from '../waits/waits.js';
-import type { Decoding } from './known-classes.js';
+import { type Decoding, formatOfRun } from './known-classes.js';
 import { isFromLostLog, type RunFolders, type RunRange } from './run-folders.js';
 import type { SharedKeyWarnings } from './shared-keys.js';
 
@@ -162,4 +163,10 @@ export class RunLookup {
     }
     return false;
   }
+}
+
+/** Like `formatOfRun`. It asks for the run only if the answer depends on it. @internal */
+export async function formatOfId(sources: RunSources, id: string): Promise<PayloadFormat> {
+  if (sources.codec !== undefined || sources.classes?.isEmpty !== false) return sources.codec;
+  return formatOfRun(sources, await new RunLookup(sources, id).find(sources.schedulers.queryDeadline()));
 }

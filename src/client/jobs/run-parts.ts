@@ -7,8 +7,8 @@ import { parseRunId } from '../../model/run-id.js';
 import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { listParts } from '../../net/wire/methods.js';
-import { formatOfId, formatOfRun } from './known-classes.js';
-import { RunLookup, type RunSources } from './run-lookup.js';
+import { formatOfRun } from './known-classes.js';
+import { formatOfId, RunLookup, type RunSources } from './run-lookup.js';
 import { checkResultIsWhole } from './run-result.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 

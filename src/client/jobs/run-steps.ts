@@ -8,8 +8,7 @@ import type { PastAttempt, PastThrottles, RunStep, RunTimeline } from '../../mod
 import { attached } from '../../model/values/detached.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps } from '../../net/wire/methods.js';
-import { formatOfId } from './known-classes.js';
-import { RunLookup, type RunSources } from './run-lookup.js';
+import { formatOfId, RunLookup, type RunSources } from './run-lookup.js';
 import { type ListedStep, stepList } from './step-list.js';
 
 /** A step whose value is not decoded. @internal */

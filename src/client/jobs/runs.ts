@@ -40,7 +40,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';
 import { KeyTurns } from './key-turns.js';
-import { formatOfId, formatOfRun } from './known-classes.js';
+import { formatOfRun } from './known-classes.js';
 import { otherAppsWith } from './other-apps.js';
 import { OwnRuns } from './own-runs.js';
 import { retryNow } from './retry-now.js';
@@ -65,7 +65,7 @@ import {
   type RunLogPage,
   type RunLogPageOptions,
 } from './run-logs.js';
-import { RunLookup, type RunSources } from './run-lookup.js';
+import { formatOfId, RunLookup, type RunSources } from './run-lookup.js';
 import { type OutputPage, OutputReader, type WatchOptions } from './run-output.js';
 import { runParts } from './run-parts.js';
 import { runResult } from './run-result.js';

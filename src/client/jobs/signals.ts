@@ -7,9 +7,9 @@ import { type DeclaredTask, formatOf } from '../../model/declared-task.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, type Payload } from '../../model/payload.js';
 import { failAfter } from '../../runtime/waiting.js';
-import { formatOfId } from './known-classes.js';
 import { Replies } from './replies.js';
 import type { RunSources } from './run-lookup.js';
+import { formatOfId } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
 import { keyTaken } from './shared-keys.js';
 import {
