@@ -29,13 +29,13 @@ export function keptTypes(old: TypedJson, json: string, given?: string): string 
   if (given === undefined ? oldTypes === null : givenTypes === null) return '';
   try {
     const ids = new ValueIds();
-    const now = parseExactly(json, true);
+    const now = comparable(json);
     const keep = (types: unknown, before: unknown, followsItems: boolean): unknown =>
       new Keeper(ids, followsItems, workMax.base + workMax.perCharacter * json.length).keep(types, before, now);
     let kept: unknown;
     if (given !== undefined && ids.of(givenTypes) !== ids.of(oldTypes)) kept = keep(givenTypes, now, false);
     else {
-      const before = parsed(old.json, (text) => parseExactly(text, true));
+      const before = parsed(old.json, comparable);
       // A program may send new arguments that have the same types. Its items must not be taken for moved ones.
       const isRight = given !== undefined && keep(oldTypes, before, false) === oldTypes;
       kept = isRight ? oldTypes : keep(oldTypes, before, true);
@@ -45,6 +45,15 @@ export function keptTypes(old: TypedJson, json: string, given?: string): string 
     if (!(error instanceof RangeError)) throw error;
     throw invalid('the types of the arguments are too large or too deep to be kept: set argumentsTypes to null');
   }
+}
+
+const stringOrFloat = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+[.eE][\d.eE+-]*/g;
+
+/** Parses JSON only to compare and check it. In Python, 2.0 is no integer, so such a number becomes a fraction of its own. */
+function comparable(json: string): unknown {
+  const fraction = (token: string): string =>
+    Number.isInteger(Number(token)) ? String((Number(token) + 0.5) * 2 ** -1000) : token;
+  return parseExactly(json.replace(stringOrFloat, fraction), true);
 }
 
 /** Null for text that is not JSON, such as that of a codec. */
