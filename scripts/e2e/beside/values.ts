@@ -9,7 +9,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import type { PayloadCodec } from '../../../src/model/payload.js';
-import type { TaskContext, WorkerOptions } from '../../../src/worker/worker.js';
+import type { TaskContext } from '../../../src/worker/worker.js';
 import { libraryOf } from '../../support/library.js';
 import { root } from '../../support/programs.js';
 import type { TemporaryServer } from '../../support/temporary-server.js';
@@ -48,10 +48,16 @@ class Side {
     this.coded = new TaskdClient({ servers: server.servers, codec });
   }
 
+  /** A task whose label is the type of its arguments. */
+  labelled(app: string) {
+    const labels = (args: unknown) => ({ type: typeof args });
+    return libraryOf(this.#tree).task<unknown>({ app, name: 'labelled', labels, run: () => {} });
+  }
+
   /** Runs a worker until `use` ends. */
-  async working<T>(options: Pick<WorkerOptions, 'app' | 'processors' | 'codec'>, use: () => Promise<T>): Promise<T> {
+  async working<T>(options: { app: string } & Record<string, unknown>, use: () => Promise<T>): Promise<T> {
     const { Worker } = libraryOf(this.#tree);
-    const worker = new Worker({ servers: this.#server.servers, logger: silentLogger, ...options });
+    const worker = new Worker({ servers: this.#server.servers, logger: silentLogger, processors: {}, ...options });
     await worker.start();
     return use().finally(() => worker.drain());
   }
@@ -168,6 +174,34 @@ async function checkCodec(older: Side, newer: Side): Promise<void> {
   ]);
 }
 
+async function checkSettingsAndJobs(older: Side, newer: Side): Promise<void> {
+  const app = 'inputs';
+  const { coded } = newer;
+  const value = { digest: (await coded.artifacts.putBytes(app, jsonBytes)).digest };
+  const options = {
+    app,
+    codec,
+    processors: {
+      second: (_: unknown, { after }: TaskContext) => after!['first']!.value,
+    },
+  };
+  await coded.jobs.put(app, 'first', { processor: 'first' });
+  await coded.jobs.put(app, 'second', { processor: 'second', after: ['first'] });
+  await newer.working({ ...options, processors: { first: () => value } }, async () =>
+    resultOf(coded, (await coded.jobs.run(app, 'first')).id),
+  );
+  const ids = await older.working({ ...options, tasks: [older.labelled(app)] }, async () => {
+    const ids = [await submit(coded, app, 'labelled', jsonBytes), await submit(coded, app, 'labelled', value)];
+    await resultOf(coded, ids[1]!);
+    const [second] = await coded.runs.list(app, { job: 'second' });
+    same("an old worker decodes an upstream job's result", await resultOf(coded, second!.id), value);
+    return ids;
+  });
+  await newer.working({ ...options, tasks: [newer.labelled(app)] }, () => resultOf(coded, ids[0]!));
+  const labels = await Promise.all(ids.map(async (id) => (await coded.runs.get(id)).settings?.labels));
+  same('only a new worker computes settings from bytes through a codec', labels, Array(2).fill({ type: 'object' }));
+}
+
 async function checkFlows(older: Side, newer: Side): Promise<void> {
   const app = 'flows';
   const { client } = newer;
@@ -220,7 +254,7 @@ async function checkPython(older: Side, newer: Side, interpreter: string): Promi
 
 export async function checkValues(server: TemporaryServer, release: string, interpreter: string): Promise<void> {
   const [older, newer] = [new Side(server, release), new Side(server, root)];
-  for (const check of [checkArguments, checkJobs, checkCodec, checkFlows, checkPython])
+  for (const check of [checkArguments, checkJobs, checkCodec, checkSettingsAndJobs, checkFlows, checkPython])
     await check(older, newer, interpreter);
   for (const { client, coded } of [older, newer]) await Promise.all([client.close(), coded.close()]);
 }

@@ -82,3 +82,17 @@ t.test('the rules of 0.5.0 ignore the number, as its schedulers do', async (t) =
   shard.pass(10);
   t.match(shard.dispatch(), { run, sessionId });
 });
+
+t.test('a checkpoint keeps which steps are from a library without types', async (t) => {
+  for (const [rules, untyped] of [
+    [replayRulesLibraries, undefined],
+    [replayRulesFloor, 'all'],
+  ] as const) {
+    const { shard, run, lease } = withStep(0, StepShard.owned(rules));
+    shard.suspend(lease, [sleep('s', 1_000)]);
+    const next = shard.successor();
+    next.pass(5_000, [next.worker('new', newer)]);
+    t.match(next.dispatch(), { run, untyped });
+    t.equal(next.core.views.journal(run, 1, 10)!.untyped, untyped ? 2 : 0);
+  }
+});
