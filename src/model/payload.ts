@@ -10,6 +10,7 @@ import { isBytes, shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import { payloadBytesMax } from './artifact-limits.js';
 import { type Classes, noClasses } from './values/classes.js';
+import { datesTypes } from './values/dates.js';
 import { areOfCodec, areOfCodedBytes, codecTypes, isCodedBytes, untypedTypes } from './values/detached.js';
 import { isEncoded, payloadOf } from './values/encoded.js';
 import { parseExactly } from './values/exact-json.js';
@@ -84,6 +85,9 @@ const spreadJson = '{"0":123,"1":34,';
 /** The name of a processor's result in errors. */
 export const resultsName = 'the results';
 
+/** Types of this length are cheap, and say more to people than `datesTypes`. */
+const listedDatesMax = 48;
+
 const noBytes = new Uint8Array(0);
 
 /**
@@ -152,12 +156,15 @@ function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Arr
 }
 
 function encodeJson(value: unknown, what: string, classes: Classes | undefined, way: Way): Uint8Array {
-  const { json, types } = toJson(value, what, classes ?? noClasses, way);
+  const { json, types, hasOnlyDates } = toJson(value, what, classes ?? noClasses, way);
   if (json.startsWith(spreadJson)) {
     const remedy = 'decode the bytes first, as in { ...client.decode(job.arguments), more }';
     throw invalid(`${what} can't be an object into which the bytes of a JSON text were spread: ${remedy}`);
   }
-  return (types === '' && shortAscii(json)) || joinPayload(json, types);
+  return (
+    (types === '' && shortAscii(json)) ||
+    joinPayload(json, hasOnlyDates && types.length > listedDatesMax ? datesTypes : types)
+  );
 }
 
 /** Fast path for short ASCII strings, where a loop beats `Buffer.from`. Returns undefined for other strings. */

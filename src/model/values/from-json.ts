@@ -5,6 +5,7 @@ import { isPlain, isRecord } from '../../base/objects.js';
 import { thrownLine } from '../../base/user-code.js';
 import { builtInError, mainErrorFields } from './built-in-errors.js';
 import type { Classes } from './classes.js';
+import { datesTypes, withDates } from './dates.js';
 import { lose } from './lost-parts.js';
 import { atPath, pathText, type ValuePath } from './value-path.js';
 
@@ -18,7 +19,7 @@ const partsMax = { base: 4_000_000, perCharacter: 8 };
 export function fromJson(json: unknown, types: string, what: string, classes: Classes, length = 0): unknown {
   const reader = new Reader(what, classes, partsMax.base + partsMax.perCharacter * length);
   try {
-    return reader.read(json, JSON.parse(types));
+    return types === datesTypes ? withDates(json) : reader.read(json, JSON.parse(types));
   } catch (cause) {
     const problem = `${what} don't fit the types that were sent with them${atPath(reader.path)} (${thrownLine(cause)})`;
     throw new TaskdError(ErrorCode.INVALID, `${problem}: send them without types, or with the right ones`, { cause });

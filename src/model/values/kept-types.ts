@@ -4,11 +4,14 @@
  */
 import { invalid } from '../../base/errors.js';
 import { isRecord } from '../../base/objects.js';
+import { ways } from '../payload.js';
 import { noClasses } from './classes.js';
+import { datesTypes, withDates } from './dates.js';
 import { parseExactly } from './exact-json.js';
 import { fromJson } from './from-json.js';
 import { matchedItems } from './matched-items.js';
 import { detailsInPython, nameOf } from './python-types.js';
+import { toJson } from './to-json.js';
 import { ValueIds } from './value-ids.js';
 
 /** JSON text with its types, which are empty for none. */
@@ -25,7 +28,10 @@ const workMax = { base: 4_000_000, perCharacter: 100 };
  * old ones, they may be stale. Otherwise they replace those. Throws INVALID if the types are too intricate to follow.
  */
 export function keptTypes(old: TypedJson, json: string, given?: string): string {
-  const [oldTypes, givenTypes] = [old.types, given ?? ''].map((text) => parsed(text, JSON.parse));
+  const isStale = given === undefined || given === old.types;
+  if (old.types === datesTypes && isStale && json === old.json) return datesTypes;
+  const oldTypes = listed(old);
+  const givenTypes = given === old.types ? oldTypes : listed({ json, types: given ?? '' });
   if (given === undefined ? oldTypes === null : givenTypes === null) return '';
   try {
     const ids = new ValueIds();
@@ -45,6 +51,12 @@ export function keptTypes(old: TypedJson, json: string, given?: string): string 
     if (!(error instanceof RangeError)) throw error;
     throw invalid('the types of the arguments are too large or too deep to be kept: set argumentsTypes to null');
   }
+}
+
+/** Parses the types. Only those that list their places can follow an edit. */
+function listed({ json, types }: TypedJson): unknown {
+  const places = (): string => toJson(withDates(JSON.parse(json)), 'the arguments', noClasses, ways.arguments).types;
+  return parsed(types, (text) => JSON.parse(text === datesTypes ? places() : text));
 }
 
 const stringOrFloat = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+[.eE][\d.eE+-]*/g;

@@ -7,6 +7,7 @@ import { isPlain } from '../../base/objects.js';
 import { thrownLine } from '../../base/user-code.js';
 import { builtInClassOf, mainErrorFields } from './built-in-errors.js';
 import type { Classes } from './classes.js';
+import { isoText, looksLikeDate } from './dates.js';
 import { markedInteger, withDigits } from './exact-json.js';
 import { hidesContent, lostEarlier, membersOf } from './lost-parts.js';
 import { atPath, type ValuePath } from './value-path.js';
@@ -25,6 +26,8 @@ export interface TypedJson {
   readonly json: string;
   /** JSON text. Empty if the value is plain data. */
   readonly types: string;
+  /** `datesTypes` would say the same. */
+  readonly hasOnlyDates: boolean;
 }
 
 /** Throws INVALID, with the path of the part that is refused. `what` names the value. */
@@ -33,7 +36,7 @@ export function toJson(value: unknown, what: string, classes: Classes, rules: Lo
   try {
     const tree = writer.write(value);
     const json = JSON.stringify(tree) ?? 'null';
-    return { json: writer.hasDigits ? withDigits(json) : json, types: writer.types };
+    return { json: writer.hasDigits ? withDigits(json) : json, types: writer.types, hasOnlyDates: writer.hasOnlyDates };
   } catch (error) {
     const place = atPath(writer.failedPath.reverse());
     if (error instanceof Refusal) throw invalid(`${what} can't have ${error.message}${place}: ${error.remedy}`);
@@ -60,24 +63,12 @@ const tagOf = (value: object): string => Object.prototype.toString.call(value).s
 const isError = (value: object): value is Error =>
   value instanceof Error || kinds.isNativeError(value) || tagOf(value) === 'DOMException';
 
-const padded = (length: number): string[] =>
-  Array.from({ length: 10 ** length }, (_, i) => String(i).padStart(length, '0'));
-const [two, three] = [padded(2), padded(3)];
-
-/** Like `Date.prototype.toJSON`, which takes three times as long. */
-function isoText(date: Date): string | null {
-  const year = date.getUTCFullYear();
-  if (!(year >= 1_000 && year <= 9_999)) return Number.isNaN(year) ? null : date.toISOString();
-  const day = `${year}-${two[date.getUTCMonth() + 1]}-${two[date.getUTCDate()]}`;
-  const time = `${two[date.getUTCHours()]}:${two[date.getUTCMinutes()]}:${two[date.getUTCSeconds()]}`;
-  return `${day}T${time}.${three[date.getUTCMilliseconds()]}Z`;
-}
-
 /** Each method returns what `JSON.stringify` is to get, and sets `types`. Plain data is returned without a copy. */
 class Writer {
   /** The types of the part that was written last. */
   types = '';
   hasDigits = false;
+  hasOnlyDates = true;
   /** After an error: the path of the part, from the inside out. */
   readonly failedPath: ValuePath = [];
   readonly #classes: Classes;
@@ -94,6 +85,7 @@ class Writer {
     this.types = '';
     if (typeof value === 'object') return value === null ? null : this.#object(value);
     if (typeof value === 'number') return this.#number(value);
+    if (typeof value === 'string' && looksLikeDate(value)) this.hasOnlyDates = false;
     if (typeof value === 'string' || typeof value === 'boolean') return value;
     if (value === undefined) return this.#named('undefined', undefined);
     if (typeof value === 'bigint') return this.#named('bigint', this.#integer(value));
@@ -104,6 +96,7 @@ class Writer {
 
   /** The present `types` become the inner types. */
   #named(name: string, json: unknown, details?: readonly unknown[]): unknown {
+    this.hasOnlyDates = false;
     const rest = details === undefined ? ']' : `,${JSON.stringify(details).slice(1)}`;
     this.types = this.types === '' && details === undefined ? `"${name}"` : `["${name}",${this.types || 'null'}${rest}`;
     return json;
@@ -146,7 +139,7 @@ class Writer {
     try {
       for (key in fields) {
         const field = fields[key];
-        if (typeof field === 'string' || !Object.hasOwn(fields, key)) continue;
+        if ((typeof field === 'string' && !looksLikeDate(field)) || !Object.hasOwn(fields, key)) continue;
         const json = this.write(field);
         if (json !== field) (copy ??= { ...fields })[key] = json;
         if (this.types !== '') types += `${types === '' ? '{' : ','}${JSON.stringify(key)}:${this.types}`;
@@ -184,7 +177,9 @@ class Writer {
 
   #date(date: Date): unknown {
     this.types = '"Date"';
-    return isoText(date);
+    const text = isoText(date);
+    if (text?.length !== 24) this.hasOnlyDates = false;
+    return text;
   }
 
   #bytes(bytes: Uint8Array): unknown {

@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import { decodePayload, encodePayload, resultValue, ways } from '../../../src/model/payload.js';
 import { Classes } from '../../../src/model/values/classes.js';
+import { keptTypes } from '../../../src/model/values/kept-types.js';
 import { joinPayload, shownPayload, splitPayload } from '../../../src/model/values/trailer.js';
 import { carriedValue, classes, Declined, Order } from '../../support/carried-values.js';
 import fc from '../../support/seeded-check.js';
@@ -47,6 +48,20 @@ t.test('plain data has no trailer, and other JSON has all the content', async (t
   );
   const rows = Array.from({ length: 1_000 }, () => ({ at: new Date() }));
   t.equal(splitPayload(asArguments(rows)).types, '{"*":{"at":"Date"}}');
+});
+
+t.test('the places of many dates are listed only if the value has other types, or text like a date', async (t) => {
+  const row = { created: new Date(0), changed: [null, new Date(1)], deleted: new Date(2), note: 'soon' };
+  t.equal(splitPayload(asArguments(row)).types, '"dates"');
+  for (const other of [1, 1n, new Date(0).toISOString(), [new Date(0).toISOString()], new Date(8e15)]) {
+    deepStrictEqual(read(asArguments({ ...row, other })), { ...row, other });
+  }
+  const old = { json: JSON.stringify(row), types: '"dates"' };
+  const edited = JSON.stringify({ ...row, deleted: 7, note: new Date(0) });
+  for (const given of [undefined, old.types]) {
+    t.equal(keptTypes(old, edited, given), '{"created":"Date","changed":{"1":"Date"}}');
+    t.equal(keptTypes(old, old.json, given), old.types);
+  }
 });
 
 t.test('values from another realm, subclasses and odd dates keep their type', async (t) => {
