@@ -173,9 +173,9 @@ t.test('bad signals and unknown steps are refused with a remedy', async (t) => {
   const { client, worker, id, lease } = await start(t);
   const { runs } = client;
   await t.rejects(runs.signal(id, ''), { code: ErrorCode.INVALID, message: /1 to 256 characters/ });
-  await t.rejects(runs.signal(id, 'a', 1n), {
+  await t.rejects(runs.signal(id, 'a', Promise.resolve(1)), {
     code: ErrorCode.INVALID,
-    message: /signal "a" can't be written as JSON/,
+    message: /a Promise.*await it first/,
   });
   await t.rejects(runs.signal(id, 'a', 1, { idempotencyKey: 'k'.repeat(257) }), { message: /more than 256 bytes/ });
   await t.rejects(runs.signal(`${worker.shard}:99999`, 'a'), { code: ErrorCode.NOT_FOUND, message: /there is no run/ });
