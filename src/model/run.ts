@@ -192,6 +192,13 @@ export interface Submitted<P extends string = string> {
   readonly processor?: string;
 }
 
+/** The result of a submission, with facts of its run. @internal */
+export interface DescribedSubmitted extends Submitted {
+  readonly createdMs?: number;
+  /** Set only if the submission has joined an earlier run. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
 /** How many of a run's parts have ended. @internal */
 export function endedParts(parts: taskd.PartCounts.$Properties | null | undefined): number {
   return (parts?.succeeded ?? 0) + (parts?.failed ?? 0);

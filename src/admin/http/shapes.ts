@@ -289,6 +289,14 @@ export const submitted: z.ZodType = namedObject('Submitted', {
     ),
   state: duplicateState,
   processor: otherProcessor,
+  created: z.iso
+    .datetime()
+    .optional()
+    .describe('With "describe": when the run was created. Absent if it is an earlier run that can\'t be read any more'),
+  labels: z
+    .record(text, text)
+    .optional()
+    .describe('With "describe", if the submit has joined an earlier run, as a duplicate does: the labels of that run'),
 });
 
 export const run: z.ZodObject = schemaOf(runAnswer);

@@ -18,6 +18,7 @@ import { encodePayload, type Payload, type PayloadFormat, resultValue } from '..
 import { checkedText } from '../../model/policy.js';
 import { mapItemsMax } from '../../model/policy-rules.js';
 import {
+  type DescribedSubmitted,
   deadStates,
   finalStates,
   type Part,
@@ -222,6 +223,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
   readonly #submitter: Submitter;
+  #datingSubmitter: Submitter | undefined;
   readonly #own = new OwnRuns();
   readonly #steps: RunSteps;
   readonly #turns = new KeyTurns();
@@ -236,8 +238,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     this.signals = new Signals(this.#sources, log);
   }
 
-  #submitterTo(log: ShardLog): Submitter {
-    return new Submitter(this.#sources, log, this.#own, this.#turns);
+  #submitterTo(log: ShardLog, isDating = false): Submitter {
+    return new Submitter(this.#sources, log, this.#own, this.#turns, isDating);
   }
 
   /** Checks a submission and returns its record. The submitter fills in the app's id. */
@@ -264,6 +266,18 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** Like `submit`, but also describes the run. Only an earlier run is looked up. @internal */
+  async submitDescribed(appName: string, { byHand, ...submission }: Submission & ByHand): Promise<DescribedSubmitted> {
+    const submitter = byHand
+      ? this.#submitterTo(this.#log.byHand(), true)
+      : (this.#datingSubmitter ??= this.#submitterTo(this.#log, true));
+    const submitted: DescribedSubmitted = await submitter.submit(appName, this.#recordOf(submission));
+    if (submitted.createdMs !== undefined) return submitted;
+    // The submission is stored, so a failed lookup must not fail the call.
+    const earlier = await this.find(submitted.id).catch(() => undefined);
+    return earlier ? { ...submitted, createdMs: earlier.createdMs, labels: earlier.labels ?? {} } : submitted;
   }
 
   #submitByHand(appName: string, { byHand, ...submission }: Submission & ByHand): Promise<Submitted> {

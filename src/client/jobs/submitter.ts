@@ -4,7 +4,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { letSend } from '../../link/producer/producer.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { Submission } from '../../model/job-definition.js';
-import type { FinalState, Submitted } from '../../model/run.js';
+import type { DescribedSubmitted, FinalState, Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -39,13 +39,17 @@ export class Submitter {
   readonly #finder: RunFinder;
   readonly #turns: KeyTurns;
   readonly #sharedKeys: SharedKeyWarnings;
+  readonly #isDating: boolean;
 
+  /** With `isDating`, the outcome of a submission that has created its run has `createdMs`. */
   constructor(
     { clock, schedulers, payloads, folders, sharedKeys }: RunSources,
     log: ShardLog,
     own: OwnRuns,
     turns: KeyTurns,
+    isDating = false,
   ) {
+    this.#isDating = isDating;
     this.#turns = turns;
     this.#sharedKeys = sharedKeys;
     this.#clock = clock;
@@ -131,7 +135,7 @@ export class Submitter {
     stored: Stored,
     run: number = stored.offset,
     isUpdate = false,
-  ): Submitted {
+  ): DescribedSubmitted {
     const id = formatRunId(app.shard, run);
     if (run !== stored.offset) {
       if (isUpdate) return { id };
@@ -140,7 +144,7 @@ export class Submitter {
     }
     this.#folders.add(app, stored);
     if (!needsArtifact(record)) this.#own.keep(id, app, stored, record);
-    return { id };
+    return this.#isDating ? { id, createdMs: stored.appendTimestampMs } : { id };
   }
 
   /** Where the order of submissions matters, one must not overtake another that still uploads its arguments. */

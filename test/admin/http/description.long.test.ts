@@ -273,6 +273,23 @@ t.test('policies are answered as described', async (t) => {
   t.same((await call('listApps')).body.apps.length, 1);
 });
 
+t.test('a submit describes its run on request', async (t) => {
+  const path = { app: 'described', describe: 'true' };
+  const joining = [{ idempotencyKey: 'a' }, { key: 'k', overlap: 'skip' }, { debounce: { key: 'd', delayMs: 60_000 } }];
+  for (const settings of joining) {
+    const submit = async (by: string) =>
+      (await call('submitRun', path, { processor: 'p', labels: { by }, ...settings })).body;
+    const [first, second] = [await submit('first'), await submit('second')];
+    const { id, created, labels } = (await call('getRun', { id: first.id })).body;
+    t.strictSame(first, { id, created });
+    t.strictSame(second, { id, created, labels, ...(!settings.debounce && { isDuplicate: true }) });
+  }
+  const plain = (await call('submitRun', path, { processor: 'p', byHand: true })).body;
+  t.equal(plain.created, (await call('getRun', { id: plain.id })).body.created);
+  await call('changeRuns', { app: path.app }, { action: 'cancel', processor: 'p' });
+  await call('deleteApp', { app: path.app });
+});
+
 t.test('budgets, order and overlap are answered as described', async (t) => {
   const [app, budget] = ['calls', 'a/b'];
   const limits = { rate: { count: 10, perMs: 1_000 }, concurrency: 4 };

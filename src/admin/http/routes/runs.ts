@@ -116,12 +116,18 @@ export const runRoutes: readonly Route[] = [
     path: '/apps/{app}/runs',
     id: 'submitRun',
     summary: 'Submit a run. It is on disk when the answer arrives.',
+    query: z.strictObject({
+      describe: z.enum(['true', 'false']).optional().describe('Add "created" and "labels" to the answer'),
+    }),
     body: singleSubmission,
     status: 201,
     answer: submitted,
-    handle: async ({ client, path, body: { typesFrom, ...body }, traceparent }) => {
+    handle: async ({ client, path, query, body: { typesFrom, ...body }, traceparent }) => {
       if (typesFrom !== undefined) await keepTypesOfRun(client, body, typesFrom);
-      return client.runs.submit(path['app']!, submissionOf(body, traceparent));
+      const given = submissionOf(body, traceparent);
+      if (query.describe !== 'true') return client.runs.submit(path['app']!, given);
+      const { createdMs, ...rest } = await client.runs.submitDescribed(path['app']!, given);
+      return createdMs === undefined ? rest : { ...rest, created: new Date(createdMs).toISOString() };
     },
   }),
   route({

@@ -73,6 +73,7 @@ export const runOperations: readonly Operation[] = [
       ...submission,
       traceparent,
       typesFrom: { testedIn: 'admin/http/kept-types' },
+      describe: { testedIn: 'admin/http/description' },
       byHand: {
         value: true,
         at: 'Record.headers.name',
