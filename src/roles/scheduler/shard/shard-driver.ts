@@ -63,7 +63,7 @@ import { WriteBlock } from './write-block.js';
 
 /** Maximum number of appends in flight. At the limit, further decisions wait and are batched into one append. */
 const appendsMax = 4;
-/** The disk space to leave for each append in flight, which the broker may not have counted yet. */
+/** The disk space to leave for each append that `log.pressure` may not count yet. */
 const inFlightBytes = 4 * 1024 * 1024;
 const reacquireMs = 500;
 /** How often to check whether all schedulers now support newer replay rules. */
@@ -159,6 +159,9 @@ export class ShardDriver {
   /** The epoch in which an append failed because of damage. Undefined if the damage was found by reading. */
   #refusedEpoch: number | undefined;
   #appendsInFlight = 0;
+  /** Acknowledged appends that end at or below `#unreadEnd`. A remote log's `pressure` counts them once they are read. */
+  #unreadAppends = 0;
+  #unreadEnd = 0;
   #isTurnPlanned = false;
   #wake: Timer | undefined;
   #wakeAtMs: number = Number.POSITIVE_INFINITY;
@@ -693,8 +696,10 @@ export class ShardDriver {
     const reports = this.#reports;
     const { pressure } = this.log;
     this.#reports = [];
+    if (this.core.nextOffset >= this.#unreadEnd) this.#unreadAppends = 0;
     if (pressure === undefined) return reports;
-    let leftBytes = pressure.roomBytes - pressure.keptBytes - this.#appendsInFlight * inFlightBytes;
+    const uncountedBytes = (this.#appendsInFlight + this.#unreadAppends) * inFlightBytes;
+    let leftBytes = pressure.roomBytes - pressure.keptBytes - uncountedBytes;
     const waiting = reports.findIndex(
       ({ value }) => (leftBytes -= value!.length) < 0 && value!.length > smallReportBytes,
     );
@@ -708,6 +713,8 @@ export class ShardDriver {
     this.log.append(records, BatchClass.OWNER).then(
       (offsets) => {
         this.#appendsInFlight--;
+        this.#unreadAppends++;
+        this.#unreadEnd = offsets.at(-1)! + 1;
         this.steps.appended(records, offsets);
         this.#planTurn();
       },
