@@ -39,6 +39,16 @@ export const advantages: Readonly<Record<string, string>> = {
   busiestCpuUsPerRun: 'needs less CPU time per run in its busiest server',
   cpuUsPerSubmit: 'needs less CPU time per submit',
   cpuUsPerCall: 'needs less CPU time per call',
+  cpuUsPerEnqueue: 'needs less CPU time per `enqueue`',
+  cpuUsPerAwaitedRun: 'needs less CPU time per awaited run',
+  cpuUsPerChild: 'needs less CPU time per child',
+  cpuUsPerStep: 'needs less CPU time per step',
+  cpuUsPerAskOf100: 'needs less CPU time for each of 100 asks',
+  cpuUsPerAskOf500: 'needs less CPU time for each of 500 asks',
+  cpuUsPerCallOf100: 'needs less CPU time for each of 100 calls',
+  cpuUsPerCallOf500: 'needs less CPU time for each of 500 calls',
+  cpuUsPerSleepOf100: 'needs less CPU time for each of 100 sleeps',
+  cpuUsPerSleepOf500: 'needs less CPU time for each of 500 sleeps',
   submitMs: 'submits a run sooner',
   aloneP50ms: 'completes a single run sooner',
   p50ms: 'answers sooner at the median',
@@ -56,6 +66,7 @@ const synced = 'fdatasync before every ack';
 const syncedRedis = 'appendfsync always: a sync before each answer';
 const syncedPostgres = 'PostgreSQL with fsync and synchronous_commit';
 const restate = rival('Restate 1.8', 'restate.', 'one partition, which syncs its log');
+const celery = rival('Celery 5 on Redis', 'celery.', `${syncedRedis}; late acknowledgements`);
 const awaitedRivals = [
   rival('BullMQ on Redis', 'bullmq.', syncedRedis),
   rival('BullMQ on PostgreSQL', 'bullmq-postgres.', syncedPostgres),
@@ -175,13 +186,41 @@ export const sections: readonly Section[] = [
   },
   {
     title: 'Python',
-    commands: { '': 'python --runs 4000 --peer celery' },
+    commands: { '': 'python --only runs --runs 4000 --peer celery' },
     load:
       'A Python client submits 4,000 runs of 100 bytes, one after another. Then a worker with four child processes ' +
-      'executes them, and their results are stored. The rate is that of the execution.',
-    columns: { ...rate, submitMs: 'one submit, ms', cpuUsPerSubmit: 'CPU µs per submit' },
+      'executes them, and their results are stored. The rate is that of the execution. Awaited runs and calls of ' +
+      "Django's `enqueue` are also made one after another.",
+    columns: {
+      ...rate,
+      submitMs: 'one submit, ms',
+      cpuUsPerSubmit: 'CPU µs per submit',
+      cpuUsPerEnqueue: 'per `enqueue`',
+      cpuUsPerAwaitedRun: 'per awaited run',
+    },
     termsHeading: 'durability',
-    sides: () => [taskd(synced), rival('Celery 5 on Redis', 'celery.', `${syncedRedis}; late acknowledgements`)],
+    sides: () => [taskd(synced), celery],
+  },
+  {
+    title: 'Python flows',
+    commands: { '': 'python --only flows --pool thread --slots 32 --peer celery,dbos' },
+    load:
+      'Each figure is the CPU time in µs for one child, step or wait. One flow starts 1,000 children at once, which ' +
+      'in Celery is a chord. 100 runs at once have three steps each. The other flows have 100 or 500 waits in a row: ' +
+      'they answer an ask, call a child, or sleep for 1 ms. The worker has 32 slots. DBOS needs no worker, and ' +
+      'executes its workflows in the process that starts them.',
+    columns: {
+      cpuUsPerChild: 'child',
+      cpuUsPerStep: 'step',
+      cpuUsPerAskOf100: 'ask of 100',
+      cpuUsPerAskOf500: 'of 500',
+      cpuUsPerCallOf100: 'call of 100',
+      cpuUsPerCallOf500: 'of 500',
+      cpuUsPerSleepOf100: 'sleep of 100',
+      cpuUsPerSleepOf500: 'of 500',
+    },
+    termsHeading: 'durability',
+    sides: () => [taskd(synced), celery, rival('DBOS 3.9', 'dbos.', syncedPostgres)],
   },
   {
     title: 'Steps',

@@ -6,7 +6,7 @@ import { freePort, peer, start } from './peer.mjs';
 const remedy = 'install PostgreSQL, and add its folder of programs to PATH (on Debian: /usr/lib/postgresql/*/bin)';
 const nobody = 65_534;
 
-/** Like `peer`, but calls `work` with the URL of a new PostgreSQL, which has `fsync` and `synchronous_commit` on. */
+/** Like `peer`, but calls `work(url, keep, server)` for a new PostgreSQL with `fsync` and `synchronous_commit` on. */
 export function peerOnPostgres(work) {
   return peer(async (folder, keep) => {
     // PostgreSQL refuses to run as root.
@@ -23,7 +23,7 @@ export function peerOnPostgres(work) {
       await delay(50);
     }
     try {
-      return await work(`postgresql://bench@127.0.0.1:${port}/postgres`);
+      return await work(`postgresql://bench@127.0.0.1:${port}/postgres`, keep, server);
     } finally {
       // An immediate shutdown, which also ends the server's other processes.
       server.kill('SIGQUIT');

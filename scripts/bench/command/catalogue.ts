@@ -378,12 +378,14 @@ export const contributorBenchmarks: Catalogue = {
     summary: 'the client and the worker of the Python package',
     needs: 'Linux',
     flags: {
-      runs: { value: count, default: 6_000, help: 'number of runs' },
+      only: { value: oneOf('runs', 'flows'), help: 'measures only plain runs, or only flows' },
+      runs: { value: count, default: 6_000, help: 'number of plain runs' },
       slots: { value: count, default: 4, help: 'child processes or threads of the worker' },
       pool: { value: oneOf('process', 'thread'), default: 'process', help: "what taskd's worker uses" },
+      base: { value: clone, help: 'also measures the server and the package of this built clone' },
       peer: {
-        value: oneOf('celery'),
-        help: 'also measures Celery: prefork, late acknowledgements, Redis with appendfsync always',
+        value: listOf(oneOf('celery', 'dbos')),
+        help: 'also measures these; Celery needs Redis, and DBOS needs PostgreSQL',
       },
       python: {
         value: file,

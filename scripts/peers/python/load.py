@@ -1,15 +1,25 @@
-"""`python load.py MODULE RUNS`: submits runs one after another, and then waits while a worker executes them.
+"""`python load.py MODULE`: runs the loads that ../python.mjs asks for, on the side that MODULE implements.
 
-Before and after each phase it prints a line, and waits for the answer of ../python.mjs, which measures.
+It reads lines of the form `LOAD NUMBER`, and answers each with an empty line when the load has ended.
 """
 
 import importlib
 import sys
 import time
 
-side, runs = importlib.import_module(sys.argv[1]), int(sys.argv[2])
-warm_up = runs // 4
+side = importlib.import_module(sys.argv[1])
 text = "x" * 100
+ids: list[str] = []
+
+
+def submit(count: int) -> None:
+    for _ in range(count):
+        ids.append(side.submit(len(ids), text))
+
+
+def enqueue(count: int) -> None:
+    for number in range(count):
+        side.enqueue(number, text)
 
 
 def wait_for(number: int) -> None:
@@ -20,14 +30,22 @@ def wait_for(number: int) -> None:
     assert result == number + len(text), f"run {number} has the result {result}"
 
 
-ids = [side.submit(number, text) for number in range(warm_up)]
-input("submitting\n")
-ids += [side.submit(number, text) for number in range(warm_up, warm_up + runs)]
-input("submitted\n")
-wait_for(warm_up - 1)
-input("executing\n")
-wait_for(len(ids) - 1)
-input("executed\n")
-for number in range(0, len(ids), 50):
-    wait_for(number)
-input("checked\n")
+def check(every: int) -> None:
+    for number in range(0, len(ids), every):
+        wait_for(number)
+
+
+def awaited(count: int) -> None:
+    for number in range(count):
+        assert side.run(number, text) == number + len(text)
+
+
+loads = {each.__name__: each for each in (submit, enqueue, wait_for, check, awaited)}
+for line in sys.stdin:
+    name, size = line.split()
+    if name in loads:
+        loads[name](int(size))
+    else:
+        # A flow returns the number of its steps, children or waits that have had the right outcome.
+        assert getattr(side, name)(int(size)) == int(size), f"{name} has a wrong result"
+    print(flush=True)

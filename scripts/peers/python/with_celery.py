@@ -2,7 +2,7 @@
 
 import os
 
-from celery import Celery
+from celery import Celery, chord
 
 app = Celery("bench", broker=os.environ["BENCH_URL"], backend=os.environ["BENCH_URL"])
 app.conf.task_acks_late = True
@@ -13,12 +13,25 @@ def add(number: int, text: str) -> int:
     return number + len(text)
 
 
+@app.task(name="total")
+def total(numbers: list[int]) -> int:
+    return sum(numbers)
+
+
 def submit(number: int, text: str) -> str:
     return add.delay(number=number, text=text).id
 
 
 def result(task_id: str) -> int | None:
     return app.backend.get_task_meta(task_id)["result"]
+
+
+def run(number: int, text: str) -> int:
+    return add.delay(number=number, text=text).get()
+
+
+def children(count: int) -> int:
+    return chord(add.s(number=1, text="") for _ in range(count))(total.s()).get()
 
 
 if __name__ == "__main__":
