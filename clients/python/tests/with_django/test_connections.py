@@ -4,11 +4,13 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 from conftest import until
+from django.db import transaction
 
 import taskd
 
 from .conftest import Start
 from .probe.tasks import connection_id, query, transact
+from .test_options import immediate
 
 OF_APP = "from pg_stat_activity where application_name = %s"
 
@@ -60,9 +62,16 @@ def test_plain_processors_outlast_their_connections(start: Start, client: taskd.
 
 
 @pytest.mark.parametrize("pool", ["thread", "process"])
-def test_a_transaction_around_a_step_gets_a_warning(start: Start, client: taskd.Client, pool: str) -> None:
+def test_a_step_raises_inside_the_tasks_transaction(start: Start, client: taskd.Client, pool: str) -> None:
     start(f"manage.py taskd_worker --slots 1 --pool {pool}")
-    run_id = transact.enqueue().id
-    client.result(run_id, timeout=60)
-    [line] = [event.text for event in client.watch(run_id) if event.type == "log"]
-    assert line.startswith("WARNING: the step 'around' begins inside a transaction")
+    for database in ("default", "other"):
+        with pytest.raises(taskd.RunFailed, match=f"the step 'around' is inside .*atomic.*'{database}'"):
+            client.result(transact.enqueue(database).id, timeout=60)
+    assert client.result(transact.enqueue("default", catches=True).id, timeout=60) == ["after"]
+
+
+def test_the_immediate_backend_counts_only_the_tasks_own_transaction() -> None:
+    with immediate(), transaction.atomic():
+        assert transact.enqueue("default", catches=True).return_value == ["after"]
+        [error] = transact.enqueue("default").errors
+    assert "the step 'around' is inside" in error.traceback

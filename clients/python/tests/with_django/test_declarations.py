@@ -11,6 +11,7 @@ from django.core.management import CommandError, call_command
 from django.tasks import task
 from django.tasks.exceptions import InvalidTask
 from django.test import override_settings
+from django.utils import timezone
 
 import taskd
 from taskd._submissions import body_of
@@ -82,6 +83,25 @@ def test_a_schedule_is_checked(app: str) -> None:
         {"message": "no"},
     )
     assert "overlap" not in submission(late, "no") and "delayMs" not in job
+
+
+@override_settings(TIME_ZONE="Asia/Tokyo")
+@pytest.mark.parametrize("outbox", [False, True])
+@pytest.mark.parametrize(
+    ("schedule", "zone"),
+    [
+        ({"cron": "0 3 * * *"}, "Asia/Tokyo"),
+        ({"cron": "0 3 * * *", "zone": "UTC"}, "UTC"),
+        ({"every": 3_600, "only_workdays": True}, "Asia/Tokyo"),
+        ({"every": 3_600}, None),
+    ],
+)
+def test_a_schedule_follows_the_time_zone(app: str, outbox: bool, schedule: Any, zone: str | None) -> None:
+    with with_options(outbox=outbox), timezone.override("America/Lima"):
+        [declared] = jobs_of(app, [any_task(**schedule)(tasks.connection_id.func)]).values()
+        stored = flaky.get_backend().client.put_job(app, "further", **schedule, **submission(flaky))
+    assert declared.get("zone") == zone
+    assert (stored.raw.get("zone") or "UTC") == (zone or "UTC")
 
 
 def test_a_worker_brings_its_jobs(client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture) -> None:

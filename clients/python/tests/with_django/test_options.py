@@ -49,7 +49,8 @@ def test_priorities() -> None:
 
 def test_the_options_of_the_client() -> None:
     with backend(url="the url", retry_for=7), patch("taskd.django.backends._shared_client") as create:
-        assert decline.get_backend().client is create.return_value
+        create.return_value._http = http = object()
+        assert decline.get_backend().client._http is http
     create.assert_called_once_with("the url", retry_for=7)
 
 

@@ -2,20 +2,30 @@
 # mypy: disable-error-code="call-arg, attr-defined"
 import asyncio
 import contextlib
+import re
 import unittest
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from asgiref.sync import async_to_sync
 from conftest import Taskd, free_port
 from django.core import checks
-from django.db import transaction
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections, transaction
+from django.http import Http404, HttpRequest, HttpResponse
 from django.tasks.exceptions import TaskResultDoesNotExist
-from django.test import TestCase
+from django.tasks.signals import task_enqueued
+from django.test import AsyncClient as AsyncBrowser
+from django.test import Client as Browser
+from django.test import TestCase, override_settings
+from django.urls import path
 
 import taskd
+from taskd._http import Http
+from taskd.django.backends import submission
 
 from .conftest import Start
 from .probe.tasks import add, chain, decline, flaky
@@ -61,6 +71,17 @@ def test_a_manual_transaction_submits_nothing_before_its_commit(client: taskd.Cl
     assert submitted(client, app) == ["in a block"]
 
 
+def test_a_block_raises_if_its_database_never_has_autocommit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(transaction.get_connection().settings_dict, "AUTOCOMMIT", False)
+    transaction.set_autocommit(False)
+    try:
+        with transaction.atomic(), pytest.raises(transaction.TransactionManagementError, match='"on_commit": False'):
+            decline.enqueue("Django would never call back")
+    finally:
+        transaction.rollback()
+        transaction.set_autocommit(True)
+
+
 def test_a_further_database_that_never_has_autocommit_refuses_nothing(
     client: taskd.Client, app: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -83,6 +104,26 @@ def test_a_task_waits_for_each_database(client: taskd.Client, app: str) -> None:
             decline.enqueue("one")
         raise KeyError
     assert submitted(client, app) == ["both"]
+
+
+def view(request: HttpRequest, outcome: str) -> HttpResponse:
+    decline.enqueue(outcome)
+    if outcome == "raised":
+        raise Http404
+    transaction.set_rollback(outcome == "marked", "other")
+    return HttpResponse()
+
+
+urlpatterns = [path("<outcome>", view)]
+
+
+@override_settings(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"])
+def test_atomic_requests(client: taskd.Client, app: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for each in connections.all():
+        monkeypatch.setitem(each.settings_dict, "ATOMIC_REQUESTS", True)
+    for get in (Browser().get, async_to_sync(AsyncBrowser().get)):
+        assert [get(f"/{each}").status_code for each in ("raised", "marked", "kept")] == [404, 200, 200]
+    assert submitted(client, app) == ["kept", "kept"]
 
 
 def test_the_id_reads_and_cancels(start: Start, server: Taskd, client: taskd.Client) -> None:
@@ -109,13 +150,60 @@ def test_a_duplicate_names_the_earlier_run(client: taskd.Client) -> None:
     assert (stored_id, skipped.id) == (first.id, second.id)
 
 
+def test_an_enqueue_is_one_request(client: taskd.Client, app: str) -> None:
+    foreign = client.submit(app, **submission(decline.using(idempotency_key="foreign"), "no"))
+    keys = (None, "a", "a", "foreign")
+    tasks = [*(decline.using(idempotency_key=each) for each in keys), *[decline.using(key="b", overlap="skip")] * 2]
+    with transaction.atomic():  # The server checks each set of settings once.
+        decline.using(idempotency_key="first").enqueue("no")
+        decline.using(key="first", overlap="skip").enqueue("no")
+    for block in (contextlib.nullcontext(), transaction.atomic()):
+        with patch.object(Http, "send", autospec=True, side_effect=Http.send) as send, block:
+            results = [each.enqueue("no") for each in tasks]
+        assert [each.args[1].method for each in send.call_args_list] == ["POST"] * len(tasks)
+        assert (results[1].id, results[3].id, results[4].id) == (results[2].id, foreign, results[5].id)
+        assert [each.enqueued_at for each in results] == [client.get(each.id).created for each in results]
+
+
 def test_the_idempotency_key_of_another_task_is_refused(client: taskd.Client) -> None:
     decline.using(idempotency_key="order-7").enqueue("first")
     other, refusal = add.using(idempotency_key="order-7"), r"add was not enqueued, .*'order-7' belongs to .*decline"
     with pytest.raises(taskd.InvalidRequest, match=refusal):
         other.enqueue(Decimal(1))
-    with pytest.raises(taskd.InvalidRequest, match=f"is committed, .*{refusal}"), transaction.atomic():
-        other.enqueue(Decimal(1))
+    with transaction.atomic():
+        result: Any = other.enqueue(Decimal(1))
+    assert re.search(refusal, result.errors[0].traceback)
+
+
+def test_a_failed_submit_is_logged_and_stops_nothing(
+    client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    def receive(**_: Any) -> None:
+        raise KeyError("receiver")
+
+    task_enqueued.connect(receive)
+    try:
+        with transaction.atomic():
+            lost = flaky.using(uses={"missing": 1}).enqueue()
+            kept: list[Any] = [decline.enqueue("one"), decline.enqueue("two")]
+            transaction.on_commit(lambda: kept.append(lost))
+    finally:
+        task_enqueued.disconnect(receive)
+    assert [each.status for each in kept] == ["READY", "READY", "FAILED"]
+    assert [client.get(each.id).arguments["args"] for each in kept[:2]] == [["one"], ["two"]]
+    [record] = [each for each in caplog.records if each.name == "taskd"]
+    assert record.levelname == "ERROR"
+    assert all(each in record.getMessage() for each in (flaky.module_path, lost.id, "missing"))
+
+
+def test_the_tasks_of_a_commit_wait_for_an_outage_only_once(caplog: pytest.LogCaptureFixture) -> None:
+    with backend(url=f"http://127.0.0.1:{free_port()}", retry_for=0.01):
+        for _ in range(2):
+            with patch.object(Http, "send", autospec=True, side_effect=Http.send) as send, transaction.atomic():
+                results = [decline.enqueue("lost") for _ in range(3)]
+                send.reset_mock()
+            assert [each.args[2] for each in send.call_args_list] == [0.01, 0, 0]
+            assert all(each.id in caplog.text for each in results)
 
 
 def test_errors(client: taskd.Client) -> None:
@@ -124,20 +212,23 @@ def test_errors(client: taskd.Client) -> None:
     for options in ({"labels": {"tenant": 7}}, {"attempts_max": 0}, {"labels": dict.fromkeys("abcdefgh", "x")}):
         with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match="django-id"):
             decline.using(**options).enqueue("refused before the commit")
-    with (
-        backend(url=f"http://127.0.0.1:{free_port()}", retry_for=0, on_commit=True),
-        pytest.raises(taskd.Unavailable, match=r"is committed, but the submit of .*decline"),
-        transaction.atomic(),
-    ):
-        decline.enqueue("lost")
+    with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match="strategy"):
+        decline.using(strategy="unknown").enqueue("only the server knows this rule")
+    with backend(on_commit="no"), pytest.raises(ImproperlyConfigured, match="True or False"):
+        decline.enqueue("no")
 
 
-@pytest.mark.parametrize("value", [True, False, None, "yes"])
+@pytest.mark.parametrize("value", [True, False, None])
 def test_the_option_and_its_check(server: Taskd, client: taskd.Client, app: str, value: Any) -> None:
     with backend(url=server.url, app=app, on_commit=value), transaction.atomic():
-        assert ["taskd.W001"] * (not isinstance(value, bool)) == [each.id for each in checks.run_checks()]
+        assert ["taskd.W001"] * (value is None) == [each.id for each in checks.run_checks()]
         decline.enqueue("one")
-        assert len(submitted(client, app)) == (value is not True)
+        assert len(submitted(client, app)) == (value is False)
+
+
+def test_the_immediate_backend_waits_for_no_commit() -> None:
+    with immediate(), transaction.atomic():
+        assert add.enqueue(Decimal(1)).is_finished
 
 
 def test_a_test_case_calls_the_callbacks_itself() -> None:

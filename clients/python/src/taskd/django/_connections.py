@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import os
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
@@ -13,8 +12,9 @@ from django import db
 from django.conf import settings
 from django.core.cache import close_caches
 
-from .._context import AsyncContext, Context
+from .._context import AsyncContext
 from .._lease import logger
+from ._steps import guard_steps
 
 _pid = os.getpid()
 # Closing an inherited connection, even by garbage collection, would close it for the parent too.
@@ -27,19 +27,8 @@ def tend_connections(ctx: object) -> Any:
         return contextlib.nullcontext()
     if _pid != os.getpid():
         _forget_inherited()
-    if isinstance(ctx, Context):
-        ctx._before_step = functools.partial(_warn_of_transaction, ctx)
+    guard_steps(ctx)
     return _around_async() if isinstance(ctx, AsyncContext) else _around()
-
-
-def _warn_of_transaction(ctx: Context, step: str) -> None:
-    if any(each.in_atomic_block for each in db.connections.all()):
-        ctx._before_step = None
-        ctx.log.warning(
-            "the step %r begins inside a transaction. If a later wait or error rolls that back, the step still counts "
-            "as finished: open the transaction inside the step",
-            step,
-        )
 
 
 @contextlib.contextmanager

@@ -45,13 +45,13 @@ class Framework:
         self.task_enqueued, self.task_started, self.task_finished = (
             signals[f"task_{each}"] for each in ("enqueued", "started", "finished")
         )
-        self._statuses = base["TaskResultStatus"]
+        self._statuses = {each.name: each for each in base["TaskResultStatus"]}
         self.task_class = _task_class(self, "TaskdTask" if name == _CORE else "PackageTask")
         self.context_class = _context_class(base["TaskContext"])
 
     def status(self, name: str) -> Any:
         """Before version 0.12, the package calls a success SUCCEEDED."""
-        return self._statuses[name if name in self._statuses.names else "SUCCEEDED"]
+        return self._statuses[name if name in self._statuses else "SUCCEEDED"]
 
 
 _framework = functools.cache(Framework)
@@ -76,8 +76,13 @@ def is_task(value: object) -> bool:
     return issubclass(type(value), tuple(each.Task for each in frameworks()))
 
 
-def framework_of(task: object) -> Framework:
-    return next(each for each in frameworks() if isinstance(task, each.Task))
+def framework_of(task: Any) -> Framework:
+    return _framework_of(task.__class__)
+
+
+@functools.cache
+def _framework_of(kind: type) -> Framework:
+    return next(each for each in frameworks() if issubclass(kind, each.Task))
 
 
 def __getattr__(name: str) -> Any:

@@ -21,6 +21,7 @@ from .._http import Request
 from .._model import Json
 from .._outbox.database import Database, Source
 from .._outbox.table import DIALECTS, Execute, RefusedRow, Table, check_id
+from ._schedules import ProjectClient
 from ._transactions import open_transactions
 
 _APP = "taskd.django.outbox"
@@ -112,11 +113,11 @@ class Outbox(Source):
             yield functools.partial(_execute, connection)
 
 
-class OutboxClient(Client):
+class OutboxClient(ProjectClient):
     """If the task of a result's id is still in the outbox, a call waits up to `retry_for` for a relay."""
 
     def __init__(self, client: Client, outbox: Outbox) -> None:
-        vars(self).update(vars(client))  # They share their connections.
+        super().__init__(client)
         self._outbox = outbox
 
     def _send(self, request: Request) -> Any:

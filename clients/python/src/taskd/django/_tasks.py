@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._annotations import evaluated, result_type, signature_of
 from .._context import AsyncContext, Context
@@ -15,7 +15,7 @@ from .._model import Json
 from .._packing import pack
 from .._payloads import Payload
 from .._sending import carried
-from .._values import converted
+from .._values import Converter, converted
 from ._frameworks import framework_of
 
 # Each framework has its own classes.
@@ -27,20 +27,30 @@ class UnsupportedType(InvalidRequest, TypeError):
     """Django documents a `TypeError` for an argument that can't be stored."""
 
 
+class _Slot(NamedTuple):
+    """Where an argument goes."""
+
+    field: str
+    parameter: Parameter | None
+    is_plain: bool
+    """Plain JSON needs no conversion for it."""
+
+
 def arguments_of(task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], *, completes: bool = True) -> Payload:
     """Returns the arguments of the run. Raises if the function can't get them as they are."""
-    _check_names(task, args, kwargs)
 
-    def carry(value: Any, name: str, parameter: Parameter | None) -> Payload:
+    def carry(value: Any, slot: _Slot) -> Any:
         try:
-            payload = pack(value, field := f"the argument {name}")
+            payload = pack(value, slot.field)
         except InvalidRequest as refusal:
             raise UnsupportedType(f"Unsupported type in the arguments of {task.module_path}: {refusal}") from None
-        convert = functools.partial(_converted, task, parameter=parameter)
-        return carried(value, field, convert, payload=payload, completes=completes)[0]
+        if payload.types is not None or not slot.is_plain:
+            convert = functools.partial(_converted, task, slot=slot)
+            payload = carried(value, slot.field, convert, payload=payload, completes=completes)[0]
+        return payload.copy().json if payload.types is None and slot.is_plain else payload.copy()
 
     args, kwargs = _for_each(task, args, kwargs, carry)
-    return pack({"args": args, "kwargs": kwargs, "queue_name": task.queue_name, "priority": task.priority}).copy()
+    return pack({"args": args, "kwargs": kwargs, "queue_name": task.queue_name, "priority": task.priority})
 
 
 def checked_form(given: Any) -> Json:
@@ -67,10 +77,9 @@ def call(ctx: Context | AsyncContext, result: TaskResult, arguments: Payload) ->
     task = result.task
 
     def convert() -> tuple[list[Any], Json]:
-        _check_names(task, result.args, result.kwargs)
         parts = arguments.members("arguments") if arguments.json else {}
         args, kwargs = (parts[name].members(name) if name in parts else {} for name in ("args", "kwargs"))
-        return _for_each(task, list(args.values()), kwargs, lambda each, _, it: _converted(task, each, it))
+        return _for_each(task, list(args.values()), kwargs, functools.partial(_converted, task))
 
     try:
         args, kwargs = ctx._journal.acceptance.arguments(convert)
@@ -97,40 +106,52 @@ def return_value(task: Task, payload: Payload) -> Any:
 
 def schema_of(task: Task) -> Json | None:
     """Describes the arguments in the form that passes each by its name. None if the function may not take that."""
-    parameters, schemas = _parameters(task), Schemas()
+    parameters, schemas = _parameters(task.func, task.takes_context), Schemas()
     if hasattr(task.func, "__wrapped__") or any(each.kind is each.POSITIONAL_ONLY for each in parameters):
         return None
     kwargs = schemas.of_keywords(parameters, lambda each: evaluated(each.annotation, task.func, {}))
     return schemas.whole({"type": "object", "properties": {"kwargs": kwargs}})
 
 
-def _check_names(task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    """Raises `TypeError` if an argument is missing or unknown."""
-    if not hasattr(task.func, "__wrapped__"):  # A decorator may add arguments of its own.
-        try:
-            signature_of(task.func).bind(*([None] if task.takes_context else []), *args, **kwargs)
-        except TypeError as error:
-            raise TypeError(f"{task.module_path}: {error}") from None
-
-
-def _parameters(task: Task) -> list[Parameter]:
-    return list(signature_of(task.func).parameters.values())[1 if task.takes_context else 0 :]
+def _parameters(function: Callable[..., Any], takes_context: bool) -> list[Parameter]:
+    return list(signature_of(function).parameters.values())[1 if takes_context else 0 :]
 
 
 def _for_each(
-    task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], change: Callable[[Any, str, Parameter | None], Any]
+    task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], change: Callable[[Any, _Slot], Any]
 ) -> tuple[list[Any], Json]:
-    """Replaces each argument with `change(value, name, parameter)`."""
-    parameters = _parameters(task)
-    by_position = [each for each in parameters if each.kind <= Parameter.POSITIONAL_OR_KEYWORD]
+    """Replaces each argument with `change(value, slot)`. Raises `TypeError` if an argument is missing or unknown."""
+    try:
+        by_position, by_name = _slots(task.func, task.takes_context, len(args), tuple(kwargs))
+    except TypeError as error:
+        raise TypeError(f"{task.module_path}: {error}") from None
+    return list(map(change, args, by_position)), {name: change(each, by_name[name]) for name, each in kwargs.items()}
+
+
+@functools.lru_cache(1_024)
+def _slots(
+    function: Callable[..., Any], takes_context: bool, count: int, names: tuple[str, ...]
+) -> tuple[list[_Slot], dict[str, _Slot]]:
+    """For a call with `count` positional arguments, and keyword arguments with these names."""
+    if not hasattr(function, "__wrapped__"):  # A decorator may add arguments of its own.
+        signature_of(function).bind(*[None] * (takes_context + count), **dict.fromkeys(names))
+
+    def slot(name: str, parameter: Parameter | None) -> _Slot:
+        written = Parameter.empty if parameter is None else parameter.annotation
+        annotation = evaluated(written, function, {})
+        # `Any` also stands for a name that its module has not defined yet.
+        is_plain = written in (Parameter.empty, Any, "Any") if annotation is Any else Converter({}).is_plain(annotation)
+        return _Slot(f"the argument {name}", parameter, is_plain)
+
+    parameters = _parameters(function, takes_context)
     by_name, by_kind = {each.name: each for each in parameters}, {each.kind: each for each in parameters}
     more, others = by_kind.get(Parameter.VAR_POSITIONAL), by_kind.get(Parameter.VAR_KEYWORD)
-    changed = [change(each, it.name, it) for each, it in zip(args, by_position, strict=False)]
-    changed += [change(each, f"*args[{i}]", more) for i, each in enumerate(args[len(by_position) :])]
-    return changed, {name: change(each, name, by_name.get(name, others)) for name, each in kwargs.items()}
+    slots = [slot(each.name, each) for each in parameters if each.kind <= Parameter.POSITIONAL_OR_KEYWORD][:count]
+    slots += [slot(f"*args[{i}]", more) for i in range(count - len(slots))]
+    return slots, {name: slot(name, by_name.get(name, others)) for name in names}
 
 
-def _converted(task: Task, payload: Payload, parameter: Parameter | None) -> Any:
-    if parameter is None or payload.json is parameter.default is None:
+def _converted(task: Task, payload: Payload, slot: _Slot) -> Any:
+    if (parameter := slot.parameter) is None or payload.json is parameter.default is None:
         return payload.value("an argument")
     return converted(payload, evaluated(parameter.annotation, task.func, {}), f"the argument {parameter.name}")

@@ -23,22 +23,33 @@ def must_wait() -> bool:
 
     A further database that never has autocommit doesn't count: one query on it would make every later `enqueue` raise.
     """
-    others = (each for each in db.connections.all(initialized_only=True) if each.settings_dict["AUTOCOMMIT"])
-    for each in (db.connections[db.DEFAULT_DB_ALIAS], *others):
-        has_autocommit = each.settings_dict["AUTOCOMMIT"] if each.connection is None else each.autocommit
-        if not (has_autocommit or each.in_atomic_block):
-            cause = f"on_commit can't hold a task back while autocommit is off for the database {each.alias!r}"
-            remedy = "use transaction.atomic instead, or enqueue after the commit and set_autocommit(True)"
-            raise TransactionManagementError(f"{cause}: {remedy}")
-    return bool(open_transactions())
+    used = db.connections.all(initialized_only=True)
+    if all(each.alias != db.DEFAULT_DB_ALIAS for each in used):
+        used = [*used, db.connections[db.DEFAULT_DB_ALIAS]]
+    for each in used:
+        by_default = each.settings_dict["AUTOCOMMIT"]
+        has_autocommit = by_default if each.connection is None else each.autocommit
+        if not (has_autocommit or each.in_atomic_block) and (by_default or each.alias == db.DEFAULT_DB_ALIAS):
+            raise _without_autocommit(each.alias)
+    return any(each.in_atomic_block for each in used)
 
 
 def after_commit(result: TaskResult, submit: Callable[[], None]) -> None:
     """Calls `submit` when all open transactions have committed. Django drops a callback at a rollback."""
     connections = open_transactions()
+    for each in connections:
+        # Django calls back only when autocommit is switched on again.
+        if not (each.commit_on_exit or each.settings_dict["AUTOCOMMIT"]):
+            raise _without_autocommit(each.alias)
     callback = _Callback(result, submit, len(connections))
     for each in connections:
         each.on_commit(callback)
+
+
+def _without_autocommit(alias: str) -> TransactionManagementError:
+    cause = f"the task can't wait for the commit while autocommit is off for the database {alias!r}"
+    remedy = 'use transaction.atomic with autocommit, or put "outbox" or "on_commit": False into the OPTIONS in TASKS'
+    return TransactionManagementError(f"{cause}: {remedy}")
 
 
 def pending_result(result_id: str) -> TaskResult | None:

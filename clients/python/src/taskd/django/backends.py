@@ -7,8 +7,9 @@ import contextlib
 import copy
 import functools
 import os
+import time
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from inspect import iscoroutinefunction
@@ -25,8 +26,8 @@ from .._client import Client
 from .._context import AsyncContext, Context
 from .._declarations import declaration_of
 from .._early_ids import LABEL, early_id_of, is_early_id, new_early_id, search_for
-from .._errors import InvalidRequest, NotFound, TaskdError, cause_of, throttled_in
-from .._http import Request, path_of
+from .._errors import InvalidRequest, NotFound, OutcomeUnknown, TaskdError, cause_of, throttled_in
+from .._lease import logger
 from .._model import JobOptions, Json, RunKey, encode, fields_of, with_defaults
 from .._origins import FROM_TASK, inherited
 from .._outbox.checks import check_run
@@ -36,8 +37,11 @@ from .._submissions import body_of
 from ._discovery import import_task
 from ._frameworks import RUN_OPTIONS, Framework, framework_of, frameworks, is_task
 from ._outbox import Outbox, OutboxClient, Stored, problem_of
-from ._results import django_time, new_result, result_of, result_of_row, update
+from ._results import add_error, new_result, result_of, result_of_row, update
+from ._schedules import ProjectClient, with_zone
 from ._signals import send_finished, send_started
+from ._steps import guard_steps
+from ._submits import EXTRA_SECONDS, Submitter, check_settings
 from ._tasks import Task, TaskResult, arguments_of, call, checked_value, schema_of
 from ._transactions import after_commit, must_wait, pending_result
 
@@ -53,8 +57,6 @@ _PRIORITY_STEPS = (-49, -9, -4, 0, 1, 5, 10, 50, 100)
 _OPTIONS = {"app", "url", "retry_for", "outbox", "on_commit", "imports", "middleware", "listeners", "job_set"}
 _OPTIONS |= RUN_OPTIONS - {"idempotency_key"}
 _OF_JOBS = {"processor", FROM_TASK, *JobOptions.__optional_keys__}
-_EXTRA_SECONDS = 1
-"""The time limit of a request that `enqueue` can do without."""
 
 # Django makes a backend for each thread and each async request. They share their connections.
 _shared_client = functools.cache(Client)
@@ -66,11 +68,11 @@ def submission(task: Task, /, *args: Any, **kwargs: Any) -> Any:
     Pass it with `**` to `Client.put_job` or `Context.call`, or in a list to `Client.submit_many`.
     """
     arguments = arguments_of(task, args, kwargs, completes=False)  # It may become a job.
-    return _submission(task, arguments.json if arguments.types is None else arguments)
+    return _submission(task, arguments.json if arguments.types is None else arguments, task.get_backend())
 
 
-def _submission(task: Task, arguments: Payload | Json) -> Any:
-    options = _settings(task)
+def _submission(task: Task, arguments: Payload | Json, backend: Any) -> Any:
+    options = _settings(task, backend)
     # Workers declare a task with the options of its own backend.
     if (chosen := getattr(task, "chosen", None)) is not None and "backend" not in chosen:
         replaced = {"tags" if name == "queue_name" else name for name in chosen} - {"labels"}
@@ -87,7 +89,7 @@ def declaration(app: str, path: str) -> Json | None:
     if not _is_of(app, task := import_task(path)):
         return None
     # The server would add the task's name to a key, which `enqueue` doesn't.
-    return declaration_of(app, path, {**_settings(task), "idempotency_key": None}, schema_of(task))
+    return declaration_of(app, path, {**_settings(task, task.get_backend()), "idempotency_key": None}, schema_of(task))
 
 
 def jobs_of(app: str, tasks: Sequence[Task]) -> Json:
@@ -103,7 +105,7 @@ def _job(app: str, task: Task) -> Json:
         if isinstance(after := schedule.get("after"), list | tuple):
             schedule["after"] = [each.module_path if is_task(each) else each for each in after]
         run = submission(task, **schedule.pop("arguments", {}))
-        return fields_of({name: each for name, each in run.items() if name in _OF_JOBS} | schedule, app)
+        return fields_of({name: each for name, each in run.items() if name in _OF_JOBS} | with_zone(schedule), app)
     except (InvalidRequest, TypeError) as error:
         remedy = "its option arguments is a dict with the function's keyword arguments"
         raise InvalidRequest(f"the schedule of {task.module_path} is invalid: {error} ({remedy})") from None
@@ -113,15 +115,15 @@ def _is_of(app: str, task: Task) -> bool:
     return isinstance(backend := task.get_backend(), TaskdBackend) and backend.app == app
 
 
-def _settings(task: Task) -> Any:
-    options = _run_options(task)
+def _settings(task: Task, backend: Any) -> Any:
+    options = _run_options(task, backend)
     options["priority"] = bisect.bisect(_PRIORITY_STEPS, task.priority)
     options["tags"] = [task.queue_name, *options.get("tags", ())]
     return options
 
 
-def _run_options(task: Task) -> Any:
-    defaults = {name: value for name, value in task.get_backend().options.items() if name in RUN_OPTIONS}
+def _run_options(task: Task, backend: Any) -> Any:
+    defaults = {name: value for name, value in backend.options.items() if name in RUN_OPTIONS}
     return with_defaults(defaults, getattr(task, "run_options", {}))
 
 
@@ -134,19 +136,20 @@ def _with_id(run: Any, early_id: str) -> Any:
     return {**_with_label(run, early_id), "idempotency_key": run.get("idempotency_key") or early_id}
 
 
-def _check(client: Client, settings: bytes) -> None:
-    """Refuses bad settings while the transaction can still roll back. An outage doesn't refuse."""
-    try:
-        _ask_to_check(client, settings)
-    except InvalidRequest as refusal:
-        raise InvalidRequest(f"{refusal} (with on_commit, the run also gets the label {LABEL})") from None
-    except TaskdError:
-        pass
+def _hold(result: TaskResult, submit: Callable[[], None]) -> None:
+    """A failure doesn't raise: the data is committed by then, and Django would skip all later callbacks."""
 
+    def submit_or_log() -> None:
+        try:
+            submit()
+        except Exception as error:
+            fate = "may be lost" if isinstance(error, OutcomeUnknown) else "is lost"
+            text = "the task %s with the id %s %s: its transaction is committed, but its submit has failed: %s"
+            logger.exception(text, result.task.module_path, result.id, fate, error)
+            add_error(result, error)
+            update(result, status=framework_of(result.task).status("FAILED"))
 
-@functools.lru_cache(maxsize=1_024)
-def _ask_to_check(client: Client, settings: bytes) -> None:
-    client._http.send(Request("POST", "/runs/check", settings, timeout=_EXTRA_SECONDS), 0)
+    after_commit(result, submit_or_log)
 
 
 class _TaskClass:
@@ -159,6 +162,12 @@ class _Backend(BaseTaskBackend):
 
     supports_defer = supports_async_task = supports_priority = True
     task_class: Any = _TaskClass()
+    _waits_by_default: bool
+
+    def __init__(self, alias: str, params: dict[str, Any]) -> None:
+        super().__init__(alias, params)
+        if not isinstance(value := self.options.get("on_commit"), bool | None):
+            raise ImproperlyConfigured(f"the option on_commit of TASKS[{alias!r}] is {value!r}: give True or False")
 
     @property
     def _framework(self) -> Framework:
@@ -174,7 +183,8 @@ class _Backend(BaseTaskBackend):
 
     def _commits_first(self, task: Task) -> bool:
         own = getattr(task, "enqueue_on_commit", None)  # only in django-tasks 0.9
-        return self._has_outbox or (self.options.get("on_commit") if own is None else own) is True
+        chosen = self.options.get("on_commit") if own is None else own
+        return self._has_outbox or (self._waits_by_default if chosen is None else bool(chosen))
 
     def _enqueued(self, result: TaskResult, created: datetime | None = None) -> None:
         update(result, enqueued_at=created or timezone.now())
@@ -188,7 +198,7 @@ class _Backend(BaseTaskBackend):
 class TaskdBackend(_Backend):
     """Submits each task as a run. The task's path is the processor, and its queue is a tag."""
 
-    supports_get_result = True
+    supports_get_result = _waits_by_default = True
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
@@ -196,11 +206,12 @@ class TaskdBackend(_Backend):
             known = ", ".join(sorted(_OPTIONS))
             raise ImproperlyConfigured(f"TASKS[{alias!r}] has the unknown option {min(unknown)!r}: there are {known}")
         self.app: str = self.options.get("app", "django")
+        self._submitter = Submitter(self.app)
 
     @property
     def client(self) -> Client:
-        """For what Django has no call for, such as `cancel(result.id)`."""
-        return OutboxClient(self._client, self.outbox) if self.outbox else self._client
+        """For what Django has no call for, such as `cancel(result.id)`. Its `put_job` follows `TIME_ZONE`."""
+        return OutboxClient(self._client, self.outbox) if self.outbox else ProjectClient(self._client)
 
     @property
     def _client(self) -> Client:
@@ -217,31 +228,30 @@ class TaskdBackend(_Backend):
             return []
         if self._has_outbox:
             return [problem] if (problem := problem_of(self.alias, self.options["outbox"])) else []
-        if isinstance(value := self.options.get("on_commit"), bool):
+        if self.options.get("on_commit") is not None:
             return []
-        text = f"The option on_commit of TASKS[{self.alias!r}] is {'not set' if value is None else repr(value)}"
-        effect = "a task that is enqueued in a transaction may start before the commit, or despite a rollback"
-        hint = 'Put "outbox": True or "on_commit": True into its OPTIONS, or "on_commit": False to submit at once.'
-        return [checks.Warning(f"{text}, so {effect}.", hint=hint, id="taskd.W001")]
+        text = f"TASKS[{self.alias!r}] has no outbox, so a task is submitted only after its transaction has committed"
+        risk = "It is lost if the process dies or taskd is unreachable at that moment"
+        hint = 'On PostgreSQL or SQLite, put "outbox": True into its OPTIONS. To accept this, set "on_commit": True.'
+        return [checks.Warning(f"{text}. {risk}.", hint=hint, id="taskd.W001")]
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
         self.validate_task(task)
-        run = _submission(task, arguments_of(task, args, kwargs))
+        run = _submission(task, arguments := arguments_of(task, args, kwargs), self)
         if self.outbox:
             return self._store(self.outbox, task, run)
         commits_first, key = self._commits_first(task), run.get("idempotency_key")
-        is_held = commits_first and must_wait()
+        is_held, early_id = commits_first and must_wait(), ""
         # A later task with the same key may wait for a commit, and must then find this run by its early id.
-        early_id = new_early_id(self.app, key) if is_held or (commits_first and key) else None
-        if not is_held:
-            run_id = self._client.submit(self.app, **(_with_id(run, early_id) if early_id else run))
-            result = new_result(task, early_id or run_id, run["arguments"].json)
-            self._enqueued(result, self._read_back(result, run_id, key))
-            return result
-        body = encode(body_of(_with_id(run, str(early_id))))
-        _check(self._client, encode({"run": body_of(_with_id({**run, "arguments": None}, LABEL))}))
-        result = new_result(task, str(early_id), run["arguments"].json)
-        after_commit(result, functools.partial(self._submit, result, body, key))
+        if is_held or (commits_first and key):
+            run = _with_id(run, early_id := new_early_id(self.app, key))
+        body, key = encode(body_of(run, self.app)), run.get("idempotency_key")
+        result = new_result(task, early_id, arguments.json)
+        if is_held:
+            check_settings(self._client, self.app, run)
+            _hold(result, functools.partial(self._submit, result, body, key, time.monotonic()))
+        else:
+            self._enqueued(result, self._submitter.submit(self._client, result, body, key))
         return result
 
     def _store(self, outbox: Outbox, task: Task, run: Any) -> TaskResult:
@@ -254,34 +264,17 @@ class TaskdBackend(_Backend):
         except InvalidRequest as refusal:
             raise InvalidRequest(f"{refusal} (with an outbox, the run also gets the label {LABEL})") from None
         result = new_result(task, early_id, run["arguments"].json)
-        insert = functools.partial(outbox._insert, row, functools.partial(self._enqueued, result))
-        after_commit(result, insert) if outbox._must_wait() else insert()
+        insert = functools.partial(outbox._insert, row, functools.partial(self._enqueued_late, result))
+        _hold(result, insert) if outbox._must_wait() else insert()
         return result
 
-    def _submit(self, result: TaskResult, body: bytes, key: str | None) -> None:
-        try:
-            path = path_of("apps", self.app, "runs")
-            answer = self._client._send(Request("POST", path, body, repeatable=True, is_quota_final=True))
-            created = self._read_back(result, answer["id"], key)
-        except TaskdError as error:
-            lost = f"the submit of {result.task.module_path} has failed, and Django skips the later on_commit callbacks"
-            error.args = (f"the transaction is committed, but {lost}: {error}",)
-            raise
-        self._enqueued(result, created)
+    def _submit(self, result: TaskResult, body: bytes, key: str, held_since: float) -> None:
+        self._enqueued_late(result, self._submitter.submit(self._client, result, body, key, held_since))
 
-    def _read_back(self, result: TaskResult, run_id: str, key: str | None) -> datetime | None:
-        """Makes the result name the stored run, and returns when that was created. Returns None in an outage."""
-        request = Request("GET", f"{path_of('runs', run_id)}?truncate=true", timeout=_EXTRA_SECONDS)
-        try:
-            run = self._client._http.send(request, 0)
-        except TaskdError:
-            return None
-        if key and run["processor"] != (path := result.task.module_path):
-            taken = f"its idempotency key {key!r} belongs to run {run_id} of {run['processor']}"
-            raise InvalidRequest(f"{path} was not enqueued, because {taken}: put the task's name into the key")
-        if early_id_of(run) != result.id:  # The submit was a duplicate of a run without this id.
-            update(result, id=run_id)
-        return django_time(run["created"])
+    def _enqueued_late(self, result: TaskResult, created: datetime | None = None) -> None:
+        """For after the commit, where a receiver that raises must not stop the other tasks."""
+        update(result, enqueued_at=created or timezone.now())
+        framework_of(result.task).task_enqueued.send_robust(type(self), task_result=result)
 
     def get_result(self, result_id: str) -> TaskResult:
         if pending := pending_result(result_id):
@@ -315,7 +308,7 @@ class TaskdBackend(_Backend):
         if row and row.refusal is not None and "idempotencyKey" in row.run:  # A later task may have the same id.
             request = search_for(result_id, since=row.created)
             with contextlib.suppress(TaskdError):
-                runs = self._client._http.send(replace(request, timeout=_EXTRA_SECONDS), 0)["runs"]
+                runs = self._client._http.send(replace(request, timeout=EXTRA_SECONDS), 0)["runs"]
                 if any(early_id_of(run) and run["state"] != "REFUSED" for run in runs):
                     return None
         return row
@@ -323,6 +316,8 @@ class TaskdBackend(_Backend):
 
 class ImmediateBackend(_Backend):
     """For tests: makes one attempt inside `enqueue`. Unlike Django's own, it has taskd's options, values and steps."""
+
+    _waits_by_default = False
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
         self.validate_task(task)
@@ -348,8 +343,8 @@ class ImmediateBackend(_Backend):
         self._enqueued(result)
         result.worker_ids.append("immediate")
         send_started(result)
-        labels = _run_options(result.task).get("labels") or {}
-        middleware = [import_string(path) for path in self.options.get("middleware", ())]
+        labels = _run_options(result.task, self).get("labels") or {}
+        middleware = [guard_steps, *map(import_string, self.options.get("middleware", ()))]
         try:
             if iscoroutinefunction(result.task.func):
                 async_to_sync(arun_processor)(awaiting, labels=labels, middleware=middleware)

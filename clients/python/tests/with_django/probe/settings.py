@@ -7,6 +7,7 @@ INSTALLED_APPS = ["shop", "with_django.probe", "taskd.django", "taskd.django.out
 ROOT_URLCONF = "shop.urls"
 ALLOWED_HOSTS = ["127.0.0.1"]
 SECRET_KEY = "test"
+SILENCED_SYSTEM_CHECKS = ["taskd.W001"]
 TASKS = {
     "default": {
         "BACKEND": "taskd.django.backends.TaskdBackend",
@@ -15,7 +16,6 @@ TASKS = {
     }
 }
 _options: Any = TASKS["default"]["OPTIONS"]
-_options["on_commit"] = True
 _options["outbox"] = "PROBE_OUTBOX" in os.environ
 if "PROBE_HOOKS" in os.environ:
     _options["middleware"] = ["with_django.probe.hooks.around"]

@@ -1,6 +1,7 @@
 import asyncio
 import os
 import signal
+from contextlib import nullcontext, suppress
 from datetime import date
 from decimal import Decimal
 from typing import Any
@@ -11,7 +12,7 @@ from django.db import connection, transaction
 from django.tasks import task
 from pydantic import BaseModel, Field
 
-from taskd import Throttled
+from taskd import InvalidRequest, Throttled
 from taskd.django.backends import submission
 
 
@@ -102,10 +103,13 @@ def talk(context: Any, is_refused: bool) -> None:
 
 
 @task(takes_context=True)
-def transact(context: Any) -> None:
-    context.taskd.step("inside", lambda _: transaction.atomic()(connection_id.call)())
-    with transaction.atomic():
-        context.taskd.step("around", lambda _: connection_id.call())
+def transact(context: Any, database: str, catches: bool = False) -> list[str]:
+    done: list[str] = []
+    context.taskd.step("inside", lambda _: transaction.atomic(database)(done.append)("inside"))
+    with suppress(InvalidRequest) if catches else nullcontext(), transaction.atomic(database):
+        context.taskd.step("around", lambda _: done.append("around"))
+    context.taskd.sleep("a moment", 0.01)
+    return [context.taskd.step("after", lambda _: "after"), *(each for each in done if each == "around")]
 
 
 @task(takes_context=True)

@@ -20,10 +20,4 @@ class Row(models.Model):
     run = models.TextField()
 
     class Meta:
-        db_table = "taskd_outbox_tasks"
-        indexes = (
-            models.Index(
-                fields=["app", "id"], condition=models.Q(error__isnull=True), name="taskd_outbox_tasks_pending"
-            ),
-            models.Index(fields=["result_id"], name="taskd_outbox_tasks_result"),
-        )
+        db_table = "taskd_outbox_tasks"  # The migration adds the indexes, because MySQL would refuse them.

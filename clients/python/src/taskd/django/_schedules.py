@@ -1,0 +1,36 @@
+"""Makes the schedules of a project follow its TIME_ZONE."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from django.conf import settings
+
+from .._answers import Job
+from .._client import Client
+from .._model import JobOptions
+from .._submittable import Submittable
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+_IN_A_ZONE = ("cron", "calendars", "only_workdays")
+
+
+def with_zone(job: Mapping[str, Any]) -> Any:
+    """A job whose times need no zone gets none, so that it stays as it is when TIME_ZONE changes."""
+    if job.get("zone") is None and settings.TIME_ZONE and any(map(job.get, _IN_A_ZONE)):
+        return {**job, "zone": settings.TIME_ZONE}
+    return job
+
+
+class ProjectClient(Client):
+    """The value of `TaskdBackend.client`."""
+
+    def __init__(self, client: Client) -> None:
+        vars(self).update(vars(client))  # They share their connections.
+
+    def put_job(self, app: str, name: str, processor: str | Submittable[Any], **options: Unpack[JobOptions]) -> Job:
+        # A task of `taskd.Worker` may have a zone of its own, which an option would replace.
+        return super().put_job(app, name, processor, **(with_zone(options) if isinstance(processor, str) else options))
