@@ -4,8 +4,15 @@
  */
 
 import { type Change, changesBetween, type Path, placeName, snapshotOf } from '../base/value-changes.js';
-import { decodePayload, encodePayload, isJson, type PayloadFormat, withoutTypes } from './payload.js';
-import { arrivalOf, checkedBy, withParsed } from './schema-check.js';
+import {
+  decodePayload,
+  encodePayload,
+  isJson,
+  type PayloadFormat,
+  type PlainDecoder,
+  plainDecoder,
+} from './payload.js';
+import { arrivalOf, checkedBy, pathOf, withChecked, withParsed } from './schema-check.js';
 import type { SchemaResult, StandardSchema } from './standard-schema.js';
 import { asEncoded } from './values/encoded.js';
 
@@ -37,8 +44,8 @@ export function withCompleted<R>(
   const { schema, bytes, format, what, isJob } = sending;
   const arrival = arrivalOf(bytes, what, format);
   const restored = snapshotOf(arrival.value);
-  const complete = (output: unknown, plain?: Uint8Array): R | Promise<R> => {
-    const input = plain === undefined ? restored : decodePayload(plain, what);
+  const complete = (output: unknown, places?: readonly Path[]): R | Promise<R> => {
+    const input = places === undefined ? restored : arrival.plain()!(places);
     const added = isJob ? [] : changesBetween(input, output).filter(({ before }) => before === undefined);
     if (added.length === 0) return use(output, bytes);
     const completed = new Completion(sending, output).with(added);
@@ -51,8 +58,8 @@ export function withCompleted<R>(
 class Completion {
   readonly #sending: Sending;
   readonly #output: unknown;
-  /** In this try, the schema gets the plain JSON. */
-  #isPlain = false;
+  /** Where the schema has needed plain JSON in this try. */
+  #places: readonly Path[] | undefined;
   #tries = 0;
 
   constructor(sending: Sending, output: unknown) {
@@ -72,16 +79,23 @@ class Completion {
     }
   }
 
-  /** As in `withChecked`, the plain JSON is tried after the restored value was `refused`. */
-  #try(added: readonly Change[], refused?: SchemaResult<unknown>): Uint8Array | Promise<Uint8Array> {
-    this.#isPlain = refused !== undefined;
+  #try(added: readonly Change[]): Uint8Array | Promise<Uint8Array> {
+    const { schema, what, format } = this.#sending;
     const bytes = this.#bytesWith(added);
-    const holder = { root: this.#input(bytes) };
     // A field that the schema doesn't read is the output of a transform, which must not be stored.
     const read = new Set<Change>();
-    for (const each of added) watch(...slotOf(holder, each.path), () => read.add(each));
-    const judge = (result: SchemaResult<unknown>): Uint8Array | Promise<Uint8Array> => {
-      if (result.issues && !refused && withoutTypes(bytes, this.#sending.format)) return this.#try(added, result);
+    const watched = (root: unknown): unknown => {
+      const holder = { root };
+      read.clear();
+      for (const each of added) watch(...slotOf(holder, each.path), () => read.add(each));
+      return holder.root;
+    };
+    const plain = (): PlainDecoder | undefined => {
+      const decode = plainDecoder(bytes, what, format);
+      return decode && ((places) => watched(decode(places)));
+    };
+    const judge = (result: SchemaResult<unknown>, places?: readonly Path[]): Uint8Array | Promise<Uint8Array> => {
+      this.#places = places;
       const changes = result.issues ? [] : changesBetween(this.#output, result.value);
       const inputs = added.filter((each) => read.has(each));
       if (!result.issues && changes.length === 0) {
@@ -94,12 +108,12 @@ class Completion {
         return ignored instanceof Promise ? ignored.then(without) : without(ignored);
       }
       if (added.length === 0) return bytes;
-      const kept =
-        inputs.length < added.length ? inputs : apartFrom(this.#faultsOf((result.issues && refused) || result), added);
+      const kept = inputs.length < added.length ? inputs : apartFrom(this.#faultsOf(result), added);
       return this.#try(kept.length < added.length && ++this.#tries < triesMax ? kept : []);
     };
-    const result = checkedBy(this.#sending.schema, holder.root);
-    return 'then' in result ? Promise.resolve(result).then(judge) : judge(result);
+    return withChecked(schema, { value: watched(this.#decode(bytes)), plain }, judge) as
+      | Uint8Array
+      | Promise<Uint8Array>;
   }
 
   /**
@@ -138,7 +152,7 @@ class Completion {
 
   /** The places where a further parse has failed, or differs from the first. */
   #faultsOf(result: SchemaResult<unknown>): Path[] {
-    if (result.issues) return result.issues.map(({ path = [] }) => path.map(keyOf));
+    if (result.issues) return result.issues.map(pathOf);
     return changesBetween(this.#output, result.value).map(({ path }) => path);
   }
 
@@ -171,7 +185,8 @@ class Completion {
 
   /** What the schema will get in the worker. */
   #input(bytes: Uint8Array): unknown {
-    return this.#decode((this.#isPlain && withoutTypes(bytes, this.#sending.format)) || bytes);
+    const decode = this.#places && plainDecoder(bytes, this.#sending.what, this.#sending.format);
+    return decode ? decode(this.#places!) : this.#decode(bytes);
   }
 }
 
@@ -203,11 +218,6 @@ function watch(owner: object, key: string | number, onRead: () => void): void {
     },
     set: (given: unknown) => (value = given),
   });
-}
-
-function keyOf(segment: PropertyKey | { readonly key: PropertyKey }): string | number {
-  const key = typeof segment === 'object' ? segment.key : segment;
-  return typeof key === 'number' ? key : String(key);
 }
 
 /** Returns the changes that are neither at, in nor around one of the `faults`. */

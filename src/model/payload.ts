@@ -8,6 +8,7 @@ import { asBuffer } from '../base/bytes.js';
 import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { isBytes, shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
+import type { Path } from '../base/value-changes.js';
 import { payloadBytesMax } from './artifact-limits.js';
 import { type Classes, noClasses } from './values/classes.js';
 import { datesTypes } from './values/dates.js';
@@ -17,6 +18,7 @@ import { parseExactly } from './values/exact-json.js';
 import { fromJson } from './values/from-json.js';
 import { hiddenDigests } from './values/hidden-digests.js';
 import { lose } from './values/lost-parts.js';
+import { withPlainAt } from './values/plain-places.js';
 import { type LossRules, toJson } from './values/to-json.js';
 import { bytesTypes, hasTrailer, joinPayload, shownPayload, splitPayload } from './values/trailer.js';
 
@@ -58,6 +60,26 @@ export function checkCodecOption(given: unknown): void {
   if (given === undefined || isCodec(given)) return;
   const remedy = 'give an object with the functions encode and decode';
   throw invalid(`codec is ${shown(given)}: ${remedy}`);
+}
+
+/**
+ * A codec takes the place of a task's `classes`, except for thrown errors. Throws INVALID if it turns an instance of a listed
+ * class into something else. @internal
+ */
+export function checkCodecKeeps(codec: PayloadCodec, classes: Classes, task: string): void {
+  for (const [name, { prototype }] of classes.entries) {
+    if (prototype instanceof Error) continue;
+    let copy: unknown;
+    try {
+      copy = codec.decode(codec.encode(Object.create(prototype)));
+    } catch {
+      // Either the codec needs a complete instance, or it will refuse each one with its own error.
+      continue;
+    }
+    if (Object.prototype.isPrototypeOf.call(prototype, copy as object)) continue;
+    const problem = `task "${task}" has ${name} in its classes, but the codec, which answers for all types, doesn't restore it`;
+    throw invalid(`${problem}: make the codec restore ${name}, or remove it from classes and send plain data`);
+  }
 }
 
 /** The rules of one way on which values travel. @internal */
@@ -255,13 +277,20 @@ export function argumentBytes(payload: Uint8Array, format: PayloadFormat): Uint8
 }
 
 /**
- * For a schema that has refused the value of `payload`: the payload without its types. Undefined if it has none, or
- * if the rest is not JSON. @internal
+ * For a schema that has refused the value of `payload`: a function that decodes it with plain JSON at some places.
+ * Undefined if the payload has no types, or if the rest is not JSON. @internal
  */
-export function withoutTypes(payload: Uint8Array, format: PayloadFormat): Uint8Array | undefined {
+export function plainDecoder(payload: Uint8Array, what: string, format: PayloadFormat): PlainDecoder | undefined {
   const { body, types } = splitPayload(payload);
-  return types === '' || types === untypedTypes || !isJson(format) || isPlainlyBytes(body) ? undefined : body;
+  if (types === '' || types === untypedTypes || !isJson(format) || isPlainlyBytes(body)) return undefined;
+  return (places) => {
+    const json = decodePayload(body, what);
+    return places.reduce((value, path) => withPlainAt(value, json, path), decodePayload(payload, what, format));
+  };
 }
+
+/** @internal */
+export type PlainDecoder = (places: readonly Path[]) => unknown;
 
 /** The text of a payload's body, for `parsePayload`. */
 export function payloadText(bytes: Uint8Array): string {

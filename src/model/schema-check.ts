@@ -1,11 +1,14 @@
 /** Checks the arguments of a run against its processor's schema. */
-import { decodePayload, type PayloadFormat, withoutTypes } from './payload.js';
+import type { Path } from '../base/value-changes.js';
+import { decodePayload, type PayloadFormat, type PlainDecoder, plainDecoder } from './payload.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 import { checkWithZod, isZod } from './zod-check.js';
 
 const shownIssuesMax = 10;
 /** Messages can quote the arguments, which may be large. */
 const issueLengthMax = 300;
+/** A schema may name only one refused place at a time. After this many parses, it gets plain JSON everywhere. */
+const parsesMax = 8;
 
 export function isStandardSchema(given: unknown): given is StandardSchema {
   const standard = (given as Partial<StandardSchema> | null | undefined)?.['~standard'];
@@ -15,33 +18,54 @@ export function isStandardSchema(given: unknown): given is StandardSchema {
 /** A decoded payload. */
 export interface Arrival {
   readonly value: unknown;
-  /** Returns the payload without its types, if it has any. */
-  readonly plain: () => Uint8Array | undefined;
+  /** Returns undefined if the payload has no types. */
+  readonly plain: () => PlainDecoder | undefined;
   /** Names the value, in the plural. */
   readonly what: string;
 }
 
 export function arrivalOf(payload: Uint8Array, what: string, format: PayloadFormat): Arrival {
-  return { value: decodePayload(payload, what, format), plain: () => withoutTypes(payload, format), what };
+  return { value: decodePayload(payload, what, format), plain: () => plainDecoder(payload, what, format), what };
 }
 
 /**
- * Gives the schema the restored value and, if it refuses that, the plain JSON. `use` gets the payload of that JSON if the
- * schema has accepted it. With a synchronous schema, the call is synchronous too, so that the watchdog can tell which run
- * blocks the event loop.
+ * Gives the schema the restored value and, at the places where it refuses that, the plain JSON. If it then accepts, `use`
+ * gets those places. With a synchronous schema, the call is synchronous too, so that the watchdog can tell which run blocks
+ * the event loop.
  */
 export function withChecked<R>(
   schema: StandardSchema<unknown>,
-  { value, plain, what }: Arrival,
-  use: (result: SchemaResult<unknown>, plain?: Uint8Array) => R,
+  { value, plain }: Omit<Arrival, 'what'>,
+  use: (result: SchemaResult<unknown>, places?: readonly Path[]) => R,
 ): R | Promise<R> {
   return after(checkedBy(schema, value), (first) => {
-    const json = first.issues && plain();
-    if (json === undefined) return use(first);
-    return after(checkedBy(schema, decodePayload(json, what)), (second) =>
-      second.issues ? use(first) : use(second, json),
-    );
+    const decode = first.issues && plain();
+    if (decode === undefined) return use(first);
+    const tried = new Map<string, Path>();
+    const again = (issues: readonly SchemaIssue[], parses: number): R | Promise<R> => {
+      const next = parses < parsesMax ? issues.map((issue) => untriedPlace(pathOf(issue), tried)) : [[]];
+      for (const path of next) tried.set(JSON.stringify(path), path);
+      const places = [...tried.values()];
+      return after(checkedBy(schema, decode(places)), (result) => {
+        if (!result.issues) return use(result, places);
+        return tried.has('[]') ? use(first) : again(result.issues, parses + 1);
+      }) as R | Promise<R>;
+    };
+    return again(first.issues!, 1);
   }) as R | Promise<R>;
+}
+
+/** If the JSON at a place is refused too, the cause may be beside it, as with a rule that compares two fields. */
+function untriedPlace(path: Path, tried: ReadonlyMap<string, Path>): Path {
+  const depth = path.findIndex((_, i) => tried.has(JSON.stringify(path.slice(0, i + 1))));
+  return depth < 0 ? path : path.slice(0, depth);
+}
+
+export function pathOf({ path = [] }: SchemaIssue): Path {
+  return Array.from(path, (segment) => {
+    const key = typeof segment === 'object' && segment !== null ? segment.key : segment;
+    return typeof key === 'number' ? key : String(key);
+  });
 }
 
 function after<R>(result: ReturnType<typeof checkedBy>, use: (result: SchemaResult<unknown>) => R): R | Promise<R> {
@@ -53,12 +77,12 @@ function after<R>(result: ReturnType<typeof checkedBy>, use: (result: SchemaResu
 export function withParsed<R>(
   schema: StandardSchema<unknown>,
   arrival: Arrival,
-  use: (parsed: unknown, plain?: Uint8Array) => R,
+  use: (parsed: unknown, places?: readonly Path[]) => R,
   refusal: (problem: string) => Error,
 ): R | Promise<R> {
-  return withChecked(schema, arrival, (result, plain) => {
+  return withChecked(schema, arrival, (result, places) => {
     if (result.issues) throw refusal(mismatchText(arrival.what, result.issues));
-    return use(result.value, plain);
+    return use(result.value, places);
   });
 }
 
@@ -73,7 +97,8 @@ export const mismatchText = (what: string, issues: readonly SchemaIssue[]): stri
   `${what} don't match the schema: ${issuesText(issues)}`;
 
 function issuesText(issues: readonly SchemaIssue[]): string {
-  const texts = Array.from(issues.slice(0, shownIssuesMax), ({ path = [], message }) => {
+  const texts = Array.from(issues.slice(0, shownIssuesMax), (issue) => {
+    const [path, { message }] = [pathOf(issue), issue];
     const text = (path.length === 0 ? message : `${fieldName(path)}: ${message}`).replace(/\s*\n\s*/g, ' ');
     return text.length > issueLengthMax ? `${text.slice(0, issueLengthMax)}…` : text;
   });
@@ -82,12 +107,11 @@ function issuesText(issues: readonly SchemaIssue[]): string {
 }
 
 /** Writes a path as in JavaScript: `items[0].count`. */
-function fieldName(path: NonNullable<SchemaIssue['path']>): string {
+function fieldName(path: Path): string {
   let name = '';
-  for (const segment of path) {
-    const key = typeof segment === 'object' && segment !== null ? segment.key : segment;
+  for (const key of path) {
     if (typeof key === 'number') name += `[${key}]`;
-    else name += `${name === '' ? '' : '.'}${String(key)}`;
+    else name += `${name === '' ? '' : '.'}${key}`;
   }
   return name;
 }

@@ -31,7 +31,11 @@ type ArgsIfBatch<B, Then, Else> = NoInfer<B> extends BatchSettings ? IfBatch<B, 
 type InstancesOf<C> = ClassList extends C
   ? AnyClasses
   : PrototypeOf<C extends readonly unknown[] ? C[number] : C[keyof C]>;
-type PrototypeOf<C> = C extends { readonly prototype: infer L } ? L : never;
+type PrototypeOf<C> = (C extends { readonly class: infer K } ? K : C) extends infer K
+  ? K extends { readonly prototype: infer L }
+    ? L
+    : never
+  : never;
 
 /** The type of a task's `run`. */
 type TaskRun<O, R, A, S, B, L, Item = O, Entry = R> = (
@@ -88,11 +92,15 @@ export interface TaskOptions<
   readonly signals?: IfBatch<B, never, S>;
   /**
    * The classes whose instances and errors keep their class in the task's arguments, result, steps, signals and failures,
-   * such as `[Order, CardDeclined]`. Built-in errors need no entry. A subclass arrives as its nearest listed class.
+   * such as `[Order, CardDeclined]`. Built-in errors need no entry. List each subclass too: only an error arrives as its
+   * nearest listed class.
    *
    * An instance is made from its fields, without a call of its constructor. So a class with private fields needs `toJSON`
-   * and a static `fromJSON`. Runs store the name of each class. If a minifier changes names, or you rename a class, give an
+   * and a static `fromJSON`, and so does one whose `toJSON` leaves fields out or changes them. For a library's class, give
+   * a `ForeignClass`. Runs store the name of each class. If a minifier changes names, or you rename a class, give an
    * object, whose keys are stored instead: `{ Order, CardDeclined }`.
+   *
+   * With a codec, only errors that are thrown use this list. A worker refuses a codec that loses one of the other classes.
    */
   readonly classes?: C;
   /** Makes `run` get several runs in one call, as in a `BatchProcessor`: how many at most, and how long the worker waits for them. */

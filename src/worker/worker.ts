@@ -34,7 +34,7 @@ export type { PayloadCodec } from '../model/payload.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 export type { AnyTasks, Json, Task, TaskMap, WithCodec } from '../model/tasks.js';
-export type { ClassList, ListedClass } from '../model/values/classes.js';
+export type { ClassList, ForeignClass, ListedClass } from '../model/values/classes.js';
 export { followLog } from './attempts/follow-log.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
 export {

@@ -63,12 +63,17 @@ function edited(json: unknown, [choice = 0, ...choices]: readonly number[]): unk
   return Array.isArray(json) ? entries.map(([, item]) => item) : Object.fromEntries(entries);
 }
 
-t.test('Python reads each edit', async (t) => {
+t.test('Python reads each edit that is accepted', async (t) => {
   const choices = fc.sample(fc.array(fc.noBias(fc.nat()), { minLength: 8, maxLength: 8 }), 10 * payloads.length);
-  const edits = choices.map((each, i) => {
+  const edits = choices.flatMap((each, i) => {
     const old = payloads[i % payloads.length]!;
     const json = jsonText([edited((foreignValue(old.json) as unknown[])[0], each)]);
-    return { json, types: keptTypes(old, json, i % 3 === 0 ? old.types : undefined) };
+    try {
+      return [{ json, types: keptTypes(old, json, i % 3 === 0 ? old.types : undefined) }];
+    } catch (error) {
+      if (!/the edited text/.test(String(error))) throw error;
+      return [];
+    }
   });
   t.same(inPython<string[]>(read, edits).slice(0, 10), []);
 });

@@ -49,6 +49,40 @@ t.test('a default for the whole value, a Date, and a field that was added in pla
   t.strictSame(filled.stored, filled.output);
 });
 
+t.test('plain JSON takes only the places that the schema refuses', async (t) => {
+  const [at, text] = [new Date(0), new Date(0).toISOString()];
+  const row = z.object({
+    at: z.iso.datetime(),
+    due: z.date(),
+    meta: z.any(),
+    made: z.date().default(() => new Date()),
+  });
+  const given = { at, due: at, meta: { ids: new Set([at]) } };
+  const { output, stored } = await send(z.object({ rows: z.array(row), tags: z.array(z.string()) }), {
+    rows: [given],
+    tags: new Set([at]),
+  });
+  const { made } = output.rows[0];
+  t.strictSame(output, { rows: [{ ...given, at: text, made }], tags: [text] });
+  t.strictSame(stored.rows, [{ ...given, made }], 'the default is stored');
+
+  const span = z.object({ from: z.any(), to: z.any() }).refine(({ from }) => from === text, { path: ['to'] });
+  const compared = await send(z.object({ span, meta: z.any() }), { span: { from: at, to: at }, meta: at });
+  t.strictSame(compared.output, { span: { from: text, to: text }, meta: at }, 'a rule names another field');
+
+  const validate = (value: unknown) => {
+    const index = (value as unknown[]).findIndex((each) => each !== text);
+    return index < 0 ? { value } : { issues: [{ message: 'no text', path: [{ key: index }] }] };
+  };
+  const stopsEarly = { '~standard': { version: 1, vendor: 'test', validate } } as const;
+  t.strictSame((await send(stopsEarly, Array(50).fill(at))).output, Array(50).fill(text));
+});
+
+t.test('NaN and the infinities are never text for a schema', async (t) => {
+  await t.rejects(send(z.object({ name: z.string() }), { name: Number.NaN }), /name: .*expected string/);
+  await t.rejects(send(z.array(z.string()), new Set([1 / 0])), /don't match/);
+});
+
 t.test('a field that only a transform makes is not stored, and keeps no default from being stored', async (t) => {
   for (const object of [z.object({ id }), z.strictObject({ id }), z.looseObject({ id })]) {
     const { output, stored } = await send(

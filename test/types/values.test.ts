@@ -67,6 +67,14 @@ export async function withClasses(client: TaskdClient, order: Order, price: Deci
   });
   const later = task({ app: 'a', name: 'later', classes: { Money: Decimal } }).returns<Decimal>();
   later.withRun((_, { step }) => step('a', () => price));
+  const foreign = task({
+    app: 'a',
+    name: 'foreign',
+    classes: [Order, { class: Decimal, fromJSON: (text) => price.plus(text) }],
+    run: () => ({ order, price }),
+  });
+  const restored = await client.run(foreign);
+  isTrue<Same<typeof restored, { order: Order; price: Decimal }>>();
   const batch = task({
     app: 'a',
     name: 'b',

@@ -10,15 +10,51 @@ export interface ListedClass {
   /** The prototype of the restored instances. The constructor isn't called. */
   readonly prototype: object;
   /** Makes an instance from what its `toJSON` has returned. A class with private fields needs both. */
-  fromJSON?(json: never): unknown;
+  // biome-ignore lint/suspicious/noExplicitAny: as in `ForeignClass`, whose parameter the compiler otherwise can't infer
+  fromJSON?(json: any): unknown;
+}
+
+/** An entry of `classes` for a class that you can't change, such as `{ class: Decimal, fromJSON: (text) => new Decimal(text) }`. */
+export interface ForeignClass {
+  /** The class. */
+  readonly class: Pick<ListedClass, 'name' | 'prototype'>;
+  /** Makes an instance from what `toJSON` has returned. */
+  // biome-ignore lint/suspicious/noExplicitAny: the user's function needs no annotation
+  fromJSON(json: any): unknown;
+  /** Returns what is sent for an instance. Default: the instance's own `toJSON`. */
+  // biome-ignore lint/suspicious/noExplicitAny: likewise
+  toJSON?(instance: any): unknown;
 }
 
 /** Payloads name a class by its `name`, or by its key in an object, which a minifier leaves alone. */
-export type ClassList = readonly ListedClass[] | Readonly<Record<string, ListedClass>>;
+export type ClassList = readonly (ListedClass | ForeignClass)[] | Readonly<Record<string, ListedClass | ForeignClass>>;
+
+/** @internal */
+export interface ClassEntry {
+  readonly prototype: object;
+  readonly fromJSON: ((json: unknown) => unknown) | undefined;
+  /** Undefined if the instance's own `toJSON` applies. */
+  readonly toJSON: ((instance: object) => unknown) | undefined;
+}
+
+function entryOf(given: unknown, key: string, remedy: string): ClassEntry & { readonly name: string } {
+  const entry: Record<string, unknown> = isRecord(given) ? given : { class: given, fromJSON: Object(given).fromJSON };
+  const { class: made, fromJSON, toJSON } = entry;
+  if (typeof made !== 'function' || typeof made.prototype !== 'object' || made.prototype === null) {
+    throw invalid(`classes has ${shown(given)} at ${key}: ${remedy}`);
+  }
+  if (made !== given && (typeof fromJSON !== 'function' || typeof (toJSON ?? made.prototype.toJSON) !== 'function')) {
+    throw invalid(
+      `the entry for ${made.name} in classes needs the function fromJSON, and toJSON if the class has none`,
+    );
+  }
+  const bound = (method: unknown) => (typeof method === 'function' ? method.bind(given) : undefined);
+  return { name: made.name, prototype: made.prototype, fromJSON: bound(fromJSON), toJSON: bound(toJSON) };
+}
 
 /** @internal */
 export class Classes {
-  readonly #byName = new Map<string, ListedClass>();
+  readonly #byName = new Map<string, ClassEntry>();
   readonly #names = new Map<object, string>();
 
   /** Throws INVALID unless `given` is a `ClassList`. */
@@ -26,20 +62,26 @@ export class Classes {
     const remedy = 'give classes, as in [Order, CardDeclined] or { Order, CardDeclined }';
     if (!Array.isArray(given) && !isRecord(given)) throw invalid(`classes is ${shown(given)}: ${remedy}`);
     for (const [key, each] of Object.entries(given)) {
-      if (typeof each !== 'function' || (!isRecord(each.prototype) && !Array.isArray(each.prototype))) {
-        throw invalid(`classes has ${shown(each)} at ${key}: ${remedy}`);
-      }
-      const name: string = Array.isArray(given) ? each.name : key;
-      if (name === '' || (this.#byName.get(name) ?? each) !== each) {
+      const entry = entryOf(each, key, remedy);
+      const name = Array.isArray(given) ? entry.name : key;
+      if (name === '' || (this.#byName.get(name) ?? entry).prototype !== entry.prototype) {
         const problem = name === '' ? 'a class without a name' : `two classes with the name ${name}`;
         throw invalid(`classes has ${problem}: name them by the keys of an object, as in { Order, CardDeclined }`);
       }
-      this.#byName.set(name, each);
-      this.#names.set(each.prototype, name);
+      this.#add(name, entry);
     }
   }
 
-  named(name: unknown): ListedClass | undefined {
+  #add(name: string, entry: ClassEntry): void {
+    this.#byName.set(name, entry);
+    this.#names.set(entry.prototype, name);
+  }
+
+  get entries(): Iterable<[name: string, entry: ClassEntry]> {
+    return this.#byName;
+  }
+
+  named(name: unknown): ClassEntry | undefined {
     return this.#byName.get(name as string);
   }
 
@@ -53,9 +95,16 @@ export class Classes {
 
   /** These classes, and those of `other` that have other names. */
   with(other: Classes): Classes {
-    return other.#byName.size === 0 ? this : new Classes(Object.fromEntries([...other.#byName, ...this.#byName]));
+    if (other.#byName.size === 0) return this;
+    const both = new Classes();
+    for (const [name, entry] of new Map([...other.#byName, ...this.#byName])) both.#add(name, entry);
+    return both;
   }
 }
 
 /** @internal */
 export const noClasses: Classes = new Classes();
+
+/** For a listed class whose instances can't be made from their fields. @internal */
+export const formRemedy = (name: unknown): string =>
+  `give ${name} toJSON() and a static fromJSON(), or list it as { class: ${name}, fromJSON }`;

@@ -3,10 +3,11 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { isPlain, isRecord } from '../../base/objects.js';
 import { thrownLine } from '../../base/user-code.js';
+import { daysInMonth } from '../../timer/civil-date.js';
 import { builtInError, mainErrorFields } from './built-in-errors.js';
-import type { Classes } from './classes.js';
+import { type Classes, formRemedy } from './classes.js';
 import { datesTypes, withDates } from './dates.js';
-import { lose } from './lost-parts.js';
+import { hide, lose } from './lost-parts.js';
 import { atPath, pathText, type ValuePath } from './value-path.js';
 
 /** Short types can select many parts. This bounds the work: for any payload, and for each character of its JSON. */
@@ -38,11 +39,13 @@ function define(holder: object, key: string, value: unknown, enumerable: boolean
   Object.defineProperty(holder, key, { value, enumerable, writable: true, configurable: true });
 }
 
-const isoDate = /^(?:[+-]\d\d)?\d{4}-\d\d-\d\d(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/;
+const isoDate = /^((?:[+-]\d\d)?\d{4})-(\d\d)-(\d\d)(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/;
 
 function dateOf(json: unknown): Date {
   if (json === null) return new Date(Number.NaN);
-  const date = typeof json === 'string' && isoDate.test(json) && new Date(json);
+  const civil = typeof json === 'string' && isoDate.exec(json);
+  // `Date` would take 31 February for a day in March.
+  const date = civil && Number(civil[3]) <= daysInMonth(Number(civil[1]), Number(civil[2])) && new Date(json);
   need(date && !Number.isNaN(date.getTime()), 'a date in ISO 8601');
   return date;
 }
@@ -64,14 +67,17 @@ function listOf<T>(json: unknown, wanted: string, fits: (item: unknown) => boole
   return json;
 }
 
-function errorOf(json: unknown, [className, enumerable]: readonly unknown[]): Error {
+function errorOf(json: unknown, [className, enumerable, others]: readonly unknown[]): Error {
   need(isObject(json) && typeof json['name'] === 'string' && typeof json['message'] === 'string', 'an error');
   const error = builtInError(className, json['message'], json['name']);
   const shown = listOf(enumerable ?? [], 'names');
+  const hidden = listOf(others ?? [], 'names');
   delete error.stack;
   for (const key of Reflect.ownKeys(json) as string[]) {
     const field = Object.getOwnPropertyDescriptor(json, key)!;
-    if (!mainErrorFields.includes(key) || shown.includes(key)) Object.defineProperty(error, key, field);
+    if (field.get !== undefined) lose(error, key, field.get as () => never);
+    else if (mainErrorFields.includes(key) ? shown.includes(key) : !hidden.includes(key))
+      Object.defineProperty(error, key, field);
     else if (key !== 'name' || error.name !== field.value) define(error, key, field.value, false);
   }
   return error;
@@ -131,6 +137,9 @@ const makers = new Map<unknown, Maker>(
   }),
 );
 for (const made of numberArrays) makers.set(made.name, (json) => new made(listOf<number>(json, 'numbers', isNumber)));
+
+const membersRemedy =
+  "return the values that you need in a plain object, or add your own class to the task's classes. If it has private fields, give it toJSON() and a static fromJSON()";
 
 const noDetails: readonly unknown[] = [];
 
@@ -196,12 +205,16 @@ class Reader {
         return this.#thrower([...this.path], `it was ${label}`, 'return data in its place');
       }
       case 'lostMembers':
-        return this.#lose(
-          inner,
-          members,
-          label,
-          "return the values that you need in a plain object, or add your own class to the task's classes",
-        );
+      case 'hiddenMembers':
+        return this.#lose(inner, members, label, membersRemedy, name === 'lostMembers' ? lose : hide);
+      case 'lostSymbols':
+        need(isObject(inner), 'an object');
+        // Libraries copy only enumerable keys. A query that lost a condition in that way would match too much.
+        for (const key of this.#names(details)) {
+          const get = this.#thrower([...this.path, `Symbol(${key})`], 'its key is a symbol', 'return it under a name');
+          hide(inner, Symbol.for(key), get, true);
+        }
+        return inner;
       case 'instance': {
         need(typeof inner === 'object' && inner !== null, 'an object');
         const listed = this.#classes.named(label);
@@ -209,21 +222,34 @@ class Reader {
       }
       case 'fromJSON': {
         const listed = this.#classes.named(label);
-        return listed?.fromJSON ? listed.fromJSON(inner as never) : inner;
+        if (listed === undefined) return inner;
+        if (listed.fromJSON !== undefined) return listed.fromJSON(inner);
+        const fields = isObject(inner) ? inner : undefined;
+        const instance = Object.setPrototypeOf({ ...fields }, listed.prototype);
+        // The class's own `toJSON` would read the fields that are lost.
+        define(instance, 'toJSON', () => (fields ? { ...fields, ...instance } : inner), false);
+        for (const each of this.#names(members)) delete instance[each];
+        return this.#lose(instance, members, label, formRemedy(label));
       }
       default:
         return inner;
     }
   }
 
-  #lose(holder: unknown, members: unknown, label: unknown, remedy: string): unknown {
-    need(typeof holder === 'object' && holder !== null, 'an object');
-    for (const name of listOf<string>(members ?? [], 'names', (each) => typeof each === 'string')) {
-      need(--this.#partsLeft >= 0, 'types that select fewer parts');
+  #lose(holder: unknown, members: unknown, label: unknown, remedy: string, mark: typeof lose = lose): unknown {
+    // A reader that doesn't list the class may get a string from its `toJSON`.
+    if (typeof holder !== 'object' || holder === null) return holder;
+    for (const name of this.#names(members)) {
       if (!Object.hasOwn(holder, name))
-        lose(holder, name, this.#thrower([...this.path, name], `it was a member of ${label}`, remedy));
+        mark(holder, name, this.#thrower([...this.path, name], `it was a member of ${label}`, remedy));
     }
     return holder;
+  }
+
+  #names(given: unknown): string[] {
+    const names = listOf<string>(given ?? [], 'names', (each) => typeof each === 'string');
+    need((this.#partsLeft -= names.length) >= 0, 'types that select fewer parts');
+    return names;
   }
 
   #thrower(path: ValuePath, cause: string, remedy: string): () => never {

@@ -1,6 +1,6 @@
 /**
  * A person edits the JSON of a payload, and not its types. This keeps each type whose part of the JSON still fits it, so
- * that stale types never fail a run.
+ * that stale types never fail a run. Text that is edited into text of the wrong form is refused: it is probably a typo.
  */
 import { invalid } from '../../base/errors.js';
 import { isRecord } from '../../base/objects.js';
@@ -13,6 +13,7 @@ import { matchedItems } from './matched-items.js';
 import { detailsInPython, nameOf } from './python-types.js';
 import { toJson } from './to-json.js';
 import { ValueIds } from './value-ids.js';
+import { atPath, type ValuePath } from './value-path.js';
 
 /** JSON text with its types, which are empty for none. */
 export interface TypedJson {
@@ -25,7 +26,8 @@ const workMax = { base: 4_000_000, perCharacter: 100 };
 
 /**
  * Returns the types for `json`, which is an edit of `old`. `given` are the types that came with the edit. If they are the
- * old ones, they may be stale. Otherwise they replace those. Throws INVALID if the types are too intricate to follow.
+ * old ones, they may be stale. Otherwise they replace those. Throws INVALID if the types are too intricate to follow, or
+ * edited text doesn't fit its type.
  */
 export function keptTypes(old: TypedJson, json: string, given?: string): string {
   const isStale = given === undefined || given === old.types;
@@ -91,9 +93,10 @@ const fieldOf = (json: unknown, key: string | number): unknown =>
 class Keeper {
   readonly #ids: ValueIds;
   readonly #followsItems: boolean;
+  readonly #path: ValuePath = [];
   #workLeft: number;
 
-  /** Unless it `followsItems`, the items of an array count as edited in their places. */
+  /** Unless it `followsItems`, the items of an array count as edited in their places, and no text is refused. */
   constructor(ids: ValueIds, followsItems: boolean, workLeft: number) {
     this.#ids = ids;
     this.#followsItems = followsItems;
@@ -120,15 +123,32 @@ class Keeper {
       this.#ids.of(path.reduce(fieldOf, before)) === this.#ids.of(path.reduce(fieldOf, now));
     this.#spend(JSON.stringify(types).length);
     const left = detailsInPython(name, { json: now, inner, isUnchanged }, details);
-    if (left === false) return inner;
+    if (left === false) return this.#unfit(name, inner, before, now);
     const isSame = inner === given && (left === details || this.#ids.of(left) === this.#ids.of(details));
     const kept = isSame ? types : inner === null && left.length === 0 ? name : [name, inner, ...left];
-    return fitsInNode(now, JSON.stringify(kept)) ? kept : inner;
+    return fitsInNode(now, JSON.stringify(kept)) ? kept : this.#unfit(name, inner, before, now);
+  }
+
+  /** Returns the `inner` types, which remain without `name`. */
+  #unfit(name: unknown, inner: unknown, before: unknown, now: unknown): unknown {
+    if (!this.#followsItems || typeof now !== 'string' || now === before) return inner;
+    const example =
+      name === 'Date' ? 'a real day with its zone, as in 2031-01-31T09:00:00Z' : 'it in the form that it had';
+    throw invalid(
+      `the edited text${atPath(this.#path)} is no valid ${name}: write ${example}. To make it plain text, first set it to null, or send "argumentsTypes": null`,
+    );
+  }
+
+  #keepAt(key: string | number, types: unknown, before: unknown, now: unknown): unknown {
+    this.#path.push(key);
+    const kept = this.keep(types, before, now);
+    this.#path.pop();
+    return kept;
   }
 
   #fields(types: Fields, before: unknown, now: Fields): unknown {
     const kept = Object.keys(types).map(
-      (key) => [key, this.keep(types[key], fieldOf(before, key), fieldOf(now, key))] as const,
+      (key) => [key, this.#keepAt(key, types[key], fieldOf(before, key), fieldOf(now, key))] as const,
     );
     if (kept.every(([key, each]) => each === types[key])) return types;
     const left = kept.filter(([, each]) => each !== null);
@@ -142,9 +162,9 @@ class Keeper {
     const origins = this.#followsItems ? matchedItems(before, now, this.#ids) : undefined;
     const kept = now.map((item, index) => {
       const origin = origins === undefined ? index : origins[index]!;
-      if (origin >= 0 && origin < before.length) return this.keep(byIndex[origin], before[origin], item);
+      if (origin >= 0 && origin < before.length) return this.#keepAt(index, byIndex[origin], before[origin], item);
       // A new item is like the others, if those are all alike.
-      return isUniform ? this.keep(types['*'], before.length > 0 ? before[0] : item, item) : null;
+      return isUniform ? this.#keepAt(index, types['*'], before.length > 0 ? before[0] : item, item) : null;
     });
     const isSame = isUniform
       ? kept.every((each) => each === types['*'])

@@ -2,6 +2,7 @@
  * A *lost part* is one that no payload can carry: a function, or a getter of a class that isn't listed. In a result, it
  * becomes a field that throws when it is read. The field isn't enumerable, so logging and spreading pass it by.
  */
+import { types as kinds } from 'node:util';
 import { isPlain } from '../../base/objects.js';
 
 /** Stands for `Symbol.iterator` among the names of members. Without it, `Array.from` would give an empty array. */
@@ -11,12 +12,16 @@ const lostNames = new WeakMap<object, string[]>();
 let hasLostAny = false;
 
 /** Makes reading that field call `get`. Assigning to it still works. */
-export function lose(holder: object, name: string, get: () => never): void {
-  const key = name === iteratorName ? Symbol.iterator : name;
+export function hide(holder: object, key: string | symbol, get: () => never, enumerable = false): void {
   const set = (value: unknown): void => {
     Object.defineProperty(holder, key, { value, enumerable: true, writable: true, configurable: true });
   };
-  Object.defineProperty(holder, key, { get, set, enumerable: false, configurable: true });
+  Object.defineProperty(holder, key, { get, set, enumerable, configurable: true });
+}
+
+/** Like `hide`, and `lostEarlier` knows the field. */
+export function lose(holder: object, name: string, get: () => never): void {
+  hide(holder, name === iteratorName ? Symbol.iterator : name, get);
   hasLostAny = true;
   if (!lostNames.get(holder)?.push(name)) lostNames.set(holder, [name]);
 }
@@ -30,30 +35,85 @@ export function lostEarlier(holder: object): readonly string[] | undefined {
 
 interface Members {
   readonly getters: readonly string[];
+  /** `toString` and `valueOf`, if the class says how an instance becomes text or a number. */
+  readonly conversions: readonly string[];
   readonly all: readonly string[];
 }
 
 const membersByPrototype = new WeakMap<object, Members>();
+const conversionNames = ['toString', 'valueOf'];
 
 /** The members that instances inherit from their class and its ancestors. */
 export function membersOf(prototype: object | null): Members {
-  if (prototype === null || Object.getPrototypeOf(prototype) === null) return { getters: [], all: [] };
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return { getters: [], conversions: [], all: [] };
   let members = membersByPrototype.get(prototype);
   if (members === undefined) {
     const inherited = membersOf(Object.getPrototypeOf(prototype));
     const own = Object.getOwnPropertyNames(prototype).filter((name) => !(name in Object.prototype) && name !== 'then');
     const getters = own.filter((name) => Object.getOwnPropertyDescriptor(prototype, name)!.get !== undefined);
+    const converts = [...conversionNames, Symbol.toPrimitive].some((key) => Object.hasOwn(prototype, key));
+    const conversions = converts ? conversionNames : inherited.conversions;
     members = {
       getters: [...new Set([...getters, ...inherited.getters])],
-      all: [...new Set([...own, ...inherited.all, iteratorName])],
+      conversions,
+      all: [...new Set([...own, ...inherited.all, ...conversions, iteratorName])],
     };
     membersByPrototype.set(prototype, members);
   }
   return members;
 }
 
+/** The members that a subclass with this `prototype` adds to the class of `base`, or overrides. */
+export function membersBeyond(base: object, prototype: object): string[] {
+  const { all } = membersOf(prototype);
+  const ownerOf = (name: string, at: object | null): object | null =>
+    at === null || Object.hasOwn(at, name) ? at : ownerOf(name, Object.getPrototypeOf(at));
+  return all.filter((name) => ownerOf(name, prototype) !== ownerOf(name, base));
+}
+
+/** For each class, whether each of its getters and conversions is known to need private fields. */
+const needsPrivate = new WeakMap<object, Map<string, boolean>>();
+
+/** Those of the getters and conversions in `names` that work for `value`, but not for a copy of its fields. Each is tried once for its class. */
+export function privateMembers(value: object, prototype: object, names: readonly string[]): string[] {
+  const known = needsPrivate.get(prototype) ?? new Map<string, boolean>();
+  needsPrivate.set(prototype, known);
+  const works = (holder: object, name: string): boolean => {
+    try {
+      const member: unknown = Reflect.get(holder, name);
+      if (kinds.isPromise(member)) member.catch(() => {});
+      if (conversionNames.includes(name)) (member as () => unknown).call(holder);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+  return names.filter((name) => {
+    if (known.has(name)) return known.get(name);
+    if (works(Object.setPrototypeOf({ ...value }, prototype), name)) known.set(name, false);
+    else if (works(value, name)) known.set(name, true);
+    return known.get(name);
+  });
+}
+
+/**
+ * The symbol keys of a plain object that have content, as in Sequelize's `{ [Op.or]: […] }`. Libraries also tag rows with
+ * symbols. A tag holds a function, or else a primitive beside fields with names.
+ */
+export function contentSymbols(fields: object, symbols: readonly symbol[]): symbol[] {
+  return symbols.filter((symbol) => {
+    const { enumerable, get, value } = Object.getOwnPropertyDescriptor(fields, symbol)!;
+    if (!enumerable || typeof value === 'function') return false;
+    return get !== undefined || (typeof value === 'object' && value !== null) || Object.keys(fields).length === 0;
+  });
+}
+
+/** The `keys` of an array that are no indexes. */
+export const extraKeys = (keys: readonly string[]): string[] => keys.filter((key) => !/^(?:\d+|length)$/.test(key));
+
 /** True for an instance such as a `Headers`, a `WeakMap` or a generator, whose content only its methods can reach. */
 export function hidesContent(value: object): boolean {
   const isContainer = Symbol.iterator in value || Symbol.asyncIterator in value || Symbol.toStringTag in value;
-  return isContainer && !isPlain(value) && Object.keys(value).length === 0;
+  const converts = membersOf(Object.getPrototypeOf(value)).conversions.length > 0;
+  return (isContainer || converts) && !isPlain(value) && Object.keys(value).length === 0;
 }

@@ -1,15 +1,24 @@
 /** Turns a value into JSON that has all its content, and the types with which from-json.ts restores it. */
 // biome-ignore-all lint/style/noRestrictedGlobals: a date here is a user's value, and not the time
-import { types as kinds } from 'node:util';
+import { isDeepStrictEqual, types as kinds } from 'node:util';
 import { asBuffer } from '../../base/bytes.js';
 import { invalid } from '../../base/errors.js';
 import { isPlain } from '../../base/objects.js';
 import { thrownLine } from '../../base/user-code.js';
-import { builtInClassOf, mainErrorFields } from './built-in-errors.js';
-import type { Classes } from './classes.js';
+import { builtInClassOf } from './built-in-errors.js';
+import { type Classes, formRemedy } from './classes.js';
 import { isoText, looksLikeDate } from './dates.js';
+import { partsOfError, storablePart } from './error-parts.js';
 import { markedInteger, withDigits } from './exact-json.js';
-import { hidesContent, lostEarlier, membersOf } from './lost-parts.js';
+import {
+  contentSymbols,
+  extraKeys,
+  hidesContent,
+  lostEarlier,
+  membersBeyond,
+  membersOf,
+  privateMembers,
+} from './lost-parts.js';
 import { atPath, type ValuePath } from './value-path.js';
 
 /** What becomes of the parts that can't be carried. */
@@ -75,6 +84,8 @@ class Writer {
   readonly #rules: LossRules;
   /** The objects that contain the current part. */
   readonly #parents: object[] = [];
+  /** Inside an error: the key of the current part. Credentials are removed there. */
+  #keyInError: string | undefined;
 
   constructor(classes: Classes, rules: LossRules) {
     this.#classes = classes;
@@ -125,22 +136,42 @@ class Writer {
     let json: unknown;
     if (hasToJson(value) || (prototype !== Object.prototype && prototype !== Array.prototype)) {
       json = this.#instance(value, prototype);
-    } else json = Array.isArray(value) ? this.#items(value) : this.#fields(value as Fields);
+    } else json = Array.isArray(value) ? this.#array(value) : this.#literal(value as Fields);
     const lost = lostEarlier(value);
     if (lost?.length) this.#lostMembers(json, 'an earlier result', lost, 'send the parts that it has');
     this.#parents.pop();
     return json;
   }
 
-  #fields(fields: Fields): Fields {
+  #literal(fields: Fields): unknown {
+    const json = this.#fields(fields);
+    const symbols = Object.getOwnPropertySymbols(fields);
+    const lost = symbols.length === 0 ? symbols : contentSymbols(fields, symbols);
+    if (lost.length === 0) return json;
+    if (!this.#rules.marksLost) throw new Refusal(`the key ${String(lost[0])}`, 'send its content under a name');
+    // Only a registered symbol is the same in the reader's process.
+    const keys = lost.flatMap((each) => Symbol.keyFor(each) ?? []);
+    return keys.length === 0 ? json : this.#named('lostSymbols', json, keys);
+  }
+
+  #array(array: readonly unknown[], items: readonly unknown[] = array): unknown {
+    const json = this.#items(items);
+    // Far cheaper than listing the keys.
+    const extra = Object.values(array).length === array.length ? undefined : extraKeys(Object.keys(array));
+    return extra?.length ? this.#lostMembers(json, 'an array', extra, 'send it beside a copy, as in [...array]') : json;
+  }
+
+  /** `isOfError`: these are the error's own fields. */
+  #fields(fields: Fields, isOfError = false): Fields {
+    const isInError = this.#keyInError !== undefined;
     let copy: Fields | undefined;
     let types = '';
     let key = '';
     try {
       for (key in fields) {
         const field = fields[key];
-        if ((typeof field === 'string' && !looksLikeDate(field)) || !Object.hasOwn(fields, key)) continue;
-        const json = this.write(field);
+        if ((typeof field === 'string' && !looksLikeDate(field) && !isInError) || !Object.hasOwn(fields, key)) continue;
+        const json = isInError ? this.#inError(key, field, isOfError) : this.write(field);
         if (json !== field) (copy ??= { ...fields })[key] = json;
         if (this.types !== '') types += `${types === '' ? '{' : ','}${JSON.stringify(key)}:${this.types}`;
       }
@@ -159,7 +190,7 @@ class Writer {
     try {
       for (; i < items.length; i++) {
         const item = items[i];
-        const json = this.write(item);
+        const json = this.#keyInError === undefined ? this.write(item) : this.#inError('', item, false);
         if (json !== item) (copy ??= items.slice())[i] = json;
         if (this.types === '') continue;
         indexesByTypes ??= new Map();
@@ -173,6 +204,25 @@ class Writer {
       `"${indexes.length === i ? '*' : indexes}":${types}`;
     this.types = indexesByTypes === undefined ? '' : `{${Array.from(indexesByTypes, selected)}}`;
     return copy ?? items;
+  }
+
+  /** Errors refer to all kinds of objects. If one of an error's own fields can't be written, a result loses only that. */
+  #inError(key: string, part: unknown, isOfError: boolean): unknown {
+    const [outerKey, depth] = [this.#keyInError!, this.#parents.length];
+    this.#keyInError = key;
+    try {
+      return this.write(storablePart(key, part, outerKey));
+    } catch (error) {
+      if (!isOfError || !this.#rules.marksLost) throw error;
+      this.#parents.length = depth;
+      this.failedPath.length = 0;
+      this.types = '';
+      return this.#named('lost', undefined, [
+        error instanceof Refusal ? `a value with ${error.message}` : 'unreadable',
+      ]);
+    } finally {
+      this.#keyInError = outerKey;
+    }
   }
 
   #date(date: Date): unknown {
@@ -190,26 +240,66 @@ class Writer {
   #instance(value: object, prototype: object | null): unknown {
     if (kinds.isPromise(value)) return this.#promise();
     if (kinds.isBoxedPrimitive(value)) return this.write(value.valueOf());
+    const outerKey = this.#keyInError;
+    if (isError(value)) this.#keyInError ??= '';
     const name = this.#classes.nameOf(value);
-    const listed = this.#classes.named(name);
-    if (listed?.fromJSON !== undefined && hasToJson(value))
-      return this.#named('fromJSON', this.#ownForm(value), [name]);
-    const isOwnForm = listed === undefined && hasToJson(value);
-    const [json, builtIn] = this.#builtIn(value, isOwnForm) ?? [
-      isOwnForm ? this.#ownForm(value) : this.#fields({ ...value }),
-    ];
-    if (isOwnForm) return json;
-    const label = prototype?.constructor?.name || 'a class';
-    if (listed === undefined && builtIn === undefined && hidesContent(value)) {
-      return this.#lostMembers(json, label, membersOf(prototype).all, 'send its content in plain objects and arrays');
+    const json = name === undefined ? this.#unlisted(value, prototype) : this.#listed(value, prototype!, name);
+    this.#keyInError = outerKey;
+    return json;
+  }
+
+  #unlisted(value: object, prototype: object | null): unknown {
+    const [json, builtIn] = this.#builtIn(value, hasToJson(value)) ?? [this.#content(value)];
+    if (hasToJson(value) && !isError(value)) return json;
+    const label = labelOf(prototype);
+    const { all, conversions } = membersOf(prototype);
+    if (builtIn === undefined && hidesContent(value)) {
+      const remedy = `send its content in plain objects and arrays, or ${formRemedy(label)}`;
+      return this.#lostMembers(json, label, all, remedy);
     }
-    const getters = membersOf(prototype).getters.filter(
-      (each) => !(each in (builtIn ?? {}) || Object.hasOwn(value, each)),
-    );
-    const lost = getters.filter((each) => !(each in (listed?.prototype ?? {})));
+    const getters = gettersOf(value, builtIn);
+    // These refuse no arguments, but must not be undefined or "[object Object]" in silence.
+    const hidden = hasToJson(value) ? getters.splice(0) : builtIn === undefined ? conversions : hiddenInArray(value);
+    if (hidden.length > 0) this.#named('hiddenMembers', json, [label, hidden]);
     const remedy = `send its value in a plain object, give ${label} a toJSON(), or add it to the task's classes`;
-    if (listed !== undefined) this.#named('instance', json, [name, getters.filter((each) => !lost.includes(each))]);
-    return lost.length === 0 ? json : this.#lostMembers(json, label, lost, remedy);
+    return getters.length === 0 ? json : this.#lostMembers(json, label, getters, remedy);
+  }
+
+  #content(value: object): unknown {
+    if (hasToJson(value)) return this.#form(value, value.toJSON());
+    // In an instance, symbols are the keys of private fields.
+    return isPlain(value) ? this.#literal({ ...value }) : this.#fields({ ...value });
+  }
+
+  /** `name` is that of the nearest listed class. */
+  #listed(value: object, prototype: object, name: string): unknown {
+    const listed = this.#classes.named(name)!;
+    const label = labelOf(prototype);
+    let isOtherClass = prototype !== listed.prototype;
+    let json: unknown;
+    const hasForm = listed.toJSON !== undefined || hasToJson(value);
+    const [ofBuiltIn, builtIn] = (hasForm && listed.fromJSON ? undefined : this.#builtIn(value, false)) ?? [];
+    if (hasForm && builtIn === undefined) {
+      const form = listed.toJSON ? listed.toJSON(value) : (value as { toJSON(): unknown }).toJSON();
+      // The parent's `fromJSON` may know its subclasses.
+      isOtherClass &&= Object.getPrototypeOf(listed.fromJSON?.(form) ?? {}) !== prototype;
+      const lost = listed.fromJSON ? [] : lostInForm(value, form);
+      if (lost.length > 0) this.#refuseUnlessMarked(label, lost, formRemedy(label));
+      json = this.#named('fromJSON', this.#form(value, form), lost.length === 0 ? [name] : [name, lost]);
+    } else {
+      const getters = gettersOf(value, builtIn).filter((each) => each in listed.prototype);
+      const members = builtIn ? getters : [...getters, ...membersOf(listed.prototype).conversions];
+      json = this.#named('instance', builtIn ? ofBuiltIn : this.#fields({ ...value }), [name, members]);
+      // A copy of a map or the like has no content, so its getters can't be tried.
+      const lost = builtIn && !isError(value) ? [] : privateMembers(value, prototype, members);
+      if (lost.length > 0) this.#lostMembers(json, label, lost, formRemedy(label));
+    }
+    if (!isOtherClass) return json;
+    const lost = membersBeyond(listed.prototype, prototype);
+    // As when it is thrown, an error has its nearest listed class.
+    if (isError(value)) return lost.length === 0 ? json : this.#named('hiddenMembers', json, [label, lost]);
+    if (this.#rules.marksLost) return this.#named('lostMembers', json, [label, lost]);
+    throw new Refusal(`an instance of ${label}, which would arrive as ${name}`, `add ${label} to the task's classes`);
   }
 
   /** Returns the JSON, and an object with the members that will arrive. Undefined if no built-in class gives the form. */
@@ -219,11 +309,11 @@ class Writer {
     if (tag === 'URL') return [this.#named('URL', String(value)), URL.prototype];
     if (kinds.isRegExp(value)) return [this.#named('RegExp', `/${value.source}/${value.flags}`), RegExp.prototype];
     if (Buffer.isBuffer(value)) return [this.#bytes(value), Buffer.prototype];
-    if (isError(value)) return this.#error(value, isOwnForm);
+    if (isError(value)) return this.#error(value);
     if (isOwnForm) return undefined;
-    if (Array.isArray(value)) return [this.#items(Array.from(value)), Array.prototype];
+    if (Array.isArray(value)) return [this.#array(value, Array.from(value)), Array.prototype];
     if (kinds.isSet(value)) return [this.#named('Set', this.#items([...value])), Set.prototype];
-    if (kinds.isMap(value)) return [this.#named('Map', this.#items([...value])), Map.prototype];
+    if (kinds.isMap(value)) return [this.#named('Map', this.#items(this.#pairs(value))), Map.prototype];
     if (kinds.isAnyArrayBuffer(value)) return [this.#named('ArrayBuffer', this.#bytes(new Uint8Array(value))), value];
     if (!ArrayBuffer.isView(value)) return undefined;
     const isRaw = tag === 'Uint8Array' || tag === 'DataView';
@@ -234,24 +324,22 @@ class Writer {
     return [this.#named(tag, json), Uint8Array.prototype];
   }
 
-  #error(error: Error, isOwnForm: boolean): [json: unknown, members: object] {
+  #pairs(map: ReadonlyMap<unknown, unknown>): unknown[] {
+    if (this.#keyInError === undefined) return [...map];
+    return Array.from(map, ([key, item]) => [key, typeof key === 'string' ? storablePart(key, item, '') : item]);
+  }
+
+  #error(error: Error): [json: unknown, members: object] {
     const className = builtInClassOf(error);
-    const own: unknown = isOwnForm ? (error as Error & { toJSON(): unknown }).toJSON() : error;
-    const fields: Fields = { name: '', message: '', ...(typeof own === 'object' && own) };
-    const enumerable = mainErrorFields.filter((name) => Object.prototype.propertyIsEnumerable.call(own ?? {}, name));
-    // A class with `toJSON` has chosen what to show of its causes.
-    for (const name of isOwnForm ? ['stack'] : ['stack', 'cause', 'errors']) {
-      if (name in error && !enumerable.includes(name)) fields[name] = Reflect.get(error, name);
-    }
+    const { fields, shown, hidden } = partsOfError(error, hasToJson(error) ? error.toJSON() : undefined);
     if (this.#rules.omitsStacks) delete fields['stack'];
-    Object.assign(fields, { name: String(error.name), message: String(error.message) });
-    const json = this.#named('Error', this.#fields(fields), [className, enumerable]);
+    const details = hidden.length === 0 ? [className, shown] : [className, shown, hidden];
+    const json = this.#named('Error', this.#fields(fields, true), details);
     return [json, className === 'DOMException' ? DOMException.prototype : fields];
   }
 
-  /** As in `JSON.stringify`, the form that `toJSON` returns is not asked for another. */
-  #ownForm(value: { toJSON(): unknown }): unknown {
-    const form = value.toJSON();
+  /** As in `JSON.stringify`, the `form` that `toJSON` has returned is not asked for another. */
+  #form(value: object, form: unknown): unknown {
     const isAsked = typeof form === 'object' && form !== null && hasToJson(form) && (form === value || isPlain(form));
     if (!isAsked) return this.write(form);
     const { toJSON: _, ...fields } = form;
@@ -268,8 +356,40 @@ class Writer {
   }
 
   #lostMembers(json: unknown, label: string, names: readonly string[], remedy: string): unknown {
-    if (this.#rules.marksLost) return this.#named('lostMembers', json, [label, names]);
+    this.#refuseUnlessMarked(label, names, remedy);
+    return this.#named('lostMembers', json, [label, names]);
+  }
+
+  #refuseUnlessMarked(label: string, names: readonly string[], remedy: string): void {
+    if (this.#rules.marksLost) return;
     this.failedPath.push(names[0]!);
     throw new Refusal(`a member of ${label} that can't be sent`, remedy);
   }
+}
+
+const labelOf = (prototype: object | null): string => prototype?.constructor?.name || 'a class';
+
+/** The getters of the class of `value`, apart from those that `builtIn` has. */
+function gettersOf(value: object, builtIn: object = {}): string[] {
+  return membersOf(Object.getPrototypeOf(value)).getters.filter(
+    (each) => !(each in builtIn || Object.hasOwn(value, each)),
+  );
+}
+
+/** The fields of an array's subclass that aren't enumerable, such as the `count` of a query's rows. */
+function hiddenInArray(value: object): string[] {
+  if (!Array.isArray(value)) return [];
+  const isHidden = (key: string): boolean => !Object.prototype.propertyIsEnumerable.call(value, key);
+  return extraKeys(Object.getOwnPropertyNames(value)).filter(isHidden);
+}
+
+/** What an instance lacks if it is made from the fields of `form`, which its `toJSON` has returned. */
+function lostInForm(value: object, form: unknown): string[] {
+  const fields: Fields = Object(form);
+  const changed = Object.entries(value).filter(
+    ([key, field]) => key !== 'toJSON' && !isDeepStrictEqual(field, fields[key]),
+  );
+  const prototype: object = Object.getPrototypeOf(value);
+  const members = [...gettersOf(value, fields), ...membersOf(prototype).conversions];
+  return [...changed.map(([key]) => key), ...(lostEarlier(value) ?? []), ...privateMembers(value, prototype, members)];
 }

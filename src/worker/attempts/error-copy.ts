@@ -10,14 +10,14 @@ import { type ErrorCopy, errorKey, isNestedError } from '../../model/copied-erro
 import { ways } from '../../model/payload.js';
 import { builtInClassOf } from '../../model/values/built-in-errors.js';
 import type { Classes } from '../../model/values/classes.js';
+import { branchFields, errorKeys, hasUrlLogins } from '../../model/values/error-parts.js';
 import { toJson } from '../../model/values/to-json.js';
 import { errorTextMax } from './run-error.js';
 
 const fieldsMax = 200;
 /** Counts causes and nested fields together. */
 const depthMax = 16;
-/** The fields on which code usually branches. They are copied even if they are inherited or not enumerable. */
-const mainKeys = ['name', 'message', 'code', 'status', 'statusCode'];
+const mainKeys = ['name', 'message', ...branchFields];
 const keptFirst = [...mainKeys, 'fields', 'cause', 'base', 'classes', errorKey];
 
 /**
@@ -72,7 +72,9 @@ class Copier {
   }
 
   #error(error: object, budget?: Budget): ErrorCopy {
-    const { cause, ...fields } = this.#fields(error, [...mainKeys, 'cause', 'errors', ...ownKeys(error)], budget);
+    // The stack is in the error's text.
+    const own = copiedKeys(errorKeys(error)).filter((key) => key !== 'stack' || Object.keys(error).includes(key));
+    const { cause, ...fields } = this.#fields(error, [...mainKeys, 'cause', 'errors', ...own], budget);
     if (this.#reader !== 'worker' && fields['name'] === 'Error') {
       fields['name'] = String(error.constructor?.name || 'Error');
     }
@@ -106,8 +108,13 @@ class Copier {
     const listed = this.#classes.named(this.#classes.nameOf(value));
     if (listed?.fromJSON === undefined) return undefined;
     try {
-      const form = this.#field([(value as { toJSON(): unknown }).toJSON()], '0', budget, value);
-      const instance = listed.fromJSON(form as never);
+      const form = this.#field(
+        [listed.toJSON ? listed.toJSON(value) : (value as { toJSON(): unknown }).toJSON()],
+        '0',
+        budget,
+        value,
+      );
+      const instance = listed.fromJSON(form);
       lengthOf(instance, this.#classes);
       return instance;
     } catch {
@@ -199,15 +206,13 @@ function itemsOf<V, C>(items: Iterable<V>, budget: Budget, copyOf: (item: V) => 
 function bytesOf(bytes: ArrayBufferView | ArrayBuffer, budget: Budget): unknown {
   if (bytes.byteLength > errorCopyLengthMax) return undefined;
   budget.length -= bytes.byteLength;
-  const { buffer, byteOffset } = ArrayBuffer.isView(bytes) ? bytes : new DataView(bytes);
-  const text = Buffer.from(buffer, byteOffset, bytes.byteLength).toString('latin1');
-  return withoutUrlLogins(text) === text ? bytes : '[redacted]';
+  return hasUrlLogins(ArrayBuffer.isView(bytes) ? bytes : new DataView(bytes)) ? '[redacted]' : bytes;
 }
 
-function ownKeys(object: object): string[] {
-  return Object.keys(object)
-    .slice(0, fieldsMax)
-    .filter((key) => key !== '__proto__' && key !== errorKey);
+const ownKeys = (object: object): string[] => copiedKeys(Object.keys(object));
+
+function copiedKeys(keys: readonly string[]): string[] {
+  return keys.slice(0, fieldsMax).filter((key) => key !== '__proto__' && key !== errorKey);
 }
 
 function lengthOf(value: unknown, classes: Classes): number {

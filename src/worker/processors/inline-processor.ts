@@ -1,6 +1,6 @@
 /** Turns a task's code into the `Processor` that an attempt calls in the current thread. */
 import { partsOf } from '../../model/declared-task.js';
-import { argumentBytes, decodePayload, type PayloadCodec } from '../../model/payload.js';
+import { argumentBytes, checkCodecKeeps, decodePayload, type PayloadCodec } from '../../model/payload.js';
 import type { Classes } from '../../model/values/classes.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { batched } from './batch-call.js';
@@ -23,7 +23,9 @@ export function inlineProcessor(name: string, code: TaskCode, shared: SharedOpti
   const run = withSchemas(code, single);
   const defaults = code.batch ? {} : stepDefaultsOf(shared, code);
   const processor = withStepDefaults(defaults, around(middleware, code.bytes ? { bytes: true, run } : run));
-  return decodingWith(codec, code.task && partsOf(code.task).classes, processor);
+  const classes = code.task && partsOf(code.task).classes;
+  if (codec && classes) checkCodecKeeps(codec, classes, name);
+  return decodingWith(codec, classes, processor);
 }
 
 function withSchemas({ schema, signals, task }: TaskCode, run: JsonProcessor): JsonProcessor {

@@ -1,5 +1,5 @@
 /** Parses a run's arguments with its processor's schema, in each execution. */
-import { withoutTypes } from '../../model/payload.js';
+import { plainDecoder } from '../../model/payload.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { Attempt } from '../attempts/attempt.js';
 import { refusalOfArguments } from '../attempts/report.js';
@@ -21,7 +21,7 @@ export function withParsedArguments(
   const wasAccepted = start?.hasAcceptedArguments === true;
   return withReparsed(attempt, schema, args, run, {
     what: 'the arguments',
-    plain: () => attempt.typedArguments && withoutTypes(attempt.typedArguments, attempt.format),
+    plain: () => attempt.typedArguments && plainDecoder(attempt.typedArguments, 'the arguments', attempt.format),
     wasAccepted,
     accept: () => (attempt.acceptsArguments = true),
     refusal: (problem) => refusalOfArguments(start?.length ? `${problem}. ${cannotGoOn}` : problem),

@@ -1,10 +1,12 @@
 /** Checks the options `processors` and `tasks` of a worker, and returns what its drivers need of them. */
+
 import { invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { shown } from '../../base/options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
 import { checkName, type Work } from '../../model/job-definition.js';
+import { checkCodecKeeps } from '../../model/payload.js';
 import { declarationOf } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -86,6 +88,7 @@ export class ProcessorTable {
     const defaults = stepDefaultsOf(this.#shared, code);
     if (runIn !== 'inline') {
       const classes = code.task && partsOf(code.task).classes;
+      if (codec && classes) checkCodecKeeps(codec, classes, name);
       return new ProcessorPool(this.#clock, name, { ...code, ...defaults, file: file! }, codec, middleware, classes);
     }
     const processor =

@@ -1,6 +1,6 @@
 /** Turns the signal that has closed a wait into the message that `waitFor` gives. */
 import { invalid } from '../../base/errors.js';
-import { decodePayload, type PayloadFormat, resultValue, withoutTypes } from '../../model/payload.js';
+import { decodePayload, type PayloadFormat, plainDecoder, resultValue } from '../../model/payload.js';
 import { signalSchema } from '../../model/task-signals.js';
 import type { Ask, Shared } from './ask.js';
 import type { Step } from './journal-link.js';
@@ -32,7 +32,7 @@ export function messageOf({ attempt }: Shared, ask: Ask, signal: Step): SignalMe
     'send it with client.signal, which checks it. To get past this one, catch the error and wait again. If an earlier execution has got it, the schema had changed its value: remove the rule that now fails';
   const refusal = (problem: string): Error => invalid(`${problem}: ${remedy}`);
   const accept = (): void => attempt.flow.acceptance.add({ waits: [ask.slot!.firstId] });
-  const plain = (): Uint8Array | undefined => (signal.value ? withoutTypes(signal.value, attempt.format) : undefined);
+  const plain = () => (signal.value ? plainDecoder(signal.value, what, attempt.format) : undefined);
   const stored = { what, plain, wasAccepted: signal.isAccepted === true, accept, refusal };
   if (value !== undefined) return withReparsed(attempt, schema, value, message, stored);
   // A sender that leaves the value out, such as `taskctl`, also means null.

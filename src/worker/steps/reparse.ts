@@ -1,7 +1,6 @@
 /** Parses a stored value, which each execution of its run parses again: the arguments, or a signal. */
 
 import { type Change, changesBetween, placeName, snapshotOf } from '../../base/value-changes.js';
-import { decodePayload } from '../../model/payload.js';
 import { type Arrival, checkedBy, mismatchText, withChecked } from '../../model/schema-check.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { StepHost } from './journal-link.js';
@@ -31,8 +30,8 @@ export function withReparsed<R>(
   stored: StoredValue,
 ): R | Promise<R> {
   const restored = snapshotOf(value);
-  return withChecked(schema, { value, plain: stored.plain, what: stored.what }, (result, plain) => {
-    const input = plain === undefined ? restored : decodePayload(plain, stored.what);
+  return withChecked(schema, { value, plain: stored.plain }, (result, places) => {
+    const input = places === undefined ? restored : stored.plain()!(places);
     if (result.issues) {
       const problem = mismatchText(stored.what, result.issues);
       if (!stored.wasAccepted) throw stored.refusal(problem);
@@ -41,7 +40,7 @@ export function withReparsed<R>(
     }
     const changes = changesBetween(input, result.value);
     if (changes.length === 0) {
-      if (!stored.wasAccepted && plain === undefined) stored.accept();
+      if (!stored.wasAccepted && places === undefined) stored.accept();
     } else if (hasNewPlace(attempt, schema, changes))
       warnIfVarying(attempt, schema, input, snapshotOf(result.value), stored);
     return use(result.value);

@@ -31,7 +31,6 @@ const edits: Record<string, Row> = {
   'another field': [{ due: d1, n: 1 }, due, { n: 2, due: d1 }, due],
   'another date': [{ due: d1 }, due, { due: '2021-05-06' }, due],
   'a date to a number': [{ due: d1, at: d1 }, { ...due, at: 'Date' }, { due: 5, at: d1 }, { at: 'Date' }],
-  'a date to other text': [{ due: d1 }, due, { due: 'soon' }, null],
   'a date to null': [{ due: d1 }, due, { due: null }, null],
   'a removed date': [{ due: d1 }, due, {}, null],
   'an invalid date': [{ due: null }, due, { due: null, n: 1 }, due],
@@ -68,17 +67,17 @@ const edits: Record<string, Row> = {
     JSON.parse(`{"__proto__":"${d2}"}`),
     JSON.parse('{"__proto__":"Date"}'),
   ],
-  'a Decimal': [['4.50', '1'], { '*': 'Decimal' }, ['5E+2', '4,50'], { 0: 'Decimal' }],
-  'a UUID': ['00000000-0000-0000-0000-000000000001', 'UUID', '17', null],
-  'a day that February lacks': [['2020-01-01'], { '*': 'date' }, ['2020-02-29', '2021-02-29'], { 0: 'date' }],
+  'a Decimal': [['4.50', '1'], { '*': 'Decimal' }, ['5E+2', 4], { 0: 'Decimal' }],
+  'a UUID': ['00000000-0000-0000-0000-000000000001', 'UUID', 17, null],
+  'a leap day': ['2020-01-01', 'date', '2020-02-29', 'date'],
   'a datetime without its offset': [
     d1,
     ['datetime', null, 'Europe/Berlin'],
     '2020-01-01T10:00',
     ['datetime', null, null],
   ],
-  'a time': [['10:00:00'], { '*': 'time' }, ['23:59', '24:00'], { 0: 'time' }],
-  'a timedelta': [['P1D'], { '*': 'timedelta' }, ['-PT1.5S', 'P', '1 day'], { 0: 'timedelta' }],
+  'a time': [['10:00:00'], { '*': 'time' }, ['23:59', null], { 0: 'time' }],
+  'a timedelta': [['P1D'], { '*': 'timedelta' }, ['-PT1.5S', null], { 0: 'timedelta' }],
   'a list in a set': [[1], 'set', [1, [2]], null],
   'a tuple in a set': [[[1]], ['set', { '*': 'tuple' }], [[1], [2]], ['set', { '*': 'tuple' }]],
   'a key that is no number': [{ 1: 0 }, ['keys', null, 'literal'], { 1: 0, x: 0 }, ['keys', null, { 1: 'literal' }]],
@@ -97,6 +96,26 @@ t.test('an edit keeps the types that still fit, with and without the stale types
     t.equal(text(kept(before, types, now)), text(expected), name);
     t.equal(text(kept(before, types, now, types)), text(expected), `${name}, stale`);
     t.equal(text(kept(before, types, before)), text(types), `${name}, not edited`);
+  }
+});
+
+t.test('text that is edited into the wrong form is refused, with its path and the remedy', async (t) => {
+  const typos: [name: string, before: unknown, edits: string[]][] = [
+    ['Date', d1, ['2031-01-01T09:00:00', '2031-02-31T09:00:00Z', '2031-04-31', 'soon']],
+    ['Date', null, ['1.1.2031']],
+    ['URL', 'https://shop.test/', ['shop']],
+    ['Decimal', '4.50', ['4,50']],
+    ['UUID', '00000000-0000-0000-0000-000000000001', ['17']],
+    ['date', '2020-01-01', ['2021-02-29']],
+    ['time', '10:00:00', ['24:00']],
+    ['timedelta', 'P1D', ['P', '1 day']],
+  ];
+  for (const [name, before, edits] of typos) {
+    const types = { list: { '*': name } };
+    const message = new RegExp(`text at list\\[0\\] is no valid ${name}: write .*"argumentsTypes": null`);
+    for (const now of edits)
+      for (const given of [undefined, types])
+        t.throws(() => kept({ list: [before] }, types, { list: [now] }, given), message, now);
   }
 });
 
@@ -133,7 +152,12 @@ t.test('no edit makes the types unfit', async (t) => {
   const edit = fc.oneof(part, fc.array(part, { maxLength: 4 }), fc.record({ due: part, a: part }));
   const unfit = fc.check(
     fc.property(fc.constantFrom(...known), edit, fc.boolean(), ([before, types], now, isStale) => {
-      const left = kept(before, types, now, isStale ? types : undefined);
+      let left: unknown = null;
+      try {
+        left = kept(before, types, now, isStale ? types : undefined);
+      } catch (error) {
+        if (!/the edited text/.test(String(error))) throw error;
+      }
       fromJson(parseExactly(text(now), true), text(left), 'the arguments', noClasses);
     }),
     { numRuns: cases(10_000) },

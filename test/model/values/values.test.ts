@@ -1,7 +1,9 @@
 /** What `encodePayload` and `decodePayload` make of values. */
 import { deepStrictEqual } from 'node:assert';
+import { EventEmitter } from 'node:events';
 import { inspect } from 'node:util';
 import { runInNewContext } from 'node:vm';
+import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import { decodePayload, encodePayload, resultValue, ways } from '../../../src/model/payload.js';
 import { Classes } from '../../../src/model/values/classes.js';
@@ -17,6 +19,16 @@ const asResult = (value: unknown, format?: Classes): Uint8Array => encodePayload
 // biome-ignore lint/suspicious/noExplicitAny: each test reads other fields
 const read = (payload: Uint8Array, format?: Classes): any => decodePayload(payload, 'they', format);
 const text = (payload: Uint8Array): string => Buffer.from(payload).toString();
+
+class Cents {
+  readonly #count: number;
+  constructor(count: number) {
+    this.#count = count;
+  }
+  toString(): string {
+    return `${this.#count}`;
+  }
+}
 
 t.test('any carried value arrives equal, and its payload is JSON or its own bytes', async (t) => {
   fc.assert(
@@ -89,6 +101,56 @@ t.test('an error keeps its stack, its fields and its built-in class', async (t) 
   t.equal(read(asArguments(new Declined('no'))).constructor, Error, 'a class that is not listed');
 });
 
+t.test('an error in a value loses its credentials at any depth, as a thrown one does', async (t) => {
+  const request = () => ({ method: 'get', url: 'https://shop.test/?key=hush', headers: { authorization: 'hush' } });
+  class HttpError extends Error {
+    readonly config = request();
+    readonly response = { status: 402, data: { at: new Date(0) }, config: this.config, request: new EventEmitter() };
+    readonly card = '4242 hush';
+    get isFinal(): boolean {
+      return true;
+    }
+    toJSON(): object {
+      return { config: request(), card: '4242' };
+    }
+  }
+  const details = {
+    links: ['db://me:hush@db.test', new URL('https://me:hush@shop.test/')],
+    settings: new Map([['password', 'hush']]),
+    errors: { password: 'is too short' },
+    stderr: Buffer.from('db://me:hush@db.test'),
+  };
+  const sent = [
+    Object.assign(new Error('db://me:hush@db.test', { cause: new HttpError() }), details),
+    { secret: 'own' },
+  ];
+  for (const payload of [asResult(sent), asArguments(sent)]) {
+    t.notMatch(text(payload), /hush/);
+    const [{ cause, errors, stderr }, beside] = read(payload);
+    t.strictSame([cause.response.status, cause.response.data, cause.card], [402, { at: new Date(0) }, '4242']);
+    t.strictSame([errors, stderr, beside], [details.errors, '[redacted]', { secret: 'own' }]);
+    t.throws(() => cause.isFinal, /isFinal in they has not arrived/);
+  }
+});
+
+t.test('an error in a result keeps its hidden fields, and loses only a field that has a cycle', async (t) => {
+  const { error } = z.string().safeParse(1);
+  const got = read(asResult({ error })).error;
+  t.strictSame([got.issues, { ...got }], [error!.issues, { ...error }]);
+
+  const peers = Array.from({ length: 30 }, () => ({ peers: [] as object[] }));
+  for (const each of peers) each.peers = peers;
+  const sent = { failed: Object.assign(new Error('odd', { cause: peers }), { at: new Date(0) }), next: [1n] };
+  const first = read(asResult(sent));
+  for (const { failed, next } of [first, read(asResult(first))]) {
+    t.throws(() => failed.cause, /failed\.cause in they has not arrived/);
+    t.strictSame([{ ...failed }, next], [{ at: new Date(0) }, [1n]]);
+    t.match(inspect(failed), /odd/);
+  }
+  t.throws(() => asArguments(sent), /a cycle at failed\.cause/);
+  t.throws(() => asResult([new Error('odd'), peers]), /a cycle at \[1\]\[0\]\.peers: /);
+});
+
 t.test('an integer is a bigint if a number would print other digits', async (t) => {
   const long = '9007199254740993';
   for (let at = 0; at < 17; at++) t.equal(read(Buffer.from(`${' '.repeat(at)}${long}`)), BigInt(long));
@@ -105,6 +167,10 @@ t.test('arguments refuse what cannot be carried, with its path', async (t) => {
     [{ a: [{ 'b c': () => {} }] }, /a function at a\[0\]\["b c"\]: leave it out/],
     [{ order: new Order() }, /a member of Order that can't be sent at order\.total: .*classes/],
     [{ query: new URLSearchParams('a=1') }, /URLSearchParams .* at query\./],
+    [{ where: { tenant: 7, [Symbol.for('or')]: [{ a: 1 }] } }, /the key Symbol\(or\) at where: send its content under/],
+    [[Object.assign(Object.create(null), { [Symbol('gt')]: 5 })], /the key Symbol\(gt\) at \[0\]/],
+    [{ rows: Object.assign([1], { count: 3 }) }, /a member of an array .* at rows\.count/],
+    [{ price: new Cents(5) }, /a member of Cents .* at price\.toString: .*fromJSON/],
     [new Map([[1, Symbol('s')]]), /a symbol at \[0\]\[1\]/],
     [cycle, /a cycle at items\[0\]\.owner/],
     [{ user: Promise.resolve() }, /a Promise at user: await it first/],
@@ -141,6 +207,107 @@ t.test('in a result, only reading a lost part throws, also after it was sent on'
   t.throws(() => asArguments(first.order), /at total/);
   first.order.total = 1;
   deepStrictEqual(read(asArguments(first.order)), { prices: [1], total: 1 });
+});
+
+t.test("a symbol's content is lost in a result, and a library's tag is left out", async (t) => {
+  const or = Symbol.for('or');
+  const first = read(asResult({ where: { tenant: 7, [or]: [{ a: 1 }] } }));
+  for (const { where } of [first, read(asResult(first))]) {
+    t.throws(() => where[or], /where\["Symbol\(or\)"\] in they has not arrived/);
+    t.throws(() => ({ ...where }), /has not arrived/, 'no copy lacks the condition');
+    t.match(inspect(where), /tenant: 7/);
+  }
+  t.throws(() => asArguments(first), /the key Symbol\(or\) at where/);
+  const row = { id: 1, [inspect.custom]: () => 'row', [Symbol.for('kind')]: 'Row', [Symbol('id')]: 5 };
+  Object.defineProperty(row, Symbol('state'), { value: {} });
+  for (const encode of [asArguments, asResult]) t.equal(text(encode(row)), '{"id":1}');
+});
+
+t.test('extra fields of an array and conversions to text throw in a result', async (t) => {
+  class Rows extends Array<number> {}
+  class Name {
+    readonly first = 'Ada';
+    toString(): string {
+      return this.first;
+    }
+  }
+  const hidden = { rows: Object.defineProperty(Rows.of(1), 'count', { value: 3 }), name: new Name() };
+  const got = read(asResult({ match: /(?<n>a)/.exec('a'), query: new URLSearchParams('a=1'), price: new Cents(5) }));
+  t.throws(() => got.match.groups, /match\.groups in they has not arrived/);
+  t.strictSame([...got.match], ['a', 'a']);
+  t.throws(() => `${got.query}`, /query\.toString in they/);
+  t.throws(() => got.price + 1, /price\.valueOf in they/);
+  const first = read(asResult(hidden));
+  for (const { rows, name } of [first, read(asArguments(hidden))]) {
+    t.throws(() => rows.count, /rows\.count in they/);
+    t.throws(() => `${name}`, /name\.toString in they/);
+  }
+  deepStrictEqual(read(asArguments(first)), { rows: [1], name: { first: 'Ada' } });
+});
+
+t.test('a listed class sends only what its toJSON shows', async (t) => {
+  class User {
+    readonly id = 1;
+    readonly hash = 'hush';
+    readonly born = new Date(0);
+    toJSON(): object {
+      const { hash: _, ...fields } = this;
+      return { ...fields, born: this.born.getTime() };
+    }
+  }
+  class Point {
+    x = 1n;
+    toJSON(): object {
+      return { x: this.x };
+    }
+  }
+  class Day extends Date {}
+  const both = new Classes([User, Point, Day]);
+  const payload = asResult(new User(), both);
+  t.notMatch(text(payload), /hush/);
+  for (const got of [read(payload, both), read(asResult(read(payload, both), both), both)]) {
+    t.strictSame([got instanceof User, got.id, JSON.stringify(got)], [true, 1, '{"id":1,"born":0}']);
+    for (const key of ['hash', 'born']) t.throws(() => got[key], /has not arrived.*static fromJSON/);
+  }
+  t.throws(() => asArguments(new User(), both), /a member of User .* at hash: .*static fromJSON/);
+  deepStrictEqual(read(asArguments([new Point(), new Day(0)], both), both), [new Point(), new Day(0)]);
+});
+
+t.test('a subclass or a class with private fields is refused or marked, with the remedy', async (t) => {
+  class Gift extends Order {
+    override get total(): number {
+      return 0;
+    }
+  }
+  class Special extends Order {}
+  const both = new Classes([Order, Cents]);
+  for (const order of [new Gift(), new Special()])
+    t.throws(() => asArguments({ order }, both), /would arrive as Order at order: add \w+ to the task's classes/);
+  t.throws(() => asArguments([new Cents(5)], both), /at \[0\]\.toString: give Cents toJSON\(\) and a static fromJSON/);
+  const [gift, price] = read(asResult([new Gift([30]), new Cents(5)], both), both);
+  t.throws(() => gift.total, /member of Gift/);
+  t.throws(() => `${price}`, /private fields, give it toJSON/);
+});
+
+t.test('an entry gives fromJSON and toJSON for the class of a library', async (t) => {
+  const entries = new Classes([
+    { class: URLSearchParams, toJSON: String, fromJSON: (query: string) => new URLSearchParams(query) },
+    {
+      class: Cents,
+      toJSON: (cents: Cents) => BigInt(`${cents}`),
+      fromJSON: (count: bigint) => new Cents(Number(count)),
+    },
+  ]).with(listed);
+  const payload = asArguments([new URLSearchParams('a=1'), new Cents(5)], entries);
+  t.strictSame(
+    [read(payload, entries).map(String), read(payload)],
+    [
+      ['a=1', '5'],
+      ['a=1', 5n],
+    ],
+  );
+  for (const bad of [{ class: Cents, fromJSON: String }, { class: Cents, toJSON: String }, { fromJSON: String }])
+    t.throws(() => new Classes([bad]), /classes/);
 });
 
 t.test('only a reader that lists a class restores it', async (t) => {
@@ -184,6 +351,7 @@ t.test('types that do not fit are refused, and reach no prototype', async (t) =>
   const misfits = [
     ['{"at":7}', '{"at":"Date"}'],
     ['"soon 1"', '"Date"'],
+    ['"2031-02-31T09:00:00Z"', '"Date"'],
     ['[]', '{"0":"Date"}'],
     ['1.5', '"bigint"'],
     ['{"base64":"*"}', '["Uint8Array","bytes"]'],
@@ -207,6 +375,8 @@ t.test('types that do not fit are refused, and reach no prototype', async (t) =>
     'bytes',
     'lost',
     'lostMembers',
+    'hiddenMembers',
+    'lostSymbols',
     'instance',
     'fromJSON',
     'undefined',

@@ -1,4 +1,5 @@
 /** What the code around a failed step or child sees: the error's class, fields and stack. */
+import { deserialize, serialize } from 'node:v8';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../src/client/client.js';
 import { noClasses } from '../../../src/model/values/classes.js';
 import { failureStep, storedError } from '../../../src/worker/steps/step-errors.js';
@@ -126,6 +127,26 @@ t.test('the fields of an error keep their types, and lose their credentials', as
     t.strictSame([url.href, [...settings], stderr], ['https://shop.test/', [['password', '[redacted]']], '[redacted]']);
     t.strictSame([price, byItem.get(7) instanceof RangeError], ['4.50', true]);
   }
+});
+
+t.test('own fields that are not enumerable are copied too, unless they are internal', async (t) => {
+  const thrown = Object.defineProperties(new Error('no'), { issues: { value: [{ at: 'a' }] }, _state: { value: 1 } });
+  for (const error of await caught(thrown)) t.strictSame([error.issues, error._state], [[{ at: 'a' }], undefined]);
+});
+
+t.test('a codec must restore the listed classes, except errors', async (t) => {
+  const lossy = { encode: serialize, decode: deserialize };
+  const restoring = {
+    ...lossy,
+    decode: (bytes: Uint8Array) => Object.setPrototypeOf(deserialize(bytes), Order.prototype),
+  };
+  const listing = (classes: ClassList) => task({ app, name: 'list', classes, run: () => {} });
+  await t.rejects(
+    async () => runProcessor(listing([Order]), undefined, { codec: lossy }),
+    /task "list" has Order in its classes, but the codec.*make the codec restore Order/,
+  );
+  t.equal((await runProcessor(listing([Order]), undefined, { codec: restoring })).outcome, 'succeeded');
+  t.equal((await runProcessor(listing([CardDeclined]), undefined, { codec: lossy })).outcome, 'succeeded');
 });
 
 t.test('a shortened error keeps its class and the types of what is left', async (t) => {
