@@ -11,6 +11,7 @@ import type { Clock } from '../../runtime/clock.js';
 import type { SignIn } from '../sign-in/sign-in.js';
 import { AnswerWriter } from './answer-writer.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
+import { Departure } from './departure.js';
 import { interrupt, shouldReconnect } from './event-source.js';
 import { changes, EventStreams } from './event-stream.js';
 import { checkSite, tokenAdvice, tokenIn } from './guard.js';
@@ -29,8 +30,6 @@ const noQuery: z.ZodType = z.strictObject({});
 const streamCheckMs = 500;
 /** Reserved for a page of a list, whose size is known only when it has been read. */
 const pageBytes = 4 * 1024 * 1024;
-/** The default reason of an abort, made once: it would otherwise cost a stack trace for each request. */
-const responseClosed: unknown = AbortSignal.abort().reason;
 
 interface Caller {
   readonly token: string;
@@ -79,9 +78,8 @@ export class HttpApi {
     source: RequestSource,
     signIns: SignInLimiter,
   ): Promise<void> {
-    const gone = new AbortController();
-    response.once('close', () => gone.abort(responseClosed));
-    const memory = new RequestMemory(this.#options.pools, this.#options.clock, gone.signal);
+    const gone = new Departure(response);
+    const memory = new RequestMemory(this.#options.pools, this.#options.clock, gone);
     const writer = new AnswerWriter(response, memory);
     try {
       const { status, body } = await this.#answer(request, response, source, signIns, gone, memory, writer);
@@ -114,17 +112,17 @@ export class HttpApi {
     response: ServerResponse,
     source: RequestSource,
     signIns: SignInLimiter,
-    abort: AbortController,
+    gone: Departure,
     memory: RequestMemory,
     writer: AnswerWriter,
   ): Promise<{ status: number; body: unknown }> {
-    const gone = abort.signal;
     const { headers, url = '/' } = request;
     const { access } = this.#options;
     // Treat HEAD as GET; Node.js omits the response body.
     const method = request.method === 'HEAD' ? 'GET' : request.method!;
     // Don't use `URL` here: it would resolve the path segments "." and "..".
-    const [path] = url.split('?', 1) as [string];
+    const queryAt = url.indexOf('?');
+    const path = queryAt === -1 ? url : url.slice(0, queryAt);
     checkSite(method, headers, source, access !== undefined);
     if (this.#isClosed) throw draining();
     if (path === `${prefix}/openapi.json` && method === 'GET') {
@@ -134,15 +132,16 @@ export class HttpApi {
     const found = path.startsWith(`${prefix}/`) ? this.#table.find(method, path.slice(prefix.length)) : [];
     if (!('route' in found)) throw notFound(path, found);
     const { route, path: variables } = found;
-    const caller = route.isOpen ? undefined : await this.#caller(request, source, signIns);
+    const caller = route.isOpen || access === undefined ? undefined : await this.#caller(request, source, signIns);
     const token = caller?.token;
     const principal = caller?.principal;
-    const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length), route.repeatable), 'the query');
+    const parameters = queryAt === -1 ? {} : queryOf(url.slice(queryAt), route.repeatable);
+    const query = checked(route.query ?? noQuery, parameters, 'the query');
     const { worker } = variables;
     // A worker that waits for memory, or receives a long answer, is not silent.
     const keepWorker = (): void => {
-      if (worker === undefined || gone.aborted) return;
-      this.#workers.use(worker, token, () => once(gone, 'abort')).catch(() => {});
+      if (worker === undefined || gone.signal.aborted) return;
+      this.#workers.use(worker, token, () => once(gone.signal, 'abort')).catch(() => {});
     };
     memory.onWait = keepWorker;
     memory.isUrgent = worker !== undefined;
@@ -156,30 +155,33 @@ export class HttpApi {
       const answer = await route.handle({ signIn: this.#options.signIn, response, body, limited });
       return { status: route.status, body: answer };
     }
-    if (route.event !== undefined && principal !== undefined) this.#endWith(principal, response, writer, abort);
-    const relay: ApiCall['relay'] = (open) => this.#streams.relay(response, gone, open, writer);
-    const follow: ApiCall['follow'] = (name, read) => relay(() => changes(name, read, gone));
-    const streams = { follow, relay, lastEventId: headers['last-event-id']?.toString() || undefined };
-    const { traceparent: trace = '' } = headers;
-    const traceparent = typeof trace === 'string' && isTraceparent(trace) ? trace : undefined;
-    const call = {
+    if (route.event !== undefined && principal !== undefined) this.#endWith(principal, response, writer, gone);
+    const relay: ApiCall['relay'] = (open) => this.#streams.relay(response, gone.signal, open, writer);
+    const { traceparent } = headers;
+    const callWith = ({ client, names }: ApiClient): ApiCall => ({
+      client,
+      names,
       token,
       principal,
       workers: this.#workers,
       path: variables,
       query,
       body,
-      traceparent,
+      traceparent: typeof traceparent === 'string' && isTraceparent(traceparent) ? traceparent : undefined,
       userAgent: headers['user-agent'],
-      gone,
       holdsScarceMemory: memory.isScarce,
-      ...streams,
-    };
+      follow: (name, read) => relay(() => changes(name, read, gone.signal)),
+      relay,
+      lastEventId: headers['last-event-id']?.toString() || undefined,
+      get gone() {
+        return gone.signal;
+      },
+    });
     writer.open = () => {
       keepWorker();
       return (payload) => this.#clients.use(token, (clients) => readPayload(clients, payload));
     };
-    const answer = await this.#clients.use(token, (clients) => route.handle({ ...clients, ...call }));
+    const answer = await this.#clients.use(token, (clients) => route.handle(callWith(clients)));
     if (route.status !== 204) return { status: route.status, body: answer };
     const hasBody = route.answer !== undefined && answer !== undefined && prefersBody(headers.prefer);
     return hasBody ? { status: 200, body: answer } : { status: 204, body: undefined };
@@ -196,7 +198,7 @@ export class HttpApi {
   }
 
   /** Ends an event stream when its token or session ends. Its source could be idle, or keep trying to reconnect. */
-  #endWith(principal: Principal, response: ServerResponse, writer: AnswerWriter, gone: AbortController): void {
+  #endWith(principal: Principal, response: ServerResponse, writer: AnswerWriter, gone: Departure): void {
     const timer = setInterval(() => {
       const message = principal.endedBy(this.#options.clock.wallMs());
       if (message === undefined || !response.headersSent || response.writableEnded) return;

@@ -9,6 +9,8 @@ import { HttpProblem } from './problems.js';
 
 /** Maximum size of a body without its payloads. Only this part is parsed. */
 export const settingsBytesMax: number = 1024 * 1024;
+/** A body up to this size can't be nested too deeply. */
+const usualBytesMax = 4 * 1024;
 
 type Key = string | number;
 type Fields = Record<Key, unknown>;
@@ -32,9 +34,10 @@ export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unkn
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
   try {
     const { settings, payloads } = yield* split(bytes, what);
+    const isUsual = bytes.length <= usualBytesMax && isUsualJson(json.toString(), settings);
     // Where it is cheap, refuse repeated keys in payloads too, and nesting that overflows a recursive parser.
-    if (bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
-    const body = parse(settings, null, parseNumber) as Fields;
+    if (!isUsual && bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
+    const body = (isUsual ? JSON.parse(settings) : parse(settings, null, parseNumber)) as Fields;
     const holderOf = (path: Key[]): Fields => path.slice(0, -1).reduce((fields, key) => fields[key] as Fields, body);
     for (const { path, payload } of payloads) holderOf(path)[path.at(-1)!] = payload;
     for (const { path, payload } of payloads) {
@@ -45,6 +48,14 @@ export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unkn
   } catch (error) {
     throw unreadable(error, what);
   }
+}
+
+/**
+ * True if JavaScript writes the body's value in this way, so that no key is repeated, and if `JSON.parse` reads its
+ * settings as `lossless-json` does. They differ in unsafe integers, and in the key `__proto__`.
+ */
+function isUsualJson(body: string, settings: string): boolean {
+  return JSON.stringify(JSON.parse(body)) === body && !/\d{16}|\de\+|"__proto__"/.test(settings);
 }
 
 /** Counts the values that `parseJsonBody` would build, without building them. A payload is one value. */

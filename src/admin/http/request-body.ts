@@ -23,6 +23,7 @@ const freeBytes = openBodyBytesMax;
 /** A body above this size is large. It gets a new deadline after each such amount. */
 const portionBytes = 1024 * 1024;
 const byteOrderMark = Buffer.from('\ufeff');
+const openBrace = 0x7b;
 /** The heap that one value of a body takes until its request is answered, such as a field of a submission. */
 const valueBytes = 512;
 const freeValues = 128;
@@ -31,15 +32,33 @@ const parsedExcess = 14;
 
 /** Reads and parses a body. What it reserves stays in `memory`. */
 export async function readBody(request: IncomingMessage, isOpen: boolean, memory: RequestMemory): Promise<unknown> {
-  const body = await readBytes(request, isOpen, memory).catch((error: unknown) => {
-    if (!isOpen) discard(request);
-    throw error;
-  });
+  const length = Number(request.headers['content-length']);
+  const isSmall = length <= freeBytes && !request.destroyed;
+  const body = await (isSmall ? readSmall(request, length) : readBytes(request, isOpen, memory)).catch(
+    (error: unknown) => {
+      if (!isOpen) discard(request);
+      throw error;
+    },
+  );
   if (!isUtf8(body)) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
-  const json = byteOrderMark.equals(body.subarray(0, 3)) ? body.subarray(3) : body;
-  if (body.length <= portionBytes && json.toString().trim() === '') return undefined;
+  const isObject = body[0] === openBrace;
+  const json = !isObject && byteOrderMark.equals(body.subarray(0, 3)) ? body.subarray(3) : body;
+  if (!isObject && body.length <= portionBytes && json.toString().trim() === '') return undefined;
   if (!isOpen && json.length > 2 * freeValues && !isAmple(memory.pools.server)) await reserveValues(json, memory);
   return inSlices(parseJsonBody(json, 'the body'));
+}
+
+/** For a body that needs no reservation. An iterator would cost more than the rest of the reading. */
+function readSmall(request: IncomingMessage, length: number): Promise<Buffer> {
+  admitBody(request, freeBytes);
+  countMoved(length);
+  return new Promise((resolve, reject) => {
+    const body = Buffer.allocUnsafe(length);
+    let bytes = 0;
+    request.on('data', (chunk: Buffer) => (bytes += chunk.copy(body, bytes)));
+    request.on('end', () => resolve(body.subarray(0, bytes)));
+    request.on('error', reject);
+  });
 }
 
 async function readBytes(request: IncomingMessage, isOpen: boolean, memory: RequestMemory): Promise<Buffer> {

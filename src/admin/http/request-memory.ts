@@ -47,10 +47,10 @@ export class RequestMemory {
   /** Called when the request begins to wait. */
   onWait: (() => void) | undefined;
   readonly #clock: Clock;
-  readonly #gone: AbortSignal;
+  readonly #gone: Pick<AbortController, 'signal'>;
   readonly #reservations: Reservation[] = [];
 
-  constructor(pools: HttpPools, clock: Clock, gone: AbortSignal) {
+  constructor(pools: HttpPools, clock: Clock, gone: Pick<AbortController, 'signal'>) {
     this.pools = pools;
     this.#clock = clock;
     this.#gone = gone;
@@ -64,7 +64,7 @@ export class RequestMemory {
   /** Waits for room. Rejects with the status 429 if too many requests wait. */
   async reserve(name: keyof typeof contents, bytes: number, unreadBytes = 0): Promise<Reservation> {
     const { pools } = this;
-    this.#gone.throwIfAborted();
+    this.#gone.signal.throwIfAborted();
     let wake = (): void => {};
     const reservation = pools[name].reserve(bytes, () => wake(), this.isUrgent);
     this.#reservations.push(reservation);
@@ -73,7 +73,7 @@ export class RequestMemory {
     const cost = connectionBytes + Math.min(unreadBytes, readAheadBytes);
     if (isPatient || pools.waitingBytes + cost <= poolBytes(pools.server, 'waitingRequests')) {
       const woken = new Promise<void>((resolve) => (wake = resolve));
-      this.#gone.addEventListener('abort', wake);
+      this.#gone.signal.addEventListener('abort', wake);
       pools.waitingBytes += cost;
       this.onWait?.();
       await woken;

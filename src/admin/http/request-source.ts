@@ -49,13 +49,10 @@ export function sourceOf({ headers, httpVersion, socket }: ArrivedRequest, confi
   // HTTP/1.0 needs no `Host`. Browsers always send it.
   const isLocal = isOnLoopback && !isProxied && (host === '' || localHost.test(host));
   const configured = isLocal || (isTls && !isProxied) ? undefined : configuredUrl;
-  // Each proxy appends to these headers. The first entry describes the client's connection, and the last one was
-  // written by the nearest proxy.
-  const scheme =
-    entries(headers['x-forwarded-proto'])[0] ?? forwarded(headers, 'proto')[0] ?? configured?.split(':')[0];
+  const reported = isProxied ? forwardedIn(headers) : undefined;
+  const scheme = reported?.scheme ?? configured?.split(':')[0];
   const isEncrypted = !isExposed && (scheme === undefined ? isTls : scheme.toLowerCase() === 'https');
-  const reported = entries(headers['x-forwarded-for']).at(-1) ?? forwarded(headers, 'for').at(-1);
-  const client = isOnLoopback ? addressIn(reported ?? entries(headers['x-real-ip']).at(-1)) : undefined;
+  const client = isOnLoopback ? reported?.client : undefined;
   return {
     isLocal,
     isEncrypted,
@@ -76,6 +73,18 @@ export function withoutPublicPath(url: string, configuredUrl: string | undefined
   return url.startsWith(pathname) ? url.slice(pathname.length - 1) : url;
 }
 
+/**
+ * Each proxy appends to these headers. The first entry describes the client's connection, and the last one was written
+ * by the nearest proxy.
+ */
+function forwardedIn(headers: IncomingHttpHeaders): Record<'scheme' | 'client', string | undefined> {
+  const reported = entries(headers['x-forwarded-for']).at(-1) ?? forwarded(headers, 'for').at(-1);
+  return {
+    scheme: entries(headers['x-forwarded-proto'])[0] ?? forwarded(headers, 'proto')[0],
+    client: addressIn(reported ?? entries(headers['x-real-ip']).at(-1)),
+  };
+}
+
 function entries(header: string | string[] | undefined): string[] {
   return (header?.toString().split(',') ?? []).map((entry) => entry.trim()).filter(Boolean);
 }
@@ -94,5 +103,5 @@ function addressIn(text = ''): string | undefined {
 
 /** A socket that listens on `::` reports IPv4 addresses as `::ffff:10.0.0.1`. */
 function withoutMapping(address = ''): string {
-  return address.replace(/^::ffff:(?=\d+\.)/, '');
+  return address.startsWith('::ffff:') ? address.replace(/^::ffff:(?=\d+\.)/, '') : address;
 }

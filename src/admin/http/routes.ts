@@ -68,41 +68,54 @@ export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
 /** All operations of the HTTP API. */
 export const routes: readonly Route[] = Object.values(routesByTag).flat();
 
+interface Segment {
+  readonly text: string;
+  readonly at: number;
+}
+
+interface Entry {
+  readonly route: Route;
+  /** Last first, because paths differ most at their ends. */
+  readonly fixed: readonly Segment[];
+  readonly variable: readonly Segment[];
+}
+
 /**
  * The routing table. `find` returns the route for a method and a path. If there is none, it returns the methods that
  * the path allows; the list is empty for an unknown path.
  */
 export class RouteTable {
-  readonly #routes: readonly { readonly route: Route; readonly parts: readonly string[] }[];
+  /** The routes by the number of segments in their paths. */
+  readonly #routes: Entry[][] = [];
 
   constructor(all: readonly Route[]) {
-    this.#routes = all.map((route) => ({ route, parts: route.path.split('/') }));
+    for (const route of all) {
+      const segments = route.path.split('/').map((text, at) => ({ text, at }));
+      const fixed = segments.filter(({ text }) => !text.startsWith('{')).reverse();
+      const variable = segments.flatMap(({ text, at }) =>
+        text.startsWith('{') ? { text: text.slice(1, -1), at } : [],
+      );
+      (this.#routes[segments.length] ??= []).push({ route, fixed, variable });
+    }
   }
 
   find(method: string, path: string): { route: Route; path: Record<string, string> } | readonly string[] {
     const asked = path.split('/');
-    const methods = new Set<string>();
-    for (const { route, parts } of this.#routes) {
-      const variables = match(parts, asked);
-      if (variables === undefined) continue;
+    const isAsked = ({ text, at }: Segment): boolean => asked[at] === text;
+    const methods: string[] = [];
+    for (const { route, fixed, variable } of this.#routes[asked.length] ?? []) {
+      if (!fixed.every(isAsked)) continue;
+      const variables: Record<string, string> = {};
+      for (const { text, at } of variable) variables[text] = decoded(asked[at]!);
       if (route.method === method) return { route, path: variables };
-      methods.add(route.method);
+      if (!methods.includes(route.method)) methods.push(route.method);
     }
-    return [...methods];
+    return methods;
   }
-}
-
-function match(parts: readonly string[], asked: readonly string[]): Record<string, string> | undefined {
-  if (parts.length !== asked.length) return undefined;
-  const variables: Record<string, string> = {};
-  for (const [i, part] of parts.entries()) {
-    if (part.startsWith('{')) variables[part.slice(1, -1)] = decoded(asked[i]!);
-    else if (part !== asked[i]) return undefined;
-  }
-  return variables;
 }
 
 function decoded(part: string): string {
+  if (!part.includes('%')) return part;
   try {
     return decodeURIComponent(part);
   } catch {

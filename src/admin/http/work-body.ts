@@ -14,18 +14,17 @@ export type WorkOptions<B> = Present<Omit<B, 'arguments' | keyof OriginsBody | k
 
 /** Removes the fields that are null or undefined, so that they get their defaults. */
 export function present<T extends object>(fields: T): Present<T> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value != null)) as Present<T>;
+  const kept: Present<T> = {};
+  for (const name in fields) if (fields[name] != null) kept[name] = fields[name];
+  return kept;
 }
 
 /** Converts the settings in a job or run request to client options, omitting null values. */
 export function workOf<B extends WorkBody>(body: B): WorkOptions<B> {
   const { arguments: given, attemptsMax, delaysMs, fromTask, switchedOff, ownLabels, ownUses, ...rest } = body;
-  const retry = present({ attemptsMax, delaysMs });
-  const work = {
-    ...present(rest),
-    ...(given == null ? {} : { arguments: payloadIn('arguments', given) }),
-    ...(Object.keys(retry).length === 0 ? {} : { retry }),
-  };
+  const work = present(rest) as WorkOptions<B> & { arguments?: Uint8Array; retry?: Retry };
+  if (given != null) work.arguments = payloadIn('arguments', given);
+  if (attemptsMax != null || delaysMs != null) work.retry = present({ attemptsMax, delaysMs });
   if (fromTask == null && switchedOff == null) return work;
   const origins = listedOrigins(work, fromTask ?? [], switchedOff ?? []);
   return withOrigins(work, { ...origins, ...present({ ownLabels, ownUses }) });

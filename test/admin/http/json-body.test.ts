@@ -22,3 +22,24 @@ t.test('a label or a budget may be named like a payload', async (t) => {
   const run = { labels: { value: 'a' }, uses: { result: 1 } };
   for (const body of [run, { run }, { runs: [run] }]) t.strictSame(parse(JSON.stringify(body)), body);
 });
+
+function outcomeOf(json: string): unknown {
+  try {
+    return atOnce(parseJsonBody(json, 'the body'));
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+t.test('a compact body is read like one with white space', async (t) => {
+  for (const json of [
+    '{"processor":"p","arguments":{"b":1,"a":[true,null,"ä"]},"delayMs":5,"labels":{"a":"b"}}',
+    ...['9007199254740992', '1e+21', '1e-7', '0.1', '-0', '1.0'].map((number) => `{"delayMs":${number}}`),
+    '{"retry":{"__proto__":1}}',
+    '{"key":"a","key":"b"}',
+    '{"arguments":{"a":1,"a":2}}',
+  ]) {
+    t.strictSame(outcomeOf(json), outcomeOf(`${json} `), json);
+  }
+  t.match(outcomeOf('{"arguments":{"a":1,"a":2}}'), /Duplicate key/);
+});

@@ -6,7 +6,7 @@ const bytes = 15e6;
 
 async function occupied() {
   const [pools, clock] = [new HttpPools({ memoryLimitBytes: 256 * 2 ** 20 }), new ManualClock()];
-  const request = (gone = new AbortController().signal) => new RequestMemory(pools, clock, gone);
+  const request = (signal = new AbortController().signal) => new RequestMemory(pools, clock, { signal });
   const holder = request();
   await holder.reserve('largeBodies', bytes);
   return { pools, clock, request, holder };

@@ -99,12 +99,20 @@ class Connection:
             yield self._outgoing.read()
         return self._incoming.write((yield None) or b"")
 
+    def send_at_once(self, data: bytes) -> bytes:
+        """For a socket that doesn't block. Returns what it has not sent."""
+        try:
+            return data[self.socket.send(data) :]
+        except (BlockingIOError, ConnectionError):
+            return data
+
     def is_usable(self) -> bool:
         """Tells whether this idle connection is ours, and the server has neither closed it nor sent anything."""
         if self._pid != os.getpid():
             return False
         try:
-            self.socket.setblocking(False)
+            if self.socket.getblocking():
+                self.socket.setblocking(False)
             self.socket.recv(1)
         except OSError as error:
             return isinstance(error, BlockingIOError)

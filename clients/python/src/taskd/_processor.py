@@ -234,11 +234,16 @@ class _Signature:
         self._named = {each.name: each for each in self._all if each.kind not in _VARIADIC}
         self._positional = [each.name for each in self._all if each.kind <= Parameter.POSITIONAL_OR_KEYWORD]
         self._others = next((each for each in self._all if each.kind is Parameter.VAR_KEYWORD), None)
+        self._given_names = functools.lru_cache(64)(self._names_in_call)
+
+    def _names_in_call(self, count: int, keywords: tuple[str, ...]) -> frozenset[str]:
+        """Returns the parameters that get a value in a call of this form. Raises `TypeError` if it doesn't fit."""
+        return frozenset(inspect.Signature(self._all).bind(*range(count), **dict.fromkeys(keywords)).arguments)
 
     def arguments_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         # A decorator may add arguments of its own.
         if not hasattr(self._function, "__wrapped__"):
-            inspect.Signature(self._all).bind(*args, **kwargs)
+            self._given_names(len(args), tuple(kwargs))
         if len(args) > len(self._positional):
             raise TypeError("the arguments of a run need names: pass them as keywords, or pass a list instead of *args")
         return dict(zip(self._positional, args, strict=False), **kwargs) or None
@@ -276,7 +281,7 @@ class _Signature:
         if hasattr(self._function, "__wrapped__"):
             return kwargs
         try:
-            given = inspect.Signature(self._all).bind(*args, **kwargs).arguments
+            given = self._given_names(len(args), tuple(kwargs))
         except TypeError as error:
             raise InvalidRequest(f"{error}: its arguments are ({', '.join(self._named)})") from None
         lacking = (each for each in self._named.values() if each.name not in given)

@@ -35,22 +35,25 @@ class _Pool:
         self._idle: deque[tuple[float, object, Connection]] = deque()
 
     def _take(self, key: object) -> Connection | None:
-        with suppress(IndexError):
+        try:
             while True:
                 expiry, its_key, connection = self._idle.pop()
                 if its_key == key and time.monotonic() < expiry and connection.is_usable():
                     return connection
                 connection.close()
-        return None
+        except IndexError:
+            return None
 
     def _release(self, key: object, connection: Connection, response: Response) -> None:
         if not response.keeps_alive:
             return connection.close()
         now = time.monotonic()
         self._idle.append((now + _IDLE_SECONDS, key, connection))
-        with suppress(IndexError):
+        try:
             while len(self._idle) > _IDLE_MAX or self._idle[0][0] < now:
                 self._idle.popleft()[2].close()
+        except IndexError:  # Other threads have taken the rest.
+            return
 
     def close(self) -> None:
         with suppress(IndexError):
@@ -130,6 +133,9 @@ class AsyncTransport(_Pool):
         with suppress(StopIteration):
             while True:
                 data, received = transfers.send(received), None
+                # A request usually fits into the socket's buffer, and then needs neither the loop nor a timer.
+                if data is not None and not (data := connection.send_at_once(data)):
+                    continue
                 timer = loop.call_later(timeout, expire)
                 try:
                     if data is None:

@@ -81,6 +81,8 @@ class Converter:
         value = payload.json
         if written is Any or (value is None and payload.details("lost") is not None):
             return payload.value(field)
+        if payload.types is None and type(value) is written and written in (str, int, float, bool):
+            return value
         if not (is_trial or self._checks_plain) and self.is_plain(written):
             if payload.types is not None:
                 with contextlib.suppress(InvalidRequest):
