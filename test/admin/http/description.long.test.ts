@@ -114,6 +114,7 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   const { body: later } = await call('submitRun', { app }, { processor: 'unserved', delayMs: 3_600_000 });
   t.match((await call('retryRunNow', { id: later.id })).body, { state: 'READY' });
   t.match((await call('cancelRun', { id: later.id })).body, { state: 'CANCELLED' });
+  t.same((await call('waitForRuns', {}, { runs: [later.id], waitMs: 30_000 })).body, { ended: [later.id] });
   const { body: page } = await call('listRuns', { app, limit: '2', state: 'succeeded,dead,cancelled' });
   t.equal(page.runs.length, 2);
   t.match(await call('listRuns', { app, before: page.next }), { body: { runs: [Object, Object], next: null } });

@@ -1,4 +1,5 @@
 /** The handlers for runs, with their parts, steps, logs and output. */
+import { once } from 'node:events';
 import { fakeClient, logLines, nowMs, run } from '../../support/fake-control-client.js';
 import { bytes, failure, falsyValues, iso, testRows } from './route-rig.js';
 
@@ -6,18 +7,32 @@ const mib = 2 ** 20;
 const traced = { traceparent: 'span' };
 const running = { ...run, state: 'RUNNING' };
 
-const attempts = [1, 2];
 testRows(
-  'a request waits only for an unfinished run, and then shows its latest state',
+  'a request waits for the end of a run, or else shows its latest state',
   { request: 'GET /runs/3:17?waitMs=9', fakes: { 'runs.get': running, 'runs.result': run } },
   [
-    { sent: { 'runs.result': ['3:17', { timeoutMs: 9, signal: 'gone' }] }, has: { state: 'DEAD' } },
-    { request: 'GET /runs/3:17', has: { state: 'RUNNING' } },
-    { fakes: { 'runs.get': run }, sent: { 'runs.result': undefined } },
     {
-      fakes: { 'runs.get': () => ({ ...running, attempt: attempts.shift() }), 'runs.result': failure('DEADLINE') },
-      has: { attempt: 2 },
+      sent: { 'runs.result': ['3:17', { timeoutMs: 9, signal: 'gone' }], 'runs.get': undefined },
+      has: { state: 'DEAD' },
     },
+    { request: 'GET /runs/3:17', sent: { 'runs.result': undefined }, has: { state: 'RUNNING' } },
+    { fakes: { 'runs.result': failure('DEADLINE') }, has: { state: 'RUNNING' } },
+    { fakes: { 'runs.result': failure('NOT_FOUND'), 'runs.get': failure('NOT_FOUND') }, status: 404 },
+    { fakes: { 'runs.result': { ...run, argumentsArtifact: 'digest' } }, sent: { 'runs.get': ['3:17'] } },
+  ],
+);
+
+/** The result of a run whose id names its outcome. */
+const resultOf = (id: string, { signal }: { signal: AbortSignal }): Promise<unknown> => {
+  if (id === 'running') return once(signal, 'abort').then(() => Promise.reject(signal.reason));
+  return id === 'ended' ? Promise.resolve(run) : Promise.reject(failure('NOT_FOUND'));
+};
+testRows(
+  'a wait for many runs names those that have ended or are missing',
+  { request: 'POST /runs/wait', fakes: { 'runs.result': resultOf } },
+  [
+    { body: { runs: ['running', 'ended', 'missing'] }, json: { ended: ['ended', 'missing'] } },
+    { body: { runs: ['running'], waitMs: 1 }, json: { ended: [] } },
   ],
 );
 

@@ -34,6 +34,7 @@ from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdEr
 from ._http import AsyncHttp, Http, Request, Server, path_of
 from ._job_sync import stored_job, sync_request, sync_result
 from ._journal import calling_run
+from ._lanes import Lanes
 from ._many_runs import (
     BulkAction,
     BulkCount,
@@ -53,6 +54,7 @@ from ._many_runs import (
 from ._model import Duration, JobChange, JobOptions, RunKey, RunOptions, fields_of, seconds
 from ._payloads import Payload
 from ._result_waits import result_wait
+from ._run_ends import RunEnds
 from ._signal_calls import ReplyWait, outgoing
 from ._submissions import ManySubmissions, Submission, body_of, check_processor, submitted_id
 from ._submittable import Submittable
@@ -467,12 +469,19 @@ class Client:
 
 
 class AsyncClient:
-    """Like `Client`, for `async` code. Event loops can share one client."""
+    """Like `Client`, for `async` code. Event loops can share one client.
+
+    Any number of calls may be made at once. On each loop, 64 of them send at a time, and the others wait their turn.
+    That wait counts towards `retry_for` only while the server doesn't answer. Waits for results share connections.
+    Beyond 256 calls of `ask`, further ones poll for their replies, and beyond 256 of `watch`, they take turns.
+    """
 
     def __init__(self, url: str | Sequence[str] | None = None, *, retry_for: Duration = 30) -> None:
         self._http = AsyncHttp(Server(url, is_replaceable=url is None))
         self._retry_for = seconds(retry_for)
         self._turns: WeakValueDictionary[object, asyncio.Lock] = WeakValueDictionary()
+        self._lanes = Lanes()
+        self._ends: WeakValueDictionary[object, RunEnds] = WeakValueDictionary()
 
     @property
     def budgets(self) -> AsyncBudgets:
@@ -565,9 +574,16 @@ class AsyncClient:
 
     async def _result_of(self, processor: str | None, run_id: str | RunKey, timeout: Duration | None) -> Payload:
         with _ResultWait(await self._perform(resolve(run_id)), timeout, processor) as wait:
-            while not wait.is_over(run := run_of(await self._send(wait.request()))):
+            while not wait.is_over(run := run_of(await self._poll_result(wait))):
                 wait.goes_on()
         return Payload.of(run.raw, "result")
+
+    async def _poll_result(self, wait: _ResultWait) -> Any:
+        ends, request = self._ends.setdefault(asyncio.get_running_loop(), RunEnds(self._http)), wait.request()
+        if not ends.is_crowded:
+            return await ends.send_alone(request, self._retry_for)
+        await ends.wait(wait.run_id, request.held)
+        return await self._send(wait.request_for(0))
 
     async def watch(self, run_id: str, *, after: str | None = None) -> AsyncIterator[RunEvent]:
         steps, answer = watch(await self._perform(resolve(run_id)), after), None
@@ -649,9 +665,17 @@ class AsyncClient:
     ) -> Any:
         signal = await self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
         with ReplyWait(signal, timeout) as wait:
-            while not wait.is_over(answer := await self._send(wait.request())):
+            while not wait.is_over(answer := await self._poll_reply(wait)):
                 pass
         return wait.reply(answer, returns)
+
+    async def _poll_reply(self, wait: ReplyWait) -> Any:
+        request = wait.request()
+        # The waits in a full lane may never end, so this one doesn't queue behind them.
+        if self._lanes.of(request.held).locked() and (pause := wait.pause()) is not None:
+            await asyncio.sleep(pause)
+            request = wait.request(0)
+        return await self._send(request)
 
     async def cancel(self, run_id: str | RunKey, *, force: bool | None = None) -> Run:
         path = path_of("runs", await self._perform(resolve(run_id)))
@@ -772,7 +796,7 @@ class AsyncClient:
         await self.aclose()
 
     async def _send(self, request: Request) -> Any:
-        return await self._http.send(request, self._retry_for)
+        return await self._http.send(request, self._retry_for, self._lanes)
 
     async def _perform(self, steps: Generator[Request, Any, T]) -> T:
         try:
@@ -790,7 +814,7 @@ class _ResultWait(ExitStack):
         self._processor = processor
         if processor is not None:
             check_processor(run_id, processor)
-        self._run_id, self._is_told = run_id, False
+        self.run_id, self._is_told = run_id, False
         self._path = path_of("runs", run_id)
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         self._own_id, self._is_timed = (calling_run() or {}).get("id"), timeout is not None
@@ -800,13 +824,16 @@ class _ResultWait(ExitStack):
     def request(self) -> Request:
         wait_ms = math.ceil(1000 * max(0, min(self._poll_seconds, self._end - time.monotonic())))
         self._poll_seconds = 30
+        return self.request_for(wait_ms)
+
+    def request_for(self, wait_ms: int) -> Request:
         return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end, held=wait_ms / 1000)
 
     def goes_on(self) -> None:
         """Only a wait that outlasts its first poll is told to the worker."""
         if self._own_id and not self._is_told:
             self._is_told = True
-            self.enter_context(result_wait(self._run_id, is_timed=self._is_timed))
+            self.enter_context(result_wait(self.run_id, is_timed=self._is_timed))
 
     def is_over(self, run: Run) -> bool:
         if self._processor is not None and "parts" not in run.raw:  # A parent may show its summary's processor.

@@ -25,6 +25,7 @@ from ._errors import (
     TaskdError,
     Unavailable,
 )
+from ._lanes import Lanes
 from ._model import Json, encode
 from ._tracing import active_traceparent
 from ._transport import AsyncTransport, Transport
@@ -104,6 +105,10 @@ class _Tries:
         self._pause = 0.1
         self._unknown: OutcomeUnknown | None = None
         self._failed: set[Endpoint] = set()
+
+    def postpone(self, seconds: float) -> None:
+        if seconds > 0:
+            self._end = min(self._end + seconds, self._request.end)
 
     def next(self) -> tuple[Endpoint, bytes, float]:
         """Returns the server, the message and the timeout of the next try."""
@@ -204,15 +209,27 @@ class AsyncHttp:
         self.server = server
         self.transport = AsyncTransport()
 
-    async def send(self, request: Request, retry_for: float) -> Any:
+    async def send(self, request: Request, retry_for: float, lanes: Lanes | None = None) -> Any:
+        """With `lanes`, each try first waits for a place."""
         tries = _Tries(self.server, request, retry_for)
         while True:
+            since = time.monotonic()
+            if lane := lanes and lanes.of(request.held):
+                await lane.acquire()
             try:
+                if lanes:  # The wait counts towards `retry_for` only since the server's last answer.
+                    tries.postpone(lanes.answered_at - since)
                 if not tries.upgrade.has_passed:
                     await self._check(tries)
-                return tries.value_of(await self.transport.request(*tries.next()))
+                value = tries.value_of(await self.transport.request(*tries.next()))
+                if lanes:
+                    lanes.answered_at = time.monotonic()
+                return value
             except TaskdError as error:
                 pause = tries.pause_after(error)
+            finally:
+                if lane:
+                    lane.release()
             await asyncio.sleep(pause)
 
     async def _check(self, tries: _Tries) -> None:

@@ -89,9 +89,17 @@ class ReplyWait:
         self._signal = signal
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         self._accepted: Json | None = None
+        self._pause = _FIRST_POLL_SECONDS / 2
 
-    def request(self) -> Request:
-        held = max(0, min(_POLL_SECONDS if self._accepted else _FIRST_POLL_SECONDS, self._end - time.monotonic()))
+    def pause(self) -> float | None:
+        """For a call that polls: the seconds until its next request. None until the signal is sent."""
+        if self._accepted is None:
+            return None
+        self._pause = min(1.5 * self._pause, _POLL_SECONDS)
+        return min(self._pause, self._end - time.monotonic())
+
+    def request(self, held_max: float = _POLL_SECONDS) -> Request:
+        held = max(0, min(held_max if self._accepted else _FIRST_POLL_SECONDS, self._end - time.monotonic()))
         query = f"?waitMs={math.ceil(1000 * held)}"
         options: Json = {"end": self._end, "held": held}
         if self._accepted is None:

@@ -3,7 +3,7 @@ import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import { needing } from '../../../link/needed-right.js';
 import { runSubmit } from '../../../model/job-definition.js';
-import { deadStates, finalStates, type Run, type RunState, runStates } from '../../../model/run.js';
+import { deadStates, type RunState, runStates } from '../../../model/run.js';
 import { NodeClock } from '../../../runtime/node/node-clock.js';
 import { pageSize } from '../../../runtime/paging.js';
 import type { ControlClient } from '../../operations/control-client.js';
@@ -12,6 +12,7 @@ import { keepTypes, keepTypesOfRun } from '../given-payload.js';
 import { namedObject } from '../named-shapes.js';
 import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
+import { ended, firstEnded } from '../run-ends.js';
 import {
   duplicateState,
   erased,
@@ -25,6 +26,7 @@ import {
   submission,
   submitted,
   waitMs,
+  waitMsMax,
 } from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
@@ -88,13 +90,6 @@ const replayBody = z.preprocess(
     fromStep: z.string().optional().describe('Run this step and all later ones again. Default: keep finished steps'),
   }).optional(),
 );
-
-/** Waits up to `waitMs` for the run to end, then returns it in its current state. */
-async function ended(client: ControlClient, id: string, waitMs: number, signal: AbortSignal): Promise<Run> {
-  const found = await client.runs.get(id);
-  if (waitMs === 0 || finalStates.has(found.state)) return found;
-  return client.runs.result(id, { timeoutMs: waitMs, signal }).catch(() => client.runs.get(id));
-}
 
 /** Replays a dead run. Returns an empty list if another client has already replayed it. */
 async function replay(
@@ -185,10 +180,27 @@ export const runRoutes: readonly Route[] = [
     }),
     status: 200,
     answer: run,
-    handle: async ({ client, path, query, gone }) => {
-      const found = await ended(client, path['id']!, query.waitMs, gone);
+    handle: async (call) => {
+      const { client, path, query } = call;
+      const id = path['id']!;
+      const found = await (query.waitMs === 0 ? client.runs.get(id) : ended(client, id, query.waitMs, call.gone));
       return runJson(query.truncate === 'true' ? found : withStandIns(found));
     },
+  }),
+  route({
+    method: 'POST',
+    path: '/runs/wait',
+    id: 'waitForRuns',
+    summary: 'Wait for many runs on one connection, until one of them has ended.',
+    body: namedObject('RunWait', {
+      runs: z.array(z.string()).max(pageMax).describe('The ids of the runs'),
+      waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait'),
+    }),
+    status: 200,
+    answer: namedObject('EndedRunList', {
+      ended: z.array(z.string()).describe("Ids of runs that have ended or can't be read. Ask again for the others"),
+    }),
+    handle: async ({ client, body, gone }) => ({ ended: await firstEnded(client, body.runs, body.waitMs, gone) }),
   }),
   route({
     method: 'GET',

@@ -91,6 +91,13 @@ export const runOperations: readonly Operation[] = [
     rows: { run: { testedIn: 'admin/http/description' } },
   },
   {
+    id: 'waitForRuns',
+    library: no('all its waits share one call already'),
+    taskctl: no('it waits for one run'),
+    python: no('AsyncClient calls it for results'),
+    rows: { runs: { testedIn: 'admin/http/description' }, waitMs: { testedIn: 'admin/http/description' } },
+  },
+  {
     id: 'submitRuns',
     at: 'RunSubmit',
     before: budget,
