@@ -72,6 +72,13 @@ const tagOf = (value: object): string => Object.prototype.toString.call(value).s
 const isError = (value: object): value is Error =>
   value instanceof Error || kinds.isNativeError(value) || tagOf(value) === 'DOMException';
 
+/** A shortcut for the most common parts, which are their own JSON. Zero may be -0. */
+function isPlainScalar(value: unknown): boolean {
+  if (typeof value === 'string') return !looksLikeDate(value);
+  if (typeof value === 'number') return value !== 0 && Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+  return typeof value === 'boolean' || value === null;
+}
+
 /** Each method returns what `JSON.stringify` is to get, and sets `types`. Plain data is returned without a copy. */
 class Writer {
   /** The types of the part that was written last. */
@@ -170,7 +177,7 @@ class Writer {
     try {
       for (key in fields) {
         const field = fields[key];
-        if ((typeof field === 'string' && !looksLikeDate(field) && !isInError) || !Object.hasOwn(fields, key)) continue;
+        if ((!isInError && isPlainScalar(field)) || !Object.hasOwn(fields, key)) continue;
         const json = isInError ? this.#inError(key, field, isOfError) : this.write(field);
         if (json !== field) (copy ??= { ...fields })[key] = json;
         if (this.types !== '') types += `${types === '' ? '{' : ','}${JSON.stringify(key)}:${this.types}`;
