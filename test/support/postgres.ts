@@ -1,7 +1,7 @@
-/** A real PostgreSQL in a temporary folder, and the part of the package pg that the tests use. */
+/** A real PostgreSQL and a real PgBouncer in temporary folders, and the part of the package pg that the tests use. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,6 +24,18 @@ export function openPool(connectionString: string): Pool {
   return new pg.Pool({ connectionString });
 }
 
+/** Calls `work` in a transaction, and commits that. */
+export async function inTransaction(pool: Pool, work: (transaction: Connection) => Promise<void>): Promise<void> {
+  const transaction = await pool.connect();
+  try {
+    await transaction.query('BEGIN');
+    await work(transaction);
+  } finally {
+    await transaction.query('COMMIT');
+    transaction.release();
+  }
+}
+
 const debianFolder = '/usr/lib/postgresql';
 const nobody = 65_534;
 
@@ -34,33 +46,70 @@ function program(name: string): string {
   return existsSync(path) ? path : name;
 }
 
-/** The server listens on 127.0.0.1, and lets the user `test` in without a password. */
-export async function startPostgres(): Promise<{ readonly port: number; stop(): Promise<void> }> {
-  needs('PostgreSQL', 'postgresql', [program('initdb'), '--version']);
-  const folder = mkdtempSync(join(tmpdir(), 'taskd-postgres-'));
-  // PostgreSQL refuses to run as root.
-  const isRoot = process.getuid?.() === 0;
-  if (isRoot) chownSync(folder, nobody, nobody);
-  const options = { ...(isRoot && { uid: nobody, gid: nobody }), cwd: folder };
-  const setup = ['-D', folder, '-U', 'test', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'];
-  await promisify(execFile)(program('initdb'), setup, options);
-  const port = await freePort();
-  const argv = ['-D', folder, '-p', String(port), '-h', '127.0.0.1', '-k', folder, '-c', 'fsync=off'];
-  const server = spawn(program('postgres'), argv, { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
+interface Server {
+  readonly port: number;
+  stop(): Promise<void>;
+}
+
+interface Home {
+  readonly cwd: string;
+  readonly uid?: number;
+  readonly gid?: number;
+}
+
+/** Both programs refuse to run as root. */
+function newHome(): Home {
+  const cwd = mkdtempSync(join(tmpdir(), 'taskd-postgres-'));
+  if (process.getuid?.() !== 0) return { cwd };
+  chownSync(cwd, nobody, nobody);
+  return { cwd, uid: nobody, gid: nobody };
+}
+
+/** Resolves, with the function that stops the server, when it has logged `ready`. */
+async function serve(path: string, argv: string[], home: Home, ready: string): Promise<Server['stop']> {
+  const server = spawn(path, argv, { ...home, stdio: ['ignore', 'ignore', 'pipe'] });
   const exited = once(server, 'exit');
   await new Promise<void>((resolve, reject) => {
     let last = '';
     createInterface({ input: server.stderr })
-      .on('line', (line) => (last = line).includes('ready to accept connections') && resolve())
-      .on('close', () => reject(new Error(`postgres has ended: ${last}`)));
+      .on('line', (line) => (last = line).includes(ready) && resolve())
+      .on('close', () => reject(new Error(`${path} has ended: ${last}`)));
   });
-  return {
-    port,
-    async stop() {
-      // An immediate shutdown, which also ends the server's other processes.
-      server.kill('SIGQUIT');
-      await exited;
-      rmSync(folder, { recursive: true, force: true });
-    },
+  return async () => {
+    // An immediate shutdown, which also ends the server's other processes.
+    server.kill('SIGQUIT');
+    await exited;
+    rmSync(home.cwd, { recursive: true, force: true });
   };
+}
+
+/** The server listens on 127.0.0.1, and lets the user `test` in without a password. */
+export async function startPostgres(): Promise<Server> {
+  needs('PostgreSQL', 'postgresql', [program('initdb'), '--version']);
+  const home = newHome();
+  const setup = ['-D', home.cwd, '-U', 'test', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'];
+  await promisify(execFile)(program('initdb'), setup, home);
+  const port = await freePort();
+  const argv = ['-D', home.cwd, '-p', String(port), '-h', '127.0.0.1', '-k', home.cwd, '-c', 'fsync=off'];
+  return { port, stop: await serve(program('postgres'), argv, home, 'ready to accept connections') };
+}
+
+/** Pools in transaction mode. It resets a connection after each transaction, so nothing of a session survives by luck. */
+export async function startPgBouncer(postgres: Server): Promise<Server> {
+  const path = existsSync('/usr/sbin/pgbouncer') ? '/usr/sbin/pgbouncer' : 'pgbouncer';
+  needs('PgBouncer', 'pgbouncer', [path, '--version']);
+  const home = newHome();
+  const port = await freePort();
+  const settings = `[databases]
+* = host=127.0.0.1 port=${postgres.port} user=test
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = ${port}
+unix_socket_dir =
+auth_type = any
+pool_mode = transaction
+server_reset_query_always = 1
+`;
+  writeFileSync(join(home.cwd, 'pgbouncer.ini'), settings);
+  return { port, stop: await serve(path, ['pgbouncer.ini'], home, 'process up') };
 }

@@ -1,1 +1,1 @@
-"""Needs requirements-sqlalchemy.txt and a PostgreSQL. test/e2e/python-sqlalchemy.long.test.ts provides both."""
+"""Needs requirements-sqlalchemy.txt and two servers, which test/e2e/python-sqlalchemy.long.test.ts provides."""

@@ -298,14 +298,18 @@ def test_a_locked_row_delays_no_other_app(outbox: Outbox, client: taskd.Client, 
 
 @only_postgres
 def test_a_late_commit_and_a_lost_connection(outbox: Outbox, client: taskd.Client, app: str) -> None:
+    pids: dict[str, int] = {}
+
+    @sa.event.listens_for(outbox._engine, "connect")
+    def note(connection: Any, _: object) -> None:
+        pids[threading.current_thread().name] = connection.info.backend_pid
+
     with outbox.relay(client):
         with outbox._engine.begin() as slow:
             outbox.submit(slow, app, "note", "slow")
             add(outbox, app, "fast")
             until(lambda: submitted(client, app))
-            relays = "query LIKE '%' || :name || '%' AND query NOT LIKE 'SELECT \"%' AND pid <> pg_backend_pid()"
-            ending = sa.text(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {relays}")
-            assert slow.execute(ending, {"name": outbox.table.name}).all()
+            assert slow.scalar(sa.text(f"SELECT pg_terminate_backend({pids['taskd outbox database']})"))
         until(lambda: submitted(client, app) == ["fast", "slow"])
 
 

@@ -21,6 +21,8 @@ _BATCH_ROWS_MAX = 500
 _BATCH_BYTES_MAX = 1_000_000
 """A larger row is sent alone."""
 _CLAIM_MS = 3_000
+_PAUSE_MS_MAX = 5_000
+"""PostgreSQL ends the connection of a relay that pauses this long between a write and its commit."""
 
 
 @dataclass(frozen=True)
@@ -56,6 +58,8 @@ class _Dialect:
     """These two queries split the parameters of `_ids_and_keys`."""
     skip_locked: str = ""
     no_wait: str = ""
+    brief: str = ""
+    """A condition that frees the statement's locks unless the commit follows within `{}` ms."""
     durable: str = ""
     """A condition that makes the statement's commit survive a crash, whatever the session's setting."""
     set_up: str = ""
@@ -70,6 +74,7 @@ DIALECTS = {
         keys="SELECT unnest(string_to_array(:keys, ','))",
         skip_locked="FOR UPDATE SKIP LOCKED",
         no_wait="FOR UPDATE NOWAIT",
+        brief="AND (SELECT set_config('idle_in_transaction_session_timeout', '{}', true) IS NOT NULL)",
         durable="AND (SELECT CASE current_setting('synchronous_commit') "
         "WHEN 'off' THEN set_config('synchronous_commit', 'on', true) = 'on' ELSE true END)",
     ),
@@ -98,16 +103,17 @@ def check_id(row_id: object) -> None:
 
 
 class Table:
-    """Each method but `insert` needs an `Execute` that commits each statement, so a paused relay holds no lock."""
+    """Each method but `insert` needs an `Execute` that commits each statement, so a relay holds locks only briefly."""
 
     def __init__(self, quoted_name: str, vendor: str) -> None:
         self.name, self.vendor, self._dialect = quoted_name, vendor, DIALECTS[vendor]
         self.created_ms = self._dialect.ms_of.format("created_at")
         self._now_ms = self._dialect.ms_of.format(self._dialect.now)
         self._is_unclaimed = f"(claimed_ms IS NULL OR abs(claimed_ms - {self._now_ms}) > {_CLAIM_MS})"
+        self._brief = self._dialect.brief.format(_PAUSE_MS_MAX)
         # A restored or emptied table uses ids again, so a row is identified by its key too.
         among = self._dialect.among.format
-        given = f"id {among(self._dialect.ids)} AND key {among(self._dialect.keys)}"
+        given = f"id {among(self._dialect.ids)} AND key {among(self._dialect.keys)} {self._brief}"
         # The statement fails at once if another transaction has locked one of the rows.
         self._is_among = "id " + among(f"SELECT id FROM {self.name} WHERE {given} {self._dialect.no_wait}")
 
@@ -142,7 +148,7 @@ class Table:
         """
         statement = f"""UPDATE {self.name} SET claimed_ms = {self._now_ms} WHERE id = (
                 SELECT id FROM {self.name} WHERE id = ({self._oldest("id", ":app", 1)}) AND {self._is_unclaimed}
-                {self._dialect.skip_locked}
+                {self._brief} {self._dialect.skip_locked}
             ) RETURNING id"""
         return bool(execute(statement, {"app": app}))
 

@@ -1,0 +1,92 @@
+"""A relay's connection through SQLAlchemy. Each statement has a transaction, and relies on no state of the session."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+import sqlalchemy as sa
+
+from .._model import Json
+from .first_use import relay_connecting
+from .table import DIALECTS, Execute
+
+text = functools.lru_cache(256)(sa.text)
+
+
+@contextlib.contextmanager
+def connect(given: sa.Engine) -> Iterator[Execute]:
+    """Connects with the settings and the pool's listeners of the application's engine, but outside its pool.
+
+    That pool may be used up, share one connection, or belong to another event loop.
+    """
+    if given.dialect.name == "sqlite" and given.url.database in (None, "", ":memory:"):
+        raise ValueError("a second connection can't read an SQLite database in memory: give the engine a file")
+    engine = sa.Engine(given.pool.recreate(), given.dialect, given.url, hide_parameters=True)
+    with contextlib.ExitStack() as stack:
+        with relay_connecting(engine):
+            call = stack.enter_context(_open_async(engine) if given.dialect.is_async else _open(engine))
+        call(_prepare)
+        yield functools.partial(call, _execute)
+
+
+@contextlib.contextmanager
+def _open(engine: sa.Engine) -> Iterator[Callable[..., Any]]:
+    """Yields a function that calls its first argument with the connection and its other arguments."""
+    try:
+        with engine.connect() as connection:
+            yield lambda function, *arguments: function(connection, *arguments)
+    finally:
+        engine.dispose()
+
+
+@contextlib.contextmanager
+def _open_async(plain: sa.Engine) -> Iterator[Callable[..., Any]]:
+    """Like `_open`, with an event loop in this thread."""
+    from sqlalchemy.ext.asyncio import AsyncEngine  # It needs greenlet, which a sync application may lack.
+
+    engine = AsyncEngine(plain)
+    with contextlib.closing(asyncio.new_event_loop()) as loop, contextlib.ExitStack() as stack:
+        run = loop.run_until_complete
+        stack.callback(lambda: run(engine.dispose()))
+        connection = run(engine.connect().start())
+        stack.callback(lambda: run(connection.close()))
+        yield lambda function, *arguments: run(connection.run_sync(function, *arguments))
+
+
+def _prepare(connection: sa.Connection) -> None:
+    pooled: Any = connection.connection
+    # This also commits a transaction that a listener has left open. A rollback would undo its settings.
+    with connection.begin():
+        connection.exec_driver_sql("SELECT 1")
+    if connection.dialect.name == "postgresql":
+        # At a stricter level, the relay could make the application's transactions fail.
+        connection.execution_options(isolation_level="READ COMMITTED")
+    if connection.dialect.driver == "psycopg":
+        pooled.driver_connection.prepare_threshold = None  # PgBouncer may not keep prepared statements.
+
+
+def _execute(connection: sa.Connection, statement: str, values: Json) -> Sequence[Sequence[Any]]:
+    pooled: Any = connection.connection
+    if connection.dialect.driver == "asyncpg":
+        compiled: Any = text(statement).compile(connection)
+        ordered = [values[name] for name in compiled.positiontup]
+        rows: list[Any] = pooled.dbapi_connection.run_async(functools.partial(_fetch_unnamed, str(compiled), ordered))
+        return rows
+    with connection.begin():
+        if statement == DIALECTS["sqlite"].set_up and pooled.driver_connection.in_transaction:
+            # SQLite refuses it in a transaction, and with autocommit=False there always is one.
+            for each in ("COMMIT", statement, "BEGIN"):
+                connection.exec_driver_sql(each)
+            return ()
+        result = connection.execute(text(statement), values)
+        return result.all() if result.returns_rows else ()
+
+
+async def _fetch_unnamed(statement: str, values: Sequence[Any], asyncpg: Any) -> Any:
+    """SQLAlchemy would name the prepared statement and reuse it, and has no switch for that on one connection."""
+    async with asyncpg.transaction(isolation="read_committed"):
+        return await (await asyncpg.prepare(statement, name="")).fetch(*values)
