@@ -12,7 +12,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Outbox } from '../../src/client/outbox/outbox.js';
 import { poll } from '../support/poll.js';
-import { openPool, startPostgres } from '../support/postgres.js';
+import { inTransaction, openPool, startPostgres } from '../support/postgres.js';
 import t from '../support/tap.js';
 
 const run = promisify(execFile);
@@ -52,7 +52,7 @@ t.test('a push keeps a table in its own schema and a declared table, and drops a
   for (const table of [ownSchema, 'taskd_outbox', 'dropped']) {
     const outbox = new Outbox({ table });
     await Promise.all([pool.query(outbox.sql), pool.query(outbox.sql)]);
-    await outbox.submit(pool, 'a', { processor: 'p' });
+    await inTransaction(pool, (tx) => outbox.submit(tx, 'a', { processor: 'p' }));
   }
   const output = await push(declaration);
   t.match(output, 'Changes applied');

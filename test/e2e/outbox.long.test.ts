@@ -21,7 +21,7 @@ import { ClusterKeeper } from '../../src/server/security/keeper.js';
 import { Protection } from '../../src/server/security/protection.js';
 import { task, Worker } from '../../src/worker/worker.js';
 import { poll } from '../support/poll.js';
-import { openPool, type Pool, startPostgres } from '../support/postgres.js';
+import { inTransaction, openPool, type Pool, startPgBouncer, startPostgres } from '../support/postgres.js';
 import t, { type Test } from '../support/tap.js';
 import { makeProject } from '../support/typescript-project.js';
 
@@ -94,14 +94,17 @@ t.test('rows carry types and bytes, and the rows of 0.5.0 keep their meaning', a
   const typed = { due: new Date(0), tags: new Set([2n ** 70n]), file: Buffer.of(255) };
   const values = [typed, { ...typed, text: 'x'.repeat(100_000) }, Buffer.from('{"a":1}'), Buffer.of(255), Buffer.of()];
   for (const [i, value] of values.entries()) {
-    await outbox.submit(pool, 'typed', { processor: 'echo', arguments: value, idempotencyKey: `${i}` });
+    await inTransaction(pool, (tx) =>
+      outbox.submit(tx, 'typed', { processor: 'echo', arguments: value, idempotencyKey: `${i}` }),
+    );
   }
   const echo = task({ app: 'typed', name: 'echo', run: (given: unknown) => given });
-  await outbox.submit(pool, echo, typed, { idempotencyKey: 'task' });
+  await inTransaction(pool, (tx) => outbox.submit(tx, echo, typed, { idempotencyKey: 'task' }));
   const old = {
     processor: 'echo',
     arguments: Buffer.from('{"due":"1970-01-01T00:00:00.000Z"}'),
     idempotencyKey: 'old',
+    idempotencyMs: 86_400_000,
   };
   const insert = "INSERT INTO taskd_outbox (app, processor, submission) VALUES ('typed', 'echo', decode($1, 'base64'))";
   await pool.query(insert, [Buffer.from(taskd.RunSubmit.encode(old).finish()).toString('base64')]);
@@ -221,7 +224,7 @@ t.test('10,000 transactions, a third rolled back, relays killed: each committed 
 
 t.test('a relay that wakes up after the shard has forgotten its row creates no second run', async (t) => {
   const pool = await newDatabase(t, 'paused');
-  await outbox.submit(pool, 'paused', { processor: 'p' });
+  await inTransaction(pool, (tx) => outbox.submit(tx, 'paused', { processor: 'p' }));
   const relay = pausedRelay(pool, 'bytes_before');
   await poll(() => relay.isPaused);
   await pool.query(`INSERT INTO taskd_outbox (app, processor, submission)
@@ -238,7 +241,7 @@ t.test('databases that share an app or use ids again lose no row', async (t) => 
   for (const round of [1, 2]) {
     for (const pool of pools) {
       await pool.query('TRUNCATE taskd_outbox RESTART IDENTITY');
-      await outbox.submit(pool, 'shared', { processor: 'p' });
+      await inTransaction(pool, (tx) => outbox.submit(tx, 'shared', { processor: 'p' }));
     }
     await Promise.all(pools.map((pool) => relayAll(pool)));
     t.equal(await submitted('shared'), 2 * round);
@@ -250,8 +253,8 @@ t.test('options pass through, and a delay counts from the call', async (t) => {
   const large = 'x'.repeat(100_000);
   const hourMs = 3_600_000;
   const submission = { processor: 'p', arguments: large, priority: 7, idempotencyKey: 'k', delayMs: 3 * hourMs };
-  await outbox.submit(pool, 'options', submission);
-  await outbox.submit(pool, 'options', submission);
+  await inTransaction(pool, (tx) => outbox.submit(tx, 'options', submission));
+  await inTransaction(pool, (tx) => outbox.submit(tx, 'options', submission));
   await pool.query("UPDATE taskd_outbox SET created_at = created_at - interval '1 hour'");
   await relayAll(pool);
   const run = await client.runs.get((await client.runs.withKey('options', 'k'))!.id);
@@ -262,7 +265,7 @@ t.test('options pass through, and a delay counts from the call', async (t) => {
 
   const debounce = { key: 'product', delayMs: hourMs };
   for (const version of [1, 2])
-    await outbox.submit(pool, 'debounced', { processor: 'p', arguments: version, debounce });
+    await inTransaction(pool, (tx) => outbox.submit(tx, 'debounced', { processor: 'p', arguments: version, debounce }));
   await relayAll(pool);
   const runs = await Promise.all((await client.runs.list('debounced')).map(({ id }) => client.runs.get(id)));
   t.strictSame(
@@ -286,7 +289,7 @@ t.test('a deadline to start counts from the call, and flush waits for the rows',
   await worker.start();
   t.teardown(() => worker.drain());
   for (const [idempotencyKey, options] of Object.entries(cases))
-    await outbox.submit(pool, 'deadlines', { processor: 'p', idempotencyKey, ...options });
+    await inTransaction(pool, (tx) => outbox.submit(tx, 'deadlines', { processor: 'p', idempotencyKey, ...options }));
   await pool.query("UPDATE taskd_outbox SET created_at = created_at - interval '1 hour'");
   const relay = outbox.relay(pool, client);
   await relay.flush();
@@ -317,7 +320,7 @@ t.test('locked rows hold up neither the pool nor other apps', async (t) => {
   const pool = await newDatabase(t, 'locks');
   // In three apps the oldest row is locked, and in three the second one.
   const apps = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `locked-${name}`);
-  for (const app of [...apps, ...apps]) await outbox.submit(pool, app, { processor: 'p' });
+  for (const app of [...apps, ...apps]) await inTransaction(pool, (tx) => outbox.submit(tx, app, { processor: 'p' }));
   const transaction = await pool.connect();
   await transaction.query('BEGIN');
   await transaction.query('SELECT FROM taskd_outbox WHERE id IN (1, 2, 3, 10, 11, 12) FOR UPDATE');
@@ -329,7 +332,7 @@ t.test('locked rows hold up neither the pool nor other apps', async (t) => {
     });
   const relay = outbox.relay({ query }, client);
   await poll(() => refusedLocks >= 3);
-  await outbox.submit(pool, 'unlocked', { processor: 'p' });
+  await inTransaction(pool, (tx) => outbox.submit(tx, 'unlocked', { processor: 'p' }));
   await poll(async () => (await pool.query("SELECT FROM taskd_outbox WHERE app = 'unlocked'")).rows.length === 0);
   t.strictSame((await pool.query('SELECT FROM pg_locks WHERE NOT granted')).rows, []);
   await transaction.query('COMMIT');
@@ -344,11 +347,13 @@ t.test('a refused row keeps its error, blocks nothing, and can be retried', asyn
   const token = await keeper.invite(server.address, 'narrow', ['submit:allowed']);
   const narrow = new TaskdClient({ servers: token, logger: silentLogger });
   t.teardown(() => narrow.close());
-  await outbox.submit(pool, 'forbidden', { processor: 'a' });
-  await outbox.submit(pool, 'allowed', { processor: 'b', argumentsArtifact: `sha256:${'0'.repeat(64)}` });
+  await inTransaction(pool, (tx) => outbox.submit(tx, 'forbidden', { processor: 'a' }));
+  await inTransaction(pool, (tx) =>
+    outbox.submit(tx, 'allowed', { processor: 'b', argumentsArtifact: `sha256:${'0'.repeat(64)}` }),
+  );
   await pool.query("INSERT INTO taskd_outbox (app, processor, submission) VALUES ('allowed', 'c', '\\xff')");
   await pool.query("INSERT INTO taskd_outbox (app, processor, submission) VALUES ('allowed', 'd', '')");
-  await outbox.submit(pool, 'allowed', { processor: 'e', idempotencyKey: 'e' });
+  await inTransaction(pool, (tx) => outbox.submit(tx, 'allowed', { processor: 'e', idempotencyKey: 'e' }));
   await relayAll(pool, narrow);
   t.ok(await client.runs.withKey('allowed', 'e'));
   t.match(await outbox.refused(pool), [
@@ -386,6 +391,41 @@ t.test('a relay says what is wrong with its database, and submits nothing uncomm
   transaction.release();
   t.match(warnings, [/create it with the statements in outbox.sql/, /give the relay a pool/]);
   t.equal(await submitted('wrong'), 0);
+});
+
+t.test('what commits each statement is refused, and gets no row', async (t) => {
+  const pool = await newDatabase(t, 'pools');
+  const sql = postgres(urlOf('pools'));
+  t.teardown(() => sql.end());
+  const withoutBegin = await pool.connect();
+  const adapter = { query: (text: string, values: string[]) => pool.query(text, values) };
+  for (const given of [pool, sql, adapter, withoutBegin]) {
+    const refusal = { code: ErrorCode.INVALID, message: /no open transaction/ };
+    await t.rejects(outbox.submit(given, 'a', { processor: 'p' }), refusal);
+  }
+  withoutBegin.release();
+  t.ok(await isDrained(pool));
+});
+
+t.test('behind PgBouncer in transaction mode', async (t) => {
+  await maintenance.query('CREATE DATABASE bounced');
+  const bouncer = await startPgBouncer(database);
+  const url = `postgresql://test@127.0.0.1:${bouncer.port}/bounced`;
+  // With its default, postgres.js prepares its own COMMIT.
+  const [pool, sql] = [openPool(url), postgres(url, { prepare: false })];
+  t.teardown(() => Promise.all([pool.end(), sql.end()]).then(bouncer.stop));
+  await pool.query(outbox.sql);
+  const submit = (transaction: Database) => outbox.submit(transaction, 'bounced', { processor: 'p' });
+  for (const [i, each] of [pool, sql].entries()) {
+    await t.rejects(submit(each), /no open transaction/);
+    const relay = outbox.relay(each, client);
+    for (let round = 0; round < 5; round++) {
+      await Promise.all([inTransaction(pool, submit), sql.begin(submit)]);
+      await relay.flush();
+    }
+    await relay.close();
+    t.equal(await submitted('bounced'), 10 * (i + 1));
+  }
 });
 
 t.test('bad input is refused before the transaction is used', async (t) => {

@@ -18,7 +18,7 @@ import { RunCreator } from '../../src/roles/scheduler/core/runs/run-creator.js';
 import { ShardState } from '../../src/roles/scheduler/core/shard-state.js';
 import { Worker } from '../../src/worker/worker.js';
 import { openHttpServer } from '../support/http-server.js';
-import { openPool, startPostgres } from '../support/postgres.js';
+import { inTransaction, openPool, startPostgres } from '../support/postgres.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';
 
@@ -169,7 +169,7 @@ t.test('the children of a flow', async (t) => {
 t.test('an outbox', async (t) => {
   const outbox = new Outbox();
   await pool.query(outbox.sql);
-  for (const run of all) await outbox.submit(pool, 'a', run);
+  for (const run of all) await inTransaction(pool, (tx) => outbox.submit(tx, 'a', run));
   await outbox.relay(pool, client).flush();
   t.match(
     await outbox.refused(pool),

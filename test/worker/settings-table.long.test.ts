@@ -134,7 +134,10 @@ const once = { afterEndMs: 3_000_000 };
 
 async function throughOutbox({ client: { outboxLink }, task }: Scene, n: number): Promise<unknown> {
   let submission: Uint8Array | undefined;
-  const query = async (_: string, values: string[]) => void (submission = Buffer.from(values[2]!, 'base64'));
+  const query = async (_: string, values: string[]) => {
+    submission = Buffer.from(values[2]!, 'base64');
+    return [{ count: '1' }];
+  };
   await new Outbox().submit({ query }, task, n);
   const row = { id: `${n}`, key: `${task.name} ${n}`, submission, ageMs: 0 };
   return outboxLink.submit(await outboxLink.position(app), [row]);

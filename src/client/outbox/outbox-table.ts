@@ -83,9 +83,25 @@ END $$;
 `;
   }
 
+  /**
+   * The statement inserts only if its transaction had an id before, as it has after a write. Otherwise it assigns one,
+   * so the second try succeeds unless each statement is a transaction of its own.
+   */
   async insert(database: Database, app: string, processor: string, submission: Uint8Array): Promise<void> {
-    const text = `INSERT INTO ${this.#name} (app, processor, submission) VALUES ($1, $2, decode($3, 'base64'))`;
-    await execute(database, text, app, processor, Buffer.from(submission).toString('base64'));
+    const text = `WITH inserted AS (
+        INSERT INTO ${this.#name} (app, processor, submission) SELECT $1::text, $2::text, decode($3, 'base64')
+        WHERE pg_current_xact_id_if_assigned() IS NOT NULL RETURNING 1
+      ) SELECT count(*)::text AS count, pg_current_xact_id()::text AS transaction FROM inserted`;
+    const values = [app, processor, Buffer.from(submission).toString('base64')];
+    for (let tries = 0; tries < 2; tries++) {
+      const [row] = await select<{ count: string }>(database, text, ...values);
+      if (row?.count === '1') return;
+      if (row?.count !== '0') throw invalid('query did not execute the statement: it must resolve with its rows');
+    }
+    throw invalid(
+      'the first argument has no open transaction, so a rollback would not remove the run: ' +
+        'give your transaction instead of the pool, and await outbox.submit before the commit',
+    );
   }
 
   /** The apps that have rows to relay. Reads one index entry for each, however many rows wait. */

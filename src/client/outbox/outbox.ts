@@ -65,7 +65,7 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
   /**
    * Like `client.submit` or `runs.submit`, but only inserts a row, so the run exists if and only if `transaction` commits.
    * Needs no taskd server. Rejects with INVALID or TOO_LARGE before it uses the transaction; the driver's errors pass
-   * through.
+   * through. A pool, or a connection without an open transaction, gets no row, and the call rejects with INVALID.
    *
    * The rows of one transaction and app are submitted in the order of these calls, if you await each. `delayMs` and
    * `startWithinMs` and `finishWithinMs` count from this call.

@@ -6,6 +6,7 @@ import { task } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 
 const unused = { query: () => Promise.reject(new Error('the database was used')) };
+const inserted = [{ count: '1' }];
 
 t.test("a row's arguments are encoded with the codec, or else as JSON", async (t) => {
   const codec = { encode: (value: unknown) => Buffer.from(`<${value}>`), decode: String };
@@ -13,6 +14,7 @@ t.test("a row's arguments are encoded with the codec, or else as JSON", async (t
   const query = async (text: string, [app, processor, submission]: string[]) => {
     const record = taskd.RunSubmit.decode(Buffer.from(submission!, 'base64'));
     rows.push([/INTO (\S+)/.exec(text)![1], app, processor, Buffer.from(record.arguments).toString()]);
+    return inserted;
   };
   for (const options of [{}, { codec, table: 'jobs.outbox' }]) {
     await new Outbox(options).submit({ query }, 'shop', { processor: 'mail', arguments: 'Ada' });
@@ -27,8 +29,10 @@ t.test("a task's row has its settings, and wrong arguments never reach the datab
   const schema = z.object({ to: z.string() });
   const send = task({ app: 'shop', name: 'mail', schema, priority: 3, key: ({ to }) => to });
   const rows: unknown[] = [];
-  const query = async (_: string, [app, , submission]: string[]) =>
-    void rows.push([app, taskd.RunSubmit.decode(Buffer.from(submission!, 'base64'))]);
+  const query = async (_: string, [app, , submission]: string[]) => {
+    rows.push([app, taskd.RunSubmit.decode(Buffer.from(submission!, 'base64'))]);
+    return inserted;
+  };
   await new Outbox().submit({ query }, send, { to: 'ada' }, { delayMs: 5 });
   t.match(rows, [['shop', { processor: 'mail', priority: 3, delayMs: 5, policy: { key: 'ada' } }]]);
   await t.rejects(new Outbox().submit(unused, send, {} as never), { message: /^task "mail": .*schema: to/ });
@@ -55,6 +59,8 @@ t.test('mistakes are refused', async (t) => {
     [/up to 55/, () => new Outbox({ table: 'a'.repeat(56) })],
     [/third argument/, () => outbox.submit(unused, 'a', { processor: 'p' }, { delayMs: 1 } as never)],
     [/days ahead/, () => outbox.submit(unused, 'a', { processor: 'p', runAtMs: Date.UTC(2300, 0) })],
+    [/array of rows/, () => outbox.submit({ query: async () => {} }, 'a', { processor: 'p' })],
+    [/did not execute/, () => outbox.submit({ query: async () => [] }, 'a', { processor: 'p' })],
     [/give a TaskdClient/, () => outbox.relay(unused, {} as never)],
     [/give the id/, () => outbox.retry(unused, '')],
     [/array of rows/, () => outbox.refused({ query: async () => 0 })],

@@ -111,7 +111,10 @@ t.test('each way to start a run continues the active trace', (t) =>
 
 t.test('the outbox keeps the active span in the submission, so its table needs no further column', async (t) => {
   let stored = '';
-  const query = async (_: string, values: string[]) => (stored = values[2]!);
+  const query = async (_: string, values: string[]) => {
+    stored = values[2]!;
+    return [{ count: '1' }];
+  };
   await inSpan('order', () => new Outbox().submit({ query }, 'a', { processor: 'work' }));
   t.match(taskd.RunSubmit.decode(Buffer.from(stored, 'base64')).traceparent, /^00-a{32}-/);
 });
