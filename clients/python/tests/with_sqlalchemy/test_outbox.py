@@ -332,7 +332,7 @@ def test_an_idle_relay_takes_no_write_lock(outbox: Outbox, client: taskd.Client,
     sa.event.listen(outbox._engine, "connect", lambda connection, _: connection.set_trace_callback(statements.append))
     with outbox.relay(client):
         until(lambda: len(statements) > 4)
-    assert {each.split()[0] for each in statements} <= {"PRAGMA", "WITH"}
+    assert {each.split()[0] for each in statements} <= {"PRAGMA", "SELECT", "WITH"}
 
 
 def test_large_rows_are_split_into_batches(
