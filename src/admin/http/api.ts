@@ -136,7 +136,8 @@ export class HttpApi {
     const token = caller?.token;
     const principal = caller?.principal;
     const parameters = queryAt === -1 ? {} : queryOf(url.slice(queryAt), route.repeatable);
-    const query = checked(route.query ?? noQuery, parameters, 'the query');
+    const query =
+      queryAt === -1 && route.query === undefined ? {} : checked(route.query ?? noQuery, parameters, 'the query');
     const { worker } = variables;
     // A worker that waits for memory, or receives a long answer, is not silent.
     const keepWorker = (): void => {

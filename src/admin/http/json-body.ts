@@ -14,6 +14,8 @@ const usualBytesMax = 4 * 1024;
 
 type Key = string | number;
 type Fields = Record<Key, unknown>;
+/** A body, and the payloads that are yet to be put into it. */
+type Parsed = { body: Fields; payloads: { path: Key[]; payload: GivenPayload }[] };
 
 const payloadFields = new Set<Key>(['arguments', 'result', 'value']);
 /** The fields with types, and the fields whose types they have. */
@@ -33,11 +35,8 @@ const isNesting = (path: readonly Key[], key: Key): boolean =>
 export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unknown> {
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
   try {
-    const { settings, payloads } = yield* split(bytes, what);
-    const isUsual = bytes.length <= usualBytesMax && isUsualJson(json.toString(), settings);
-    // Where it is cheap, refuse repeated keys in payloads too, and nesting that overflows a recursive parser.
-    if (!isUsual && bytes.length <= settingsBytesMax) jsonText(losslessValue(json.toString()));
-    const body = (isUsual ? JSON.parse(settings) : parse(settings, null, parseNumber)) as Fields;
+    const { body, payloads } =
+      (bytes.length <= usualBytesMax && parseUsual(json.toString())) || (yield* parseAny(bytes, what));
     const holderOf = (path: Key[]): Fields => path.slice(0, -1).reduce((fields, key) => fields[key] as Fields, body);
     for (const { path, payload } of payloads) holderOf(path)[path.at(-1)!] = payload;
     for (const { path, payload } of payloads) {
@@ -50,12 +49,56 @@ export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unkn
   }
 }
 
+function* parseAny(bytes: Buffer, what: string): Sliced<Parsed> {
+  const { settings, payloads } = yield* split(bytes, what);
+  // Where it is cheap, refuse repeated keys in payloads too, and nesting that overflows a recursive parser.
+  if (bytes.length <= settingsBytesMax) jsonText(losslessValue(bytes.toString()));
+  return { body: parse(settings, null, parseNumber) as Fields, payloads };
+}
+
 /**
- * True if JavaScript writes the body's value in this way, so that no key is repeated, and if `JSON.parse` reads its
- * settings as `lossless-json` does. They differ in unsafe integers, and in the key `__proto__`.
+ * A faster `parseAny` for JSON that is exactly what JavaScript writes for its value, so that parsing loses nothing.
+ * Returns undefined for other text, and for unsafe integers and the key `__proto__`, which `lossless-json` treats apart.
  */
-function isUsualJson(body: string, settings: string): boolean {
-  return JSON.stringify(JSON.parse(body)) === body && !/\d{16}|\de\+|"__proto__"/.test(settings);
+function parseUsual(text: string): Parsed | undefined {
+  let body: Fields;
+  try {
+    body = JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  if (JSON.stringify(body) !== text || /[:,[]-?\d{16}|\de\+|"__proto__"/.test(text)) return undefined;
+  const payloads: Parsed['payloads'] = [];
+  const visit = (value: unknown, path: Key[]): void => {
+    for (const key of keysOf(value)) {
+      const member = (value as Fields)[key];
+      const kind = kindOf(path, key, member === null);
+      if (kind === 'payload') {
+        payloads.push({ path: [...path, key], payload: new GivenPayload(Buffer.from(JSON.stringify(member))) });
+      } else if (kind === 'nesting') visit(member, [...path, key]);
+      else if (kind === 'jobs') for (const name of keysOf(member)) visit((member as Fields)[name], [key, name]);
+    }
+  };
+  visit(body, []);
+  return { body, payloads };
+}
+
+function keysOf(value: unknown): Iterable<Key> {
+  if (typeof value !== 'object' || value === null) return [];
+  return Array.isArray(value) ? value.keys() : Object.keys(value);
+}
+
+/** What the member `key` of the value at `path` is. Returns undefined for a setting without payloads. */
+function kindOf(
+  path: readonly Key[],
+  key: Key,
+  isNull: boolean,
+): 'payload' | 'labels' | 'jobs' | 'nesting' | undefined {
+  const isItem = (path.length === 1 || path.length === 3) && typeof key === 'number';
+  if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return 'payload';
+  if (typedFields.has(key)) return 'payload';
+  if (key === 'labels' || (key === 'jobs' && path.length === 0)) return key;
+  return isItem || isNesting(path, key) ? 'nesting' : undefined;
 }
 
 /** Counts the values that `parseJsonBody` would build, without building them. A payload is one value. */
@@ -85,11 +128,8 @@ export function tooLarge(
 }
 
 /** Cuts the payloads and their types out of a body. `settings` has a 0 in place of each. */
-function* split(
-  bytes: Buffer,
-  what: string,
-): Sliced<{ settings: string; payloads: { path: Key[]; payload: GivenPayload }[] }> {
-  const payloads: { path: Key[]; payload: GivenPayload }[] = [];
+function* split(bytes: Buffer, what: string): Sliced<{ settings: string; payloads: Parsed['payloads'] }> {
+  const payloads: Parsed['payloads'] = [];
   let settings = '';
   let copied = 0;
   yield* findPayloads(bytes, what, (path, start, end) => {
@@ -138,15 +178,12 @@ function* findPayloads(
   };
   const visit = (path: Key[]): Sliced =>
     scanner.eachMember((key) => {
-      const isNull = scanner.peek() === 'n'.charCodeAt(0);
-      const isItem = (path.length === 1 || path.length === 3) && typeof key === 'number';
+      const kind = kindOf(path, key, scanner.peek() === 'n'.charCodeAt(0));
       checkSize();
-      if (!isNull && (payloadFields.has(key) || (isItem && path[0] === 'items'))) return cut([...path, key]);
-      if (typedFields.has(key)) return cut([...path, key]);
-      if (key === 'labels') return scanner.eachMember(skipLabel);
-      if (key === 'jobs' && path.length === 0) return scanner.eachMember(visitJob);
-      if (isItem || isNesting(path, key)) return visit([...path, key]);
-      return scanner.skipValue();
+      if (kind === 'payload') return cut([...path, key]);
+      if (kind === 'labels') return scanner.eachMember(skipLabel);
+      if (kind === 'jobs') return scanner.eachMember(visitJob);
+      return kind === 'nesting' ? visit([...path, key]) : scanner.skipValue();
     });
   yield* visit([]);
   scanner.end();

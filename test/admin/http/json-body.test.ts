@@ -35,11 +35,14 @@ t.test('a compact body is read like one with white space', async (t) => {
   for (const json of [
     '{"processor":"p","arguments":{"b":1,"a":[true,null,"ä"]},"delayMs":5,"labels":{"a":"b"}}',
     ...['9007199254740992', '1e+21', '1e-7', '0.1', '-0', '1.0'].map((number) => `{"delayMs":${number}}`),
+    '{"items":[1,null,{"a":2}],"itemsTypes":{"0":"Date"},"run":{"arguments":null,"argumentsTypes":null}}',
+    '{"jobs":{"value":{"arguments":[1],"labels":{"result":"a"}}},"output":[{"values":[{"value":"\u2028"}]}]}',
+    ...['null', '[{"result":1}]', '{"arguments":}'],
     '{"retry":{"__proto__":1}}',
     '{"key":"a","key":"b"}',
     '{"arguments":{"a":1,"a":2}}',
   ]) {
-    t.strictSame(outcomeOf(json), outcomeOf(`${json} `), json);
+    t.strictSame(outcomeOf(json), outcomeOf(`${json} `), encodeURI(json));
   }
   t.match(outcomeOf('{"arguments":{"a":1,"a":2}}'), /Duplicate key/);
 });
