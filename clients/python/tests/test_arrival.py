@@ -2,14 +2,15 @@
 
 import enum
 import re
+import threading
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import InitVar, dataclass
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from ipaddress import IPv4Address
 from pathlib import Path, PureWindowsPath
-from typing import Any, NamedTuple, TypedDict
+from typing import Annotated, Any, NamedTuple, TypedDict
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -45,6 +46,27 @@ class Taxed:
     def __post_init__(self) -> None:
         self.price *= 2
         self.notes.append("taxed")
+
+
+@dataclass
+class Scaled:
+    cents: int
+    factor: InitVar[int]
+
+    def __post_init__(self, factor: int) -> None:
+        self.cents *= factor
+
+
+@dataclass
+class Cart:
+    id: int
+
+    def __post_init__(self) -> None:
+        self.label, self.lock, self.items = f"cart {self.id}", threading.Lock(), list[str]()
+
+    def filled(self) -> "Cart":
+        self.items.append("book")
+        return self
 
 
 class Size(enum.Enum):
@@ -137,6 +159,11 @@ def test_a_common_type_needs_no_annotation(value: Any) -> None:
         (deque[int], deque([1], 3)),
         (Point, Point(PRICE)),
         (Taxed, Taxed(PRICE, [])),
+        (Cart, Cart(1)),
+        (dict[str, int], Counter("aab")),
+        (Mapping[str, list[Decimal]], defaultdict(list, a=[PRICE])),
+        (Annotated[int, pydantic.Field(gt=0), "a note"], 1),
+        (Annotated[int | None, pydantic.Field(gt=0, union_mode="smart")], 1),
     ],
 )
 def test_an_annotation_loses_nothing(annotation: Any, value: Any) -> None:
@@ -153,7 +180,8 @@ def test_an_annotation_loses_nothing(annotation: Any, value: Any) -> None:
         (Row, {"id": ID, "rest": ID}, {"id": str(ID), "rest": ID}),
         (dict, Line(PRICE, Size.SMALL), {"price": PRICE, "note": 1}),
         (int, Size.SMALL, 1),
-        (Any, [Color.RED, Point(PRICE)], ["r", (PRICE,)]),
+        (list[str], [Color.RED], ["r"]),
+        (Any, Point(PRICE), (PRICE,)),
     ],
 )
 def test_an_annotation_converts_from_the_json(annotation: Any, value: Any, arrived: Any) -> None:
@@ -170,6 +198,13 @@ def test_an_annotation_converts_from_the_json(annotation: Any, value: Any, arriv
         (dict[str, str], {1: "a", "1": "b"}, "keys differ"),
         (datetime, datetime(2031, 1, 2, tzinfo=Summer()), "['value'] has a time zone without a name"),
         (Any, {"f": print}, "['value']['f'] can't be sent"),
+        (Any, pydantic.SecretStr("a"), "send its get_secret_value()"),
+        (Cart, Cart(1).filled(), "['value'].items is no field of its dataclass"),
+        (Annotated[int, pydantic.Field(gt=0)], -1, "greater than 0"),
+        (list[pydantic.PositiveInt | None], [None, 0], "value[1] is 0"),
+        (Annotated[Decimal | None, pydantic.Field(lt=9)], PRICE, "less than 9"),
+        (Annotated[list[Line], pydantic.Field(min_length=1)], [], "at least 1 item"),
+        (Annotated[str, pydantic.Field(pattern="^a")], "b", "should match"),
     ],
 )
 def test_an_argument_that_would_not_arrive_is_refused(annotation: Any, value: Any, text: str) -> None:
@@ -197,13 +232,45 @@ def test_each_way_to_submit_is_checked(worker: taskd.Worker, client: taskd.Clien
     assert not [each for each in client.search(states=["READY"]) if each.app == app]
 
 
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (Any, Size.SMALL),
+        (Any, {Color.RED: [Color.RED, {Size.SMALL}, re.I | re.M]}),
+        (Line, Gift(PRICE, wrapped=False)),
+        (list[Row | Line | None], [Gift(PRICE), Line(PRICE)]),
+        (Scaled, Scaled(2, 3)),
+        (Annotated[Decimal, pydantic.AfterValidator(lambda it: it * 2)], PRICE),
+    ],
+)
+def test_a_result_arrives_as_its_function_has_returned_it(annotation: Any, value: Any) -> None:
+    assert repr(step_value(value, returns=annotation)) == repr(value)
+
+
+def test_a_payload_chooses_no_class_for_an_argument() -> None:
+    assert type(converted(pack(Gift(PRICE), purpose="result"), Line)) is Line
+    assert type(pack(Color.RED, purpose="result").value()) is str
+    assert Payload("a", ["member", None, "pathlib:Path"], "lost").value() == "a"
+
+
+def test_an_attribute_of_a_dataclass_is_made_again_or_lost() -> None:
+    cart = step_value(Cart(1).filled(), returns=Cart)
+    assert cart.label == "cart 1" and cart.lock.acquire()
+    with pytest.raises(taskd.InvalidRequest, match="the field 'items' of Cart"):
+        len(cart.items)
+
+
 def test_a_step_succeeds_and_only_the_use_of_a_lost_part_raises() -> None:
+    class Size(enum.Enum):  # No path leads to a local class.
+        SMALL = 1
+
     got = step_value({"size": Size.SMALL, "sizes": {Size.SMALL}, "close": print, "line": Line(PRICE, Size.SMALL)})
     assert got["line"] == {"price": PRICE, "note": 1} and "<lost: " in repr({**got})
     for use, text in (
         (lambda: got["size"] == Size.SMALL, "'load'['size'] was an instance of Size"),
         (lambda: f"{got['size']}", "annotate it as Size"),
         (lambda: Size.SMALL in got["sizes"], "needs an annotation"),
+        (lambda: step_value(Size.SMALL) is Size.SMALL, "annotate it as Size"),
         (lambda: got["close"](), "builtin_function_or_method"),
         (lambda: step_value(object()).id, "an instance of object"),
         (lambda: arriving(Any, got), "['size'] can't be sent"),
@@ -234,6 +301,17 @@ def test_of_the_types_of_node_only_the_inner_ones_count() -> None:
         converted(counts, dict) == converted(counts, dict[int, int]) == converted(payload, Stock).counts == {1: 2**60}
     )
     assert converted(counts, dict[str, int]) == {"1": 2**60}
+
+
+@pytest.mark.parametrize("annotation", [Any, dict[str, Any], Line])
+@pytest.mark.parametrize("types", [["lostMembers", None, "Bill", ["note"]], {"note": ["lost", None, "a function"]}])
+def test_what_node_has_lost_raises_when_it_is_read(annotation: Any, types: Any) -> None:
+    got = converted(Payload({"price": "1"}, types), annotation)
+    assert annotation is Line or got == {**got} == {"price": "1"}
+    with pytest.raises(taskd.InvalidRequest, match=r"note.* has not arrived"):
+        str(got.note if annotation is Line else got.get("note"))
+    with pytest.raises(taskd.InvalidRequest, match="an instance of Headers"):
+        converted(Payload({}, ["lostMembers", None, "Headers", ["get"]]), annotation).get("a")
 
 
 @pytest.mark.parametrize("annotation", [Any, dict[str, str], dict[str, Decimal], Stock, Line])

@@ -1,6 +1,6 @@
 """What the stored copy of an error keeps."""
 
-import math
+import traceback
 from datetime import time, timedelta
 from types import SimpleNamespace
 from typing import Any
@@ -9,6 +9,7 @@ import pytest
 from test_execution import chain
 from test_values import DAY, ID, PRICE, UPLOAD, Line, Size
 
+import taskd
 from taskd._error_fields import error_fields, error_from
 from taskd._packing import to_json
 
@@ -32,8 +33,12 @@ def test_a_field_may_have_a_reserved_name() -> None:
 
 
 def test_the_limits() -> None:
-    copy = copy_with(text="x" * 4_001, many=[1] * 201, deep=[[[[1, [2]]]]], number=math.inf)
-    assert vars(copy) == {"text": "x" * 4_000, "many": [1] * 200, "deep": [[[[1, None]]]], "number": None}
+    response = SimpleNamespace(status_code=503, text="x" * 4_001)
+    copy = copy_with(many=[1] * 2_001, keys=dict.fromkeys(range(201)), response=response, close=print)
+    assert copy.response.status_code == 503
+    for lost in (copy.many, copy.keys, copy.response.text, copy.close):
+        with pytest.raises(taskd.InvalidRequest, match=r"of the error.* has not arrived"):
+            len(lost)
     fields = error_fields(chain(*map(ValueError, ["x" * 4_001, *"abcde"])))
     last = fields["cause"]["cause"]["cause"]["cause"]
     assert (len(fields["message"]), last["message"], last.get("cause")) == (4_000, "d", None)
@@ -50,6 +55,20 @@ def test_the_limits() -> None:
 )
 def test_an_object_keeps_only_harmless_fields(kept: Any, dropped: Any) -> None:
     assert vars(copy_with(detail=SimpleNamespace(**kept, **dropped)).detail) == kept
+
+
+def test_what_release_0_5_has_stored_keeps_its_types() -> None:
+    types = [["decimal:Decimal", "pair", 0], ["tuple", "pair"], ["object", "response"]]
+    error: Any = error_from({"pair": ["1.20"], "response": {"text": "[]"}, "python": {"types": types}})
+    assert (error.pair, error.response.json()) == ((PRICE,), [])
+
+
+def test_the_traceback_of_a_copy_is_that_of_the_original() -> None:
+    with pytest.raises(ValueError) as raised:
+        Size(7)
+    copy = error_from(to_json(error_fields(raised.value)))
+    text = "".join(traceback.format_exception(copy))
+    assert text.startswith("Traceback") and "    Size(7)\n" in text and "During handling" not in text
 
 
 def test_an_unknown_class_becomes_its_nearest_base() -> None:

@@ -19,6 +19,7 @@ import taskd
 from taskd._packing import pack, to_json
 from taskd._payloads import Payload
 from taskd._records import is_same
+from taskd._values import converted
 from taskd.testing import Signal, run_processor
 
 T = TypeVar("T")
@@ -125,6 +126,41 @@ class Doubled(BaseModel):
 
 class Urgent(Change):
     reason: str = ""
+
+
+class Payment(BaseModel):
+    cents: int = 0
+
+
+class Refund(BaseModel):
+    cents: int = 0
+
+
+class Decision(BaseModel):
+    action: Payment | Refund
+
+
+class Bill(BaseModel, extra="forbid"):
+    net: Annotated[Decimal, Field(gt=0)]
+
+    @pydantic.computed_field(alias="Total")  # type: ignore[prop-decorator]
+    @property
+    def total(self) -> Decimal:
+        return self.net * 2
+
+
+class Label(BaseModel):
+    text: str
+
+    @pydantic.model_serializer
+    def written(self) -> str:
+        return self.text
+
+
+def step_value(value: Any, **options: Any) -> Any:
+    seen = []
+    run_processor(lambda ctx: seen.append(ctx.step("load", lambda _: value, **options)))
+    return seen[0]
 
 
 def edited(value: Any, edit: Callable[[Any], object]) -> Any:
@@ -257,7 +293,10 @@ LOSSES = [
     (list[Export], [Export(), Export(tenant="b")], "[1].tenant is excluded"),
     (Export, edited(Export(), lambda it: setattr(it, "_token", "a")), "._token is private"),
     (Doubled, Doubled(cents=1), ".cents will arrive with another value"),
-    (Login, Login(secret=pydantic.SecretStr("a")), ".secret will arrive with another value"),
+    (Login, Login(secret=pydantic.SecretStr("a")), ".secret is a secret"),
+    (Signup, Signup(password="a"), ".password is excluded"),
+    (Order, Order(change=Urgent(reason="a")), ".change is sent as Urgent, but will arrive as Change"),
+    (Decision, Decision(action=Refund()), ".action is sent as Refund, but will arrive as Payment"),
 ]
 
 
@@ -265,9 +304,7 @@ LOSSES = [
     ("annotation", "value", "text"),
     [
         *LOSSES,
-        (Signup, Signup(password="a"), ".password is excluded"),
         (Home, Home(pet=Cat(), rest=Change()), ".rest is sent as Change, but will arrive as dict"),
-        (Order, Order(change=Urgent(reason="a")), ".change is sent as Urgent, but will arrive as Change"),
     ],
 )
 def test_an_input_that_its_round_trip_changes_is_refused(
@@ -289,12 +326,30 @@ def test_an_input_that_its_round_trip_changes_is_refused(
 @pytest.mark.parametrize(("annotation", "value", "text"), LOSSES)
 def test_in_a_result_only_the_lost_field_raises(annotation: Any, value: Any, text: str) -> None:
     name = text.partition(" ")[0].rpartition(".")[2]
-    seen = []
-    run_processor(lambda ctx: seen.append(ctx.step("load", lambda _: value, returns=annotation)))
-    model = seen[0][-1] if isinstance(value, list) else seen[0]
+    got = step_value(value, returns=annotation)
+    model = got[-1] if isinstance(value, list) else got
     assert type(model).__name__ in repr(model)
     with pytest.raises(taskd.InvalidRequest, match=f"the field '{name}' of .* has not arrived"):
         str(getattr(model, name))
+
+
+@pytest.mark.parametrize("annotation", [Any, dict[str, str]])
+@pytest.mark.parametrize(
+    ("value", "name"), [(Login(secret=pydantic.SecretStr("a")), "secret"), (Export(tenant="b"), "tenant")]
+)
+def test_without_the_class_a_hidden_field_raises_too(annotation: Any, value: Any, name: str) -> None:
+    got = step_value(value, returns=annotation)
+    with pytest.raises(taskd.InvalidRequest, match=f"{name}'] has not arrived"):
+        str(got.get(name))
+
+
+def test_a_result_that_its_own_model_refuses_does_not_fail_its_step() -> None:
+    assert step_value(Bill.model_construct(net=Decimal(-1)), returns=Bill).total == -2
+    with pytest.raises(taskd.InvalidRequest, match="greater than 0"):
+        converted(pack(Bill.model_construct(net=Decimal(-1)), purpose="result"), Bill)
+    label = step_value(Label(text="a"), returns=Label)
+    with pytest.raises(taskd.InvalidRequest, match="doesn't fit the annotation Label"):
+        str(label.text)
 
 
 def cents_to_euros(value: Any, info: pydantic.ValidationInfo) -> Any:
@@ -366,6 +421,8 @@ REPEATED_HOUR = datetime(2031, 10, 26, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Pa
         (Loose(either="2031-01-02", ratio=float("inf"), cats=frozenset(map(lambda it: UUID(int=it), range(9)))), None),
         (Loose(either=Decimal(1)), None),
         (Encoded(data=b"\xff"), {"data": "_w=="}),
+        (Bill(net=Decimal(2)), {"net": "2", "Total": "4"}),
+        (Box[Bill](item=Bill(net=Decimal(2))), {"item": {"net": "2", "Total": "4"}}),
         (Box[Decimal](item=Decimal(1)), {"item": "1"}),
         (Checked(Price=Decimal(1)), {"Price": "1"}),
     ],

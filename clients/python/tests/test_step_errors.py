@@ -2,8 +2,11 @@
 
 import asyncio
 import contextlib
+from collections import Counter, deque
+from datetime import datetime
 from decimal import Decimal
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 from conftest import Taskd, until
@@ -43,6 +46,36 @@ def test_errors_keep_class_and_fields(client: taskd.Client, worker: taskd.Worker
     with worker, pytest.raises(taskd.RunFailed, match="'charge' is stored") as raised:
         client.result(client.submit(app, "flow", attempts_max=2, delays=[0.001]))
     assert (len(tries), raised.value.run.attempt) == (1, 1)
+
+
+def test_the_server_changes_no_field_in_silence(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    kept = {
+        "id": 1234567890123456789,
+        "numbers": [2**70, 1.0, float("inf")],
+        "keys": [{7: 2}, {(1, 2): 3}, Counter("a")],
+        "at": deque([datetime(2031, 1, 2, tzinfo=ZoneInfo("Europe/Paris"))]),
+        "ids": list(range(300)),
+        "deep": [[[[[[1]]]]]],
+    }
+    login = {"password": [Decimal(1)], "fee": Decimal(1)}
+    large = {name: name * 3_000 for name in "abc"}
+    seen = []
+
+    def fail(_: str) -> None:
+        vars(error := ValueError("no")).update(kept, login=login, **large)
+        raise error
+
+    @worker.processor
+    def flow(ctx: taskd.Context) -> None:
+        with pytest.raises(taskd.StepFailed) as raised:
+            ctx.step("fail", fail, retry=taskd.Retry(1))
+        seen.append(vars(raised.value.cause))
+
+    with worker:
+        client.result(client.submit(app, "flow", attempts_max=1))
+    assert [repr(seen[0][name]) for name in kept] == list(map(repr, kept.values()))
+    assert seen[0]["login"] == {"password": "[redacted]", "fee": Decimal(1)}
+    assert all("too large" in repr(seen[0][name]) for name in large)
 
 
 @pytest.mark.parametrize("way", ["loop", "step", "processor", "worker"])

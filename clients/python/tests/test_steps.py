@@ -42,7 +42,7 @@ def test_a_failed_step_shows_where_it_failed(client: taskd.Client, worker: taskd
     def flow(ctx: taskd.Context) -> None:
         ctx.step("parse", count_the_lines, retry=taskd.Retry(1))
 
-    with worker, pytest.raises(taskd.RunFailed, match="(?s)in count_the_lines.*'parse' has failed"):
+    with worker, pytest.raises(taskd.RunFailed, match=r"(?s)in count_the_lines.*'parse' has failed"):
         client.result(client.submit(app, "flow"))
 
 

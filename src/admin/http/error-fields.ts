@@ -3,6 +3,7 @@ import { z } from 'zod';
 import type { ErrorCopy } from '../../model/copied-error.js';
 import { noClasses } from '../../model/values/classes.js';
 import { parseExactly } from '../../model/values/exact-json.js';
+import { jsonText } from '../../text/json.js';
 import { copyOfThrown } from '../../worker/attempts/error-copy.js';
 import type { Step } from '../../worker/steps/journal-link.js';
 import { storedError } from '../../worker/steps/step-errors.js';
@@ -20,7 +21,10 @@ export const errorFields: z.ZodType<ErrorFields | undefined> = z
 
 /** Returns the `errorCopy` of a step or a report. */
 export function errorCopyOf(fields: ErrorFields | undefined): string {
-  return fields === undefined ? '' : copyOfThrown(errorWith(fields, causesMax), noClasses, 'journal');
+  if (fields === undefined) return '';
+  // The body's parser keeps a long integer as an object. A copy needs a `bigint`.
+  const exact = parseExactly(jsonText(fields), true) as ErrorFields;
+  return copyOfThrown(errorWith(exact, causesMax), noClasses, 'journal');
 }
 
 export function errorFieldsOf(failure: Step): ErrorFields {

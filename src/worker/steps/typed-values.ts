@@ -44,9 +44,9 @@ export class TypedValues {
     return this.#hasAny ? { ...step, libraryRules: replayRulesLibraries } : step;
   }
 
-  /** An HTTP worker gets no classes of errors. */
+  /** An HTTP worker gets no classes of errors, but Python keeps types among their fields. */
   #noteError(copy: string): void {
-    this.#hasAny ||= !this.#isProxy && untypedCopy(copy) !== copy;
+    this.#hasAny ||= this.#isProxy ? copy.includes('"fieldTypes":') : untypedCopy(copy) !== copy;
   }
 
   #inputDiffers(): boolean {

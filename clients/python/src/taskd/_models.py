@@ -13,20 +13,22 @@ from dataclasses import dataclass
 from typing import Any, get_origin
 
 from ._errors import InvalidRequest
-from ._payloads import Lost, Payload
+from ._payloads import RECORDS, Lost, Partial, Payload, not_arrived
 from ._records import (
     SCALARS,
     SEQUENCES,
     fields_of,
     generic_class,
+    is_default,
     is_model,
     is_record,
+    is_secret,
     is_unset,
     is_wrapper,
     read_keys,
-    relationships_of,
     values_of,
 )
+from ._rows import detach, mapper_of, relationships_of
 
 _STRICT_FAULTS = ("int_type", "float_type", "bool_type")
 _OMISSIBLE: tuple[Callable[[Any], bool], ...] = (lambda _: True, lambda value: value is None, lambda _: False)
@@ -63,15 +65,21 @@ def dumps_of(model: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
     reads_aliases = all((each.serialization_alias or name) in read_keys(name, each) for name, each in fields.items())
     uses_aliases = config.get("serialize_by_alias") or (reads_aliases and config.get("validate_by_alias", True))
     for by_alias in (True, False) if uses_aliases else (False, True):
-        native, plain = _dumps(model, by_alias)
-        for is_omissible in _OMISSIBLE:
-            yield _Merger(by_alias, is_omissible).merged(model, native, plain), {} if by_alias else {"byName": True}
+        for round_trip in (False, True):  # Only the first has the computed fields.
+            try:
+                native, plain = _dumps(model, by_alias, round_trip)
+            except Exception:
+                if round_trip:
+                    raise
+                continue
+            for is_omissible in _OMISSIBLE:
+                yield _Merger(by_alias, is_omissible).merged(model, native, plain), {} if by_alias else {"byName": True}
 
 
-def _dumps(model: Any, by_alias: bool) -> tuple[Any, Any]:
+def _dumps(model: Any, by_alias: bool, round_trip: bool) -> tuple[Any, Any]:
     """Returns the dumps in the modes "python" and "json". One stands in for what the other can't dump."""
     dump = model.model_dump if is_model(model) else functools.partial(adapter_of(model.__class__).dump_python, model)
-    dump = functools.partial(dump, by_alias=by_alias, round_trip=True, warnings=False)
+    dump = functools.partial(dump, by_alias=by_alias, round_trip=round_trip, warnings=False)
     try:
         native = dump()
     except TypeError:  # A set of models would become a set of dicts.
@@ -96,6 +104,8 @@ class _Merger:
     def merged(self, sent: Any, native: Any, plain: Any) -> Any:
         if type(native) in SCALARS:
             return native if type(native) is float and plain is None and not math.isfinite(native) else plain
+        if is_secret(native):
+            return Payload(plain, "secret") if plain == str(native) != native.get_secret_value() else plain
         if is_wrapper(sent):
             sent = sent.root
         if isinstance(native, dict) and isinstance(plain, dict) and len(native) == len(plain):
@@ -106,27 +116,33 @@ class _Merger:
         return native if _is_usual_json(native, plain) else plain
 
     def _object(self, sent: Any, native: dict[Any, Any], plain: dict[str, Any]) -> dict[Any, Any]:
-        unset, members = set(), sent if isinstance(sent, dict) else {}
+        unset, lost, members = set(), {}, sent if isinstance(sent, dict) else {}
         if is_record(sent):
             fields = fields_of(sent)
+            for name, each in getattr(sent, "__pydantic_computed_fields__", {}).items():
+                unset.add((self.by_alias and each.alias) or name)
             for name, value in values_of(sent).items():
                 key = (self.by_alias and getattr(fields.get(name), "serialization_alias", None)) or name
                 members[key] = value
                 if self.is_omissible(value) and is_unset(sent, name, value, fields.get(name)):
                     unset.add(key)
+                if (
+                    key not in native
+                    and getattr(fields.get(name), "exclude", None)
+                    and not is_default(value, fields[name])
+                ):
+                    lost[key] = "excluded from its model's JSON"
         merged = {}
         for (key, each), (text, other) in zip(native.items(), plain.items(), strict=True):
             value = self.merged(members.get(key), each, other)
             key = key if key is text or key == text or _is_usual_json({key: 0}, {text: 0}) else text
             merged[key] = Unset(value) if key in unset else value
-        return merged
+        return Partial(merged, lost=lost) if lost else merged
 
 
 def _is_usual_json(native: Any, plain: Any) -> bool:
     import pydantic_core
 
-    if hasattr(type(native), "get_secret_value"):
-        return False
     try:
         usual = pydantic_core.to_jsonable_python(native)
     except ValueError:
@@ -140,23 +156,50 @@ def validated(payload: Payload, annotation: Any, adapter: Any, field: str) -> An
     """Raises `InvalidRequest`, which names `field`, if pydantic refuses the value."""
     import pydantic
 
-    form = (*(payload.details("model") or ()), None, None)[1]
-    form = form if isinstance(form, dict) else {}
+    sent, form = payload, _form_of(payload)
     payload = payload.where("json")
     payload.value(field)  # Types that don't fit must not look like a refusal of one attempt.
     payload = payload.without_unset()
+    if form.get("unvalidated") and sent.is_result and is_instance(sent, annotation):
+        return with_marks(_constructed(payload, annotation, form, field), sent, field)
     faults: list[Any] = []
     for validate, is_lax in _attempts(payload, annotation, adapter, form):
         if is_lax and any(each["type"] in _STRICT_FAULTS for each in faults):
             break
         try:
-            return _with_marks(validate(), form, field)
+            return with_marks(validate(), sent, field)
         except pydantic.ValidationError as error:
             faults = error.errors()
     place = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in faults[0]["loc"])
     if faults[0]["type"] == "missing":
         raise InvalidRequest(f"{field}{place} is missing: send it, or give it a default")
     raise misfit(field + place, faults[0]["input"], annotation, faults[0]["msg"])
+
+
+def is_instance(payload: Payload, annotation: Any) -> bool:
+    """True if the sender's value was of a class with the annotation's name."""
+    kind = get_origin(annotation) or annotation
+    return payload.types is not None and isinstance(kind, type) and payload.class_name == generic_class(kind).__name__
+
+
+def _form_of(payload: Payload) -> dict[str, Any]:
+    form = (*(payload.details(*RECORDS) or ()), None, None)[1]
+    return form if isinstance(form, dict) else {}
+
+
+def _constructed(payload: Payload, kind: Any, form: dict[str, Any], field: str) -> Any:
+    """Gives each field its type, without the model's validators and constraints."""
+    if not isinstance(payload.json, dict) or not hasattr(kind, "model_construct"):
+        raise misfit(field, payload.json, kind, "it must be an object")
+    members, given = payload.members(field), {}
+    for name, each in kind.model_fields.items():
+        if (key := (not form.get("byName") and each.serialization_alias) or name) in members:
+            given[name] = members.pop(key).value(field)
+            with contextlib.suppress(Exception):  # The sender has marked the field if it is wrong.
+                given[name] = adapter_of(each.annotation).validate_python(given[name])
+    if mapper_of(kind) is not None:
+        return kind(**given)
+    return kind.model_construct(**{name: each.value(field) for name, each in members.items()} | given)
 
 
 def _attempts(
@@ -172,7 +215,7 @@ def _attempts(
     as_python = (lambda it, **_: annotation.model_validate(it)) if is_row else adapter.validate_python
     as_json = (lambda it, **_: as_python(json.loads(it))) if is_row else adapter.validate_json
     if payload.details("model") is not None:
-        is_own = isinstance(annotation, type) and payload.class_name == generic_class(annotation).__name__
+        is_own = is_instance(payload, annotation)
         by_name = bool(form.get("byName"))
         keys = {"by_name": by_name or not is_own, "by_alias": not (by_name and is_own)}
         if form.get("asPython"):
@@ -213,17 +256,26 @@ def _decoded(value: Any, ids: set[int]) -> Any:
     return [_decoded(each, ids) for each in value] if isinstance(value, list) else value
 
 
-def _with_marks(model: Any, form: dict[str, Any], field: str) -> Any:
+def with_marks(model: Any, payload: Payload, field: str) -> Any:
     """Applies what the sender's own round trip has found. A path that the class no longer has is skipped."""
-    for mark in form.keys() & {"unset", "lost"}:
-        for path in form[mark] if isinstance(form[mark], list) else ():
-            with contextlib.suppress(LookupError, TypeError, ValueError):
+    if payload.types is None:
+        return model
+    if (missing := payload.missing()) and is_record(model):
+        for name, each in fields_of(model).items():
+            for key in missing.keys() & read_keys(name, each):
+                _lose(model, name, Lost(not_arrived(f"{field}.{name}", missing[key])))
+    form = _form_of(payload)
+    for mark in ("unset", "unloaded", "lost"):
+        for path in form[mark] if isinstance(form.get(mark), list) else ():
+            with contextlib.suppress(AttributeError, LookupError, TypeError, ValueError):
                 *outer, name = path
                 record = functools.reduce(_member, outer, model)
                 if mark == "lost":
                     cause = f"the field {name!r} of {type(record).__name__} in {field} has not arrived"
-                    _lose(record, name, Lost(f"{cause}, because the model's JSON lacks or changes it: send it beside"))
-                elif is_model(record):
+                    _lose(record, name, Lost(f"{cause}, because its JSON lacks or changes it: send it beside"))
+                elif mark == "unloaded" and name in relationships_of(record.__class__):
+                    detach(record)
+                elif mark == "unset" and is_model(record):
                     record.__pydantic_fields_set__.discard(name)
     return model
 
@@ -239,9 +291,9 @@ def _lose(record: Any, name: str, lost: Lost) -> None:
         if own is not None and (name in own or name in getattr(record, "__private_attributes__", ())):
             own[name] = lost
             return
-    if is_model(record) and (name in fields_of(record) or name in relationships_of(record)):
+    if name in relationships_of(record.__class__) or (is_model(record) and name in fields_of(record)):
         vars(record)[name] = lost
-    elif name in fields_of(record):
+    elif is_record(record) and not is_model(record):
         object.__setattr__(record, name, lost)
 
 

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import copy
 import dataclasses
 import functools
 import inspect
 import itertools
 import json
 import math
+import sys
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -21,8 +23,19 @@ from uuid import UUID
 
 from ._errors import InvalidRequest
 from ._models import Unset, adapter_of, dumps_of, validated
-from ._payloads import FACTORIES, Lost, Payload
-from ._records import Change, changes, class_of, excluded_in
+from ._payloads import FACTORIES, SECRET_REMEDY, Lost, Partial, Payload, path_of
+from ._records import (
+    Change,
+    attributes_of,
+    changes,
+    changes_beside_fields,
+    class_of,
+    dataclass_from,
+    excluded_in,
+    fields_of,
+    is_secret,
+)
+from ._rows import mapper_of
 
 Purpose = Literal["input", "note", "result"]
 """An input, such as arguments or a signal, is refused unless all of it arrives. A note, such as a status, is refused
@@ -31,6 +44,9 @@ only if it has no JSON. After a result the work is done, so what can't arrive is
 _EXACT_MAX = 2**53 - 1
 """A reader that stores JSON's numbers as doubles rounds larger integers."""
 _PATH_LENGTH_MAX = 200
+_INVALID = (2**63, 0)
+"""The score of a form that its model refuses."""
+_MARKS = {"set": "unset", "unloaded": "unloaded", "changed": "lost", "hidden": "lost"}
 
 _Packed = tuple[Any, Any]
 """JSON and its types."""
@@ -43,7 +59,7 @@ def pack(value: Any, field: str = "the value", purpose: Purpose = "input") -> Pa
     if is_plain(value):
         return Payload(value)
     try:
-        return Payload(*_Packer(purpose).pack(value))
+        return Payload(*Packer(purpose).pack(value))
     except _Refusal as refusal:
         raise InvalidRequest(f"{field}{refusal.path[:_PATH_LENGTH_MAX]} {refusal}") from None
     except RecursionError:
@@ -99,6 +115,12 @@ class _Refusal(Exception):
     path = ""
 
 
+@dataclasses.dataclass
+class _Uncarried:
+    what: str
+    remedy: str
+
+
 def _unsendable(remedy: str) -> _Refusal:
     return _Refusal(f"can't be sent as JSON: {remedy}")
 
@@ -107,7 +129,7 @@ def _named(name: str, inner: Any = None, *details: Any) -> Any:
     return name if inner is None and not details else [name, inner, *details]
 
 
-class _Packer:
+class Packer:
     def __init__(self, purpose: Purpose) -> None:
         self._purpose = purpose
         self._outer: set[int] = set()
@@ -160,12 +182,23 @@ class _Packer:
         packed = sorted((Payload(*self.pack(each)) for each in items), key=lambda it: (repr(it.json), repr(it.types)))
         return self._collection("set" if isinstance(items, set) else "frozenset", packed)
 
+    def _multi_dict(self, value: Any, get_all: str) -> _Packed:
+        """For a mapping such as Django's `QueryDict`, whose `items` has only one of a key's values."""
+        members = dict(value.items())
+        for key, one in members.items():
+            if len(every := getattr(value, get_all)(key)) > 1 and one in every:
+                members[key] = _Uncarried("one of several values of its key", f"send the list from {get_all}()")
+        return self._dict(members)
+
     def _dict(self, value: Mapping[Any, Any]) -> _Packed:
         if all(type(key) is str for key in value):
             values, types = self._members(value.items(), "[{!r}]")
         else:
             values, types = self._with_keys(value)
-        if type(value) is OrderedDict or type(value) is Counter:
+        if isinstance(value, Partial) and not isinstance(types, list):
+            lost = {key: ["lost", None, what] for key, what in value.lost.items() if key not in values}
+            types = lost | (types or {}) or None
+        elif type(value) is OrderedDict or type(value) is Counter:
             types = _named(type(value).__name__, types)
         elif isinstance(value, defaultdict) and (factory := value.default_factory) and factory in FACTORIES.values():
             types = _named("defaultdict", types, factory.__name__)
@@ -222,50 +255,70 @@ class _Packer:
 
     def _enum(self, member: Enum) -> _Packed:
         value, types = self.pack(member.value)
+        if self._purpose == "result":
+            types = ["member", types, path_of(type(member))]
         return value, types if isinstance(member, str | int | float) else ["object", types, type(member).__name__]
 
     def _dataclass(self, record: Any) -> _Packed:
-        fields = ((each.name, getattr(record, each.name)) for each in dataclasses.fields(record))
-        values, types = self._members(fields, ".{}")
-        return values, ["dataclass", types, type(record).__name__]
+        try:
+            fields = {name: getattr(record, name) for name in fields_of(record)}
+        except Exception as error:
+            return self._unreadable(record, error)
+        values, types = self._members(fields.items(), ".{}")
+        made: dict[str, Any] = {}
+        if attributes := attributes_of(record):
+            with contextlib.suppress(Exception):  # Then the receiver can't make them either.
+                made = attributes_of(dataclass_from(type(record), copy.deepcopy(fields)))
+        types = ["dataclass", types, type(record).__name__]
+        has_more = attributes or mapper_of(record.__class__) is not None
+        return values, self._marked(types, {}, changes_beside_fields(record, made)) if has_more else types
+
+    def _unreadable(self, record: Any, error: Exception) -> _Packed:
+        """For example, for an expired row without a session."""
+        cause = type(error).__name__
+        return self._lost(f"an instance of {type(record).__name__} ({cause})", f"{cause}: {error}")
 
     def _model(self, model: Any) -> _Packed:
         try:
             first = next(dumps := dumps_of(model))
-        except Exception as error:  # such as for an expired row without a session
-            cause = type(error).__name__
-            return self._lost(f"an instance of {type(model).__name__} ({cause})", f"{cause}: {error}")
+        except Exception as error:
+            return self._unreadable(model, error)
         return self._best_form(model, itertools.chain([first], dumps))
 
     def _best_form(self, model: Any, dumps: Iterable[tuple[Any, dict[str, Any]]]) -> _Packed:
         """Takes the first form from which the model's own class restores it, or else the one that loses least."""
         best: tuple[tuple[int, int], Payload, list[Change]] | None = None
         for payload in self._payloads_of(model, dumps):
-            try:
-                found = list(changes(model, validated(payload, type(model), adapter_of(model.__class__), "")))
-            except Exception:  # The model may be only for output. A receiver that needs it will refuse it.
-                best = best or ((2**63, 0), payload, list(excluded_in(model)))
+            if (found := _round_trip(model, payload)) is None:
+                # The model may be only for output. A receiver that needs it will refuse it.
+                best = best or (_INVALID, payload, list(excluded_in(model)))
                 continue
-            avoidable = [each.kind for each in found if each.kind != "hidden"]
-            score = (avoidable.count("changed") + avoidable.count("class"), len(avoidable))
+            avoidable = [each.kind for each in found if each.kind not in ("hidden", "unloaded")]
+            score = (avoidable.count("changed") + avoidable.count("dict"), len(avoidable))
             if best is None or score < best[0]:
                 best = score, payload, found
             if not avoidable:
                 break
         assert best
-        _, payload, found = best
-        form = payload.types.pop()
+        score, payload, found = best
+        if score == _INVALID and self._purpose == "result":
+            payload.types[-1]["unvalidated"] = True
+            found = _round_trip(model, payload.where("lost")) or found
+        return payload.json, self._marked(payload.types[:-1], payload.types[-1], found)
+
+    def _marked(self, types: list[Any], form: dict[str, Any], found: Iterable[Change]) -> list[Any]:
+        """Adds the form to a record's types, with what the receiver must know about its changes."""
         for change in found:
             if change.problem and self._purpose == "input":
                 refusal = _Refusal(change.problem)
                 refusal.path = change.place
                 raise refusal
-            if mark := {"set": "unset", "changed": "lost", "hidden": "lost"}.get(change.kind):
+            if mark := _MARKS.get(change.kind):
                 path = [each.key for each in change.path]
                 while path and not isinstance(path[-1], str):
                     path.pop()
                 form.setdefault(mark, []).append(path)
-        return payload.json, [*payload.types, form] if form else payload.types
+        return [*types, form] if form else types
 
     def _payloads_of(self, model: Any, dumps: Iterable[tuple[Any, dict[str, Any]]]) -> Iterator[Payload]:
         seen = []
@@ -277,8 +330,14 @@ class _Packer:
 
     def _other(self, value: Any) -> _Packed:
         name = type(value).__name__
-        # pydantic would write a secret as asterisks.
-        if type(value) not in (object, Lost) and not hasattr(type(value), "get_secret_value"):
+        if is_secret(value):  # pydantic would write asterisks.
+            return self._lost("a secret", SECRET_REMEDY, tells_reader=True)
+        if hasattr(type(value), "values_list"):
+            return self._lost(f"a {name}", "send list(rows.values()), or the ids of the rows", tells_reader=True)
+        if issubclass(type(value), getattr(sys.modules.get("django.utils.functional"), "Promise", ())):
+            with contextlib.suppress(TypeError):  # It is not a lazy string.
+                return self.pack(value + "")
+        if type(value) not in (object, Lost):
             with contextlib.suppress(Exception):
                 values, types = self.pack(adapter_of(value.__class__).dump_python(value, mode="json"))
                 return values, ["object", types, name]
@@ -288,10 +347,18 @@ class _Packer:
             return self._lost("a lost value", repr(value))
         return self._lost(f"an instance of {name}", f"convert the {name} to a string, number, list, dict or dataclass")
 
-    def _lost(self, what: str, remedy: str) -> _Packed:
+    def _lost(self, what: str, remedy: str, *, tells_reader: bool = False) -> _Packed:
         if self._purpose != "result":
-            raise _unsendable(remedy)
-        return None, ["lost", None, what]
+            raise _unsendable(f"it is {what}, so {remedy}" if tells_reader else remedy)
+        return None, ["lost", None, what, remedy] if tells_reader else ["lost", None, what]
+
+
+def _round_trip(model: Any, payload: Payload) -> list[Change] | None:
+    """None if the model's own class refuses the payload."""
+    try:
+        return list(changes(model, validated(payload, type(model), adapter_of(model.__class__), "")))
+    except Exception:
+        return None
 
 
 def _key_text(key: Any) -> str:
@@ -304,34 +371,35 @@ def _key_types(key: Any, types: Any) -> Any:
     return "literal" if types in (None, "bigint") else ["literal", None, types]
 
 
-_Method = Callable[[_Packer, Any], _Packed]
+_Method = Callable[[Packer, Any], _Packed]
 
 _BYTEARRAY = ["bytearray", "bytes"]
 _SCALARS: dict[type, _Method] = {
     str: lambda _, it: (str.__str__(it), None),
-    int: _Packer._int,
-    float: _Packer._float,
-    datetime: _Packer._clock,
-    time: _Packer._clock,
+    int: Packer._int,
+    float: Packer._float,
+    datetime: Packer._clock,
+    time: Packer._clock,
     date: lambda _, it: (it.isoformat(), "date"),
     timedelta: lambda _, it: (adapter_of(timedelta).dump_python(it, mode="json"), "timedelta"),
     Decimal: lambda _, it: (str(it), "Decimal"),
     UUID: lambda _, it: (str(it), "UUID"),
-    bytes: _Packer._bytes,
-    bytearray: _Packer._bytes,
+    bytes: Packer._bytes,
+    bytearray: Packer._bytes,
     memoryview: lambda self, it: self._bytes(bytes(it)),
     Payload: lambda _, it: (it.json, it.types),
 }
 _METHODS: dict[type, _Method] = {
     **_SCALARS,
-    dict: _Packer._dict,
-    list: _Packer._list,
+    dict: Packer._dict,
+    list: Packer._list,
     tuple: lambda self, it: self._collection("tuple", it),
     deque: lambda self, it: self._collection("deque", it, *([] if it.maxlen is None else [it.maxlen])),
-    set: _Packer._set,
-    frozenset: _Packer._set,
-    PurePath: _Packer._path,
-    Unset: _Packer._unset,
+    set: Packer._set,
+    frozenset: Packer._set,
+    PurePath: Packer._path,
+    Unset: Packer._unset,
+    _Uncarried: lambda self, it: self._lost(it.what, it.remedy, tells_reader=True),
 }
 
 
@@ -339,11 +407,15 @@ _METHODS: dict[type, _Method] = {
 def _method_for(kind: type) -> _Method:
     """An instance of a subclass, such as a `NamedTuple`, is sent as its built-in class."""
     if issubclass(kind, Enum):
-        return _Packer._enum
+        return Packer._enum
+    if issubclass(kind, Mapping) and (names := [it for it in ("getlist", "getall", "get_list") if hasattr(kind, it)]):
+        return lambda self, it: self._multi_dict(it, names[0])
+    if issubclass(kind, Sequence) and hasattr(kind, "_asdict"):  # such as SQLAlchemy's `Row`
+        return _METHODS[tuple]
     if method := next((_METHODS[each] for each in kind.__mro__ if each in _METHODS), None):
         return method
     if hasattr(kind, "__pydantic_fields__"):
-        return _Packer._model
+        return Packer._model
     if dataclasses.is_dataclass(kind):
-        return _Packer._dataclass
-    return _Packer._dict if issubclass(kind, Mapping) else _Packer._other
+        return Packer._dataclass
+    return Packer._dict if issubclass(kind, Mapping) else Packer._other

@@ -1,18 +1,21 @@
 """A payload is a value's JSON, and the types that restore the value from it. docs/internals/payloads.md has the format.
 
-Only the classes that this module names are ever made from a payload's types.
+Only the classes that this module names are ever made from a payload's types. A result may also name an enum's member.
 """
 
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import reprlib
+import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from enum import Enum
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import Any, Literal, NoReturn
 from uuid import UUID
@@ -22,7 +25,8 @@ from ._errors import InvalidRequest
 Unannotated = Literal["json", "lost", "refused"]
 """What becomes of an instance of the user's class where no annotation names that class.
 
-With "lost", a record becomes the dict of its fields, and any other instance, such as an enum's member, becomes `Lost`.
+"lost" is for results. A record becomes the dict of its fields, an enum's member is restored if its class is imported,
+and any other instance becomes `Lost`.
 """
 
 FACTORIES = {each.__name__: each for each in (list, dict, set, int, float, str, bool, Decimal, Counter)}
@@ -30,6 +34,8 @@ FACTORIES = {each.__name__: each for each in (list, dict, set, int, float, str, 
 RECORDS = ("model", "dataclass")
 CLASSES = (*RECORDS, "object")
 """The types whose first detail is the name of a class."""
+
+SECRET_REMEDY = "let the code that needs it read it from its settings, or send its get_secret_value()"
 
 _MISFITS = (TypeError, ValueError, ArithmeticError, LookupError, OSError, RecursionError)
 
@@ -58,6 +64,44 @@ class Lost:
     __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = __truediv__ = __rtruediv__ = _refuse
 
 
+class Partial(dict[Any, Any]):
+    """A dict that lacks lost fields. Asking for one of them raises `InvalidRequest`, but iterating works."""
+
+    def __init__(self, members: Any = (), field: str = "", lost: Mapping[str, str] | None = None) -> None:
+        super().__init__(members)
+        self._field, self.lost = field, dict(lost or {})
+        """What each lost field was."""
+
+    def __contains__(self, key: object) -> bool:
+        if not (is_here := super().__contains__(key)) and key in self.lost:
+            raise InvalidRequest(not_arrived(f"{self._field}[{key!r}]", self.lost[str(key)]))
+        return is_here
+
+    def __getitem__(self, key: Any) -> Any:
+        self.__contains__(key)
+        return super().__getitem__(key)
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401
+
+
+def not_arrived(field: str, what: str = "a value", remedy: str = "return data in its place") -> str:
+    return f"{field} has not arrived, because it was {what}: {remedy}"
+
+
+def path_of(kind: type) -> str:
+    return f"{str(kind.__module__).replace('__mp_main__', '__main__')}:{kind.__qualname__}"
+
+
+def imported(path: str) -> Any:
+    """Returns the class with this `path_of`, or None. It imports nothing, and executes no code."""
+    module, _, names = _checked(path, str).partition(":")
+    found = sys.modules.get(module)
+    for name in names.split("."):
+        found = getattr(found, "__dict__", {}).get(name)
+    return found if issubclass(type(found), type) else None
+
+
 @dataclass(slots=True)
 class Payload:
     json: Any
@@ -84,7 +128,7 @@ class Payload:
         """Raises `InvalidRequest`, which names `field`. With `maps`, a `Map` of Node.js becomes a dict."""
         if self.types is None:
             return self.json
-        return _Reader(field, self.unannotated, maps, []).read(self.json, self.types)
+        return Reader(field, self.unannotated, maps, [], self.unannotated == "lost").read(self.json, self.types)
 
     def details(self, *names: str) -> list[Any] | None:
         """Returns the details of the outermost type that has one of these names."""
@@ -99,6 +143,30 @@ class Payload:
     def class_name(self) -> object:
         """The name of the user's class of which the value was an instance."""
         return (self.details(*CLASSES) or [None])[0]
+
+    @property
+    def is_result(self) -> bool:
+        """True if the work is done, so that the reader must not refuse what the sender's own classes have made."""
+        return self.unannotated == "lost"
+
+    @property
+    def is_lost(self) -> bool:
+        return self.details("lost", "secret") is not None or (self.json == {} and bool(self.details("lostMembers")))
+
+    def missing(self) -> dict[str, str]:
+        """Returns the lost fields that an object's JSON lacks, each with what it was."""
+        types, lost = self.types, dict[str, str]()
+        while isinstance(types, list) and len(types) > 1:
+            lost |= _missing(self.json, types)
+            types = types[1]
+        return lost | _missing(self.json, types)
+
+    def dict_of(self, members: dict[Any, Any], field: str) -> dict[Any, Any]:
+        """Gives converted members the class of the dict that was sent."""
+        for name in ("OrderedDict", "Counter", "defaultdict"):
+            if (details := self.details(name)) is not None:
+                members = Payload(members, [name, None, *details]).value(field)
+        return Partial(members, field, lost) if (lost := self.missing()) else members
 
     def members(self, field: str) -> dict[Any, Payload]:
         """For an object or an array: its members, by their keys or indexes."""
@@ -147,11 +215,12 @@ def _misfit(field: str, value: Any, types: Any, error: Exception) -> InvalidRequ
 
 
 @dataclass(slots=True)
-class _Reader:
+class Reader:
     field: str
     unannotated: Unannotated
     maps: bool
     path: list[str | int]
+    has_enums: bool
 
     @property
     def _place(self) -> str:
@@ -171,7 +240,7 @@ class _Reader:
                 self.path.append(key)
                 restored[key] = self.read(value[key], each)
                 self.path.pop()
-            return restored
+            return Partial(restored, self._place, lost) if (lost := _missing(value, types)) else restored
         except InvalidRequest:
             raise
         except _MISFITS as error:
@@ -183,13 +252,22 @@ class _Reader:
         if name in CLASSES:
             return self._instance(value, name, inner, details[0])
         if name == "lost":
-            what = details[0] if details else "a value"
-            return Lost(f"{self._place} has not arrived, because it was {what}: return data in its place")
+            return Lost(not_arrived(self._place, *details[:2]))
+        if name == "secret":
+            return Lost(not_arrived(self._place, "a secret", SECRET_REMEDY))
         value = self.read(value, inner)
+        if name == "member" and self.has_enums and (kind := imported(details[0])) and issubclass(kind, Enum):
+            with contextlib.suppress(ValueError):  # A deploy may have removed the member.
+                return kind(value)
+        if name == "lostMembers" and isinstance(value, dict):
+            if not value:  # Its content was hidden, as that of `Headers` is.
+                return Lost(not_arrived(self._place, f"an instance of {details[0]}"))
+            lost = _missing(value, [name, inner, *details])
+            return Partial(value, self._place, getattr(value, "lost", {}) | lost)
         if name in _CONTAINERS:
-            kind, make = _CONTAINERS[name]
+            base, make = _CONTAINERS[name]
             # `_hashed` may have kept the pairs of a dict.
-            return value if kind is dict and isinstance(value, Lost | list) else make(_checked(value, kind), *details)
+            return value if base is dict and isinstance(value, Lost | list) else make(_checked(value, base), *details)
         if name in ("set", "frozenset"):
             return self._hashed(set if name == "set" else frozenset, _checked(value, list), inner)
         if name == "keys":
@@ -205,9 +283,13 @@ class _Reader:
         cause, remedy = f"an instance of {kind}, which needs an annotation", f"annotate it as {kind}"
         if self.unannotated == "refused":
             raise InvalidRequest(f"{self._place} is {cause}: {remedy}, or send plain data")
-        if self.unannotated == "lost" and name not in RECORDS:
-            return Lost(f"{self._place} was {cause}: {remedy} in the function's return type, or in returns=")
-        return _Reader(self.field, "json", self.maps, self.path).read(value, inner)
+        value = replace(self, unannotated="json").read(value, inner)
+        if self.unannotated == "json" or name in RECORDS or isinstance(value, Enum):
+            return value
+        why = f"{self._place} was {cause}: {remedy} in the function's return type, or in returns="
+        if _name_of(inner) == "member" and not self.path:  # No placeholder can notice a test with `is`.
+            raise InvalidRequest(why)
+        return Lost(why)
 
     def _hashed(self, make: Callable[[Any], Any], members: list[Any], types: Any) -> Any:
         """An instance of the user's class has no hash once it has become a dict or `Lost`."""
@@ -240,6 +322,20 @@ def _typed_members(value: Any, types: dict[str, Any]) -> Iterator[tuple[Any, Any
             yield index, each
 
 
+def _missing(value: Any, types: Any) -> dict[str, str]:
+    if not isinstance(value, dict):
+        return {}
+    if isinstance(types, dict):
+        if types.keys() <= value.keys():
+            return {}
+        absent = ((key, each) for key, each in types.items() if key not in value)
+        return {key: str(each[2]) for key, each in absent if type(each) is list and each[2:] and each[0] == "lost"}
+    match types:
+        case ["lostMembers", _, label, [*names]]:
+            return {name: f"a member of {label}" for name in map(str, names) if name not in value.keys()}  # noqa: SIM118
+    return {}
+
+
 def _name_of(types: Any) -> Any:
     return types[0] if isinstance(types, list) else types
 
@@ -253,6 +349,8 @@ def _key(text: str, all_types: Any) -> tuple[Any, Any]:
 
 
 def _without_unset(value: Any, types: Any) -> tuple[Any, Any]:
+    if types == "secret":  # Validation gets the mask, and the model's form marks the field as lost.
+        return value, None
     if isinstance(types, list) and len(types) > 1 and types[0] not in (*_SCALARS, "lost"):
         value, inner = _without_unset(value, types[1])
         return value, [types[0], inner, *types[2:]]

@@ -11,7 +11,8 @@ from decimal import Decimal
 from types import CodeType, FunctionType
 from typing import Any, Literal, NamedTuple, get_args, get_origin
 
-from ._payloads import Lost
+from ._payloads import SECRET_REMEDY, Lost
+from ._rows import blank, has_changed, is_stored, relationships_of
 
 SCALARS = frozenset((str, int, float, bool, type(None)))
 SEQUENCES = (list, tuple, deque)
@@ -20,6 +21,9 @@ _CONSTANT_FACTORIES = (str, bytes, int, float, bool, Decimal, timedelta)
 _CHANGED = "will arrive with another value, because it changes when its model is dumped and validated again"
 _BESIDE = "so its value won't arrive: send it beside the model"
 _EXCLUDED = f"is excluded from the model's JSON, {_BESIDE}"
+_UNDECLARED = "is no field of its dataclass, so its value won't arrive: declare it, for example with field(init=False)"
+_RELATED = "is a relationship, so its rows won't arrive: send ids, and load the rows"
+SECRET = f"is a secret, so its value won't arrive: {SECRET_REMEDY}"
 
 
 @functools.lru_cache(maxsize=1024)
@@ -43,6 +47,10 @@ def is_record(value: Any) -> bool:
     return _kind_of(value.__class__) is not None
 
 
+def is_secret(value: Any) -> bool:
+    return hasattr(type(value), "get_secret_value")
+
+
 def class_of(value: Any) -> type:
     """Returns `Page` for an instance of the model `Page[Order]`."""
     return generic_class(type(value))
@@ -55,7 +63,37 @@ def generic_class(kind: type) -> type:
 def fields_of(record: Any) -> dict[str, Any]:
     """Returns pydantic's `FieldInfo` or the `Field` of a dataclass, by name."""
     fields = getattr(record, "__pydantic_fields__", None)
-    return {each.name: each for each in dataclasses.fields(record)} if fields is None else fields
+    return _dataclass_fields(record if isinstance(record, type) else type(record)) if fields is None else fields
+
+
+@functools.lru_cache(maxsize=1024)
+def _dataclass_fields(kind: Any) -> dict[str, Any]:
+    return {each.name: each for each in dataclasses.fields(kind) if each.name not in relationships_of(kind)}
+
+
+def dataclass_from(kind: Any, given: dict[str, Any], *, calls_init: bool = True) -> Any:
+    fields = kind.__dataclass_fields__
+    passed = {name: each for name, each in given.items() if calls_init and name in fields and fields[name].init}
+    record = kind(**passed) if calls_init else blank(kind)
+    for name, each in given.items():
+        if name in fields and name not in passed:
+            object.__setattr__(record, name, each)
+    return record
+
+
+def attributes_of(record: Any) -> dict[str, Any]:
+    """Returns the state outside the fields: a model's private attributes, or what a dataclass has set on itself."""
+    if is_model(record):
+        return record.__pydantic_private__ or {}
+    kind = type(record)
+    return {
+        name: each
+        for name, each in getattr(record, "__dict__", {}).items()
+        if name not in kind.__dataclass_fields__
+        and name not in relationships_of(kind)
+        and not name.startswith(("__", "_sa_"))
+        and not isinstance(getattr(kind, name, None), functools.cached_property)
+    }
 
 
 def values_of(record: Any) -> dict[str, Any]:
@@ -116,8 +154,8 @@ class Step(NamedTuple):
 
 class Change(NamedTuple):
     path: tuple[Step, ...]
-    kind: Literal["coerced", "set", "class", "changed", "hidden"]
-    """Only the last three are losses. A record that arrives as another "class" has at least its data."""
+    kind: Literal["coerced", "set", "unloaded", "dict", "changed", "hidden"]
+    """Only the last three are losses. A record that arrives as a "dict" has at least its data."""
     problem: str = ""
 
     @property
@@ -127,7 +165,7 @@ class Change(NamedTuple):
 
 def is_same(one: Any, other: Any) -> bool:
     """Unlike `==`, it also compares types."""
-    return one is other or all(each.kind == "set" for each in changes(one, other))
+    return one is other or all(each.kind in ("set", "unloaded") for each in changes(one, other))
 
 
 def changes(sent: Any, arrived: Any, path: tuple[Step, ...] = ()) -> Iterator[Change]:
@@ -138,7 +176,7 @@ def changes(sent: Any, arrived: Any, path: tuple[Step, ...] = ()) -> Iterator[Ch
         if class_of(sent) is class_of(arrived):
             yield from _changes_of_record(sent, arrived, path)
             return
-        yield Change(path, "class", other_class(sent, arrived))
+        yield Change(path, "dict" if isinstance(arrived, dict) else "changed", other_class(sent, arrived))
         if isinstance(arrived, dict) and len(arrived) < len(fields_of(sent)):
             yield Change(path, "coerced")
     elif isinstance(sent, dict) and isinstance(arrived, dict) and sent.keys() == arrived.keys():
@@ -153,7 +191,7 @@ def changes(sent: Any, arrived: Any, path: tuple[Step, ...] = ()) -> Iterator[Ch
                 yield from changes(one, each, (*path, Step(index, f"[{index}]")))
     elif kind is other:
         if not _is_equal(sent, arrived):
-            yield Change(path, "changed", _CHANGED)
+            yield Change(path, "changed", SECRET if is_secret(sent) else _CHANGED)
     elif _is_equal(sent, arrived) or (_is_json(sent) and not _is_json(arrived)):  # A field was never validated.
         yield Change(path, "coerced")
     else:
@@ -183,18 +221,24 @@ def _changes_of_record(sent: Any, arrived: Any, path: tuple[Step, ...]) -> Itera
             yield from changes(value, got[name], at(name))
         elif not is_same(value, got[name]):
             yield Change(at(name), "hidden", _EXCLUDED)
-    if not is_model(sent):
-        return
-    private = arrived.__pydantic_private__ or {}
-    for name, value in (sent.__pydantic_private__ or {}).items():
+    yield from changes_beside_fields(sent, attributes_of(arrived), path)
+
+
+def changes_beside_fields(sent: Any, attributes: dict[str, Any], path: tuple[Step, ...] = ()) -> Iterator[Change]:
+    """`attributes` are those of the record that arrives."""
+    for name, value in attributes_of(sent).items():
         # A lock or a client that each instance makes for itself is never equal to another.
         hash_of: object = type(value).__hash__
-        is_own = type(value) is type(private.get(name)) and hash_of is object.__hash__
-        if not (is_own or is_same(value, private.get(name))):
-            yield Change(at(name), "hidden", f"is private, {_BESIDE}")
-    for name in relationships_of(sent):
-        if (related := vars(sent).get(name)) is not None and (type(related) is Lost or related):
-            yield Change(at(name), "hidden", "is a relationship, so its rows won't arrive: send ids, and load the rows")
+        is_own = type(value) is type(attributes.get(name)) and hash_of is object.__hash__
+        if name not in attributes or not (is_own or is_same(value, attributes[name])):
+            problem = f"is private, {_BESIDE}" if is_model(sent) else _UNDECLARED
+            yield Change((*path, Step(name, f".{name}")), "hidden", problem)
+    for name in relationships_of(sent.__class__):
+        at, related = (*path, Step(name, f".{name}")), vars(sent).get(name)
+        if type(related) is Lost or (has_changed(sent, name) if is_stored(sent) else related):
+            yield Change(at, "hidden", _RELATED)
+        elif is_stored(sent):
+            yield Change(at, "unloaded", _RELATED if related else "")
 
 
 def excluded_in(model: Any) -> Iterator[Change]:
@@ -203,11 +247,6 @@ def excluded_in(model: Any) -> Iterator[Change]:
     for name, value in values_of(model).items():
         if getattr(fields.get(name), "exclude", False) and not is_default(value, fields[name]):
             yield Change((Step(name, f".{name}"),), "hidden", _EXCLUDED)
-
-
-def relationships_of(record: Any) -> Any:
-    """For a row of SQLModel."""
-    return vars(type(record)).get("__sqlmodel_relationships__", ())
 
 
 def _is_same_scalar(one: Any, other: Any) -> bool:

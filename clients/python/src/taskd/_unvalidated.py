@@ -10,7 +10,8 @@ from typing import Any, TypeVar, get_origin
 
 from ._errors import InvalidRequest
 from ._payloads import Payload
-from ._records import read_keys
+from ._records import attributes_of, fields_of, read_keys, values_of
+from ._rows import blank
 from ._values import Converter, substitute
 
 T = TypeVar("T")
@@ -61,8 +62,8 @@ class _Unvalidated(Converter):
         kind, types = get_origin(annotation) or annotation, self._fields_of(annotation)
         if is_trial and members.keys() - types.keys():
             raise InvalidRequest(f"{field} has other fields")
-        record = object.__new__(kind)
-        for each in dataclasses.fields(kind):
+        record = blank(kind)
+        for each in fields_of(kind).values():
             if each.name in members:
                 member = None
                 if members[each.name].json is not None:
@@ -107,6 +108,5 @@ def changed_place(one: Any, other: Any) -> str | None:
 
 def _state_of(record: Any) -> dict[str, Any]:
     if dataclasses.is_dataclass(record):
-        fields = {each.name: getattr(record, each.name) for each in dataclasses.fields(record)}
-        return getattr(record, "__dict__", {}) | fields
+        return attributes_of(record) | values_of(record)
     return {**vars(record), **(record.__pydantic_extra__ or {}), **(record.__pydantic_private__ or {})}

@@ -21,16 +21,20 @@ from uuid import UUID
 
 from ._annotations import evaluated, field_types
 from ._errors import InvalidRequest
-from ._models import adapter_of, misfit, validated
+from ._models import adapter_of, is_instance, misfit, validated, with_marks
 from ._packing import to_json
-from ._payloads import RECORDS, Payload
-from ._records import generic_class, is_same, read_keys
+from ._payloads import RECORDS, Lost, Payload
+from ._records import dataclass_from, fields_of, is_same, read_keys
+from ._rows import is_mapped, mapper_of
 
 _PLAIN = (Any, object, str, int, float, bool, list, dict, None, type(None))
 _LISTS = (list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable)
 _COLLECTIONS: dict[Any, Any] = {abc.Set: set, abc.MutableSet: set} | {it: it for it in (tuple, set, frozenset, deque)}
 _MAPS: dict[Any, Any] = {abc.Mapping: dict, abc.MutableMapping: dict} | {it: it for it in (dict, OrderedDict, Counter)}
 _RESTORED = (Decimal, UUID, date, time, datetime, timedelta, bytes, bytearray)
+_QUALIFIERS = ("Required", "NotRequired", "ReadOnly", "Final")
+_DESCENDED = (*_LISTS, *_COLLECTIONS, *_MAPS, typing.Union, types.UnionType)
+_CHECKED = frozenset((str, int, float, bool, list, dict, *_COLLECTIONS.values(), *_RESTORED))
 
 
 class UnknownClass(InvalidRequest):
@@ -78,17 +82,31 @@ class Converter:
 
     def _convert(self, payload: Payload, written: Any, field: str, is_trial: bool) -> Any:
         """With `is_trial`, also checks plain values and unknown fields, in order to choose the member of a union."""
-        value = payload.json
-        if written is Any or (value is None and payload.details("lost") is not None):
+        if written is Any or (payload.types is not None and payload.is_lost):
             return payload.value(field)
-        if payload.types is None and type(value) is written and written in (str, int, float, bool):
-            return value
+        if payload.types is None and type(payload.json) is written and written in (str, int, float, bool):
+            return payload.json
+        value = self._as_type(payload, written, field, is_trial)
+        if self._checks_plain and type(value) in _CHECKED and written not in _PLAIN:
+            rules: list[Any] = []
+            bare = self._bare(written, rules)
+            # pydantic has got any other type with its rules.
+            if rules and (bare in _PLAIN or (get_origin(bare) or bare) in _DESCENDED):
+                return _checked(value, rules, written, field)
+        return value
+
+    def _as_type(self, payload: Payload, written: Any, field: str, is_trial: bool) -> Any:
+        value = payload.json
         if not (is_trial or self._checks_plain) and self.is_plain(written):
             if payload.types is not None:
                 with contextlib.suppress(InvalidRequest):
                     return self._convert(payload, written, field, True)
             return payload.value(field)
         annotation = self._bare(written)
+        if len(subclasses := _subclasses_for(payload, annotation)) > 1:
+            return Lost(f"{field} has not arrived, because several classes are named {payload.class_name}: rename one")
+        if subclasses:
+            written = annotation = subclasses[0]
         kind, inner = get_origin(annotation) or annotation, get_args(annotation)
 
         def member(each: Payload, annotation: Any, place: str) -> Any:
@@ -117,7 +135,7 @@ class Converter:
             entries = [(self._key(k, keys, field), member(v, values, f"[{k.json!r}]")) for k, v in pairs or ()]
             built = _built(lambda: _MAPS[kind](dict(entries)), field, value, annotation)
             need(len(built) == len(entries) or payload.types is None, "a dict whose keys differ as that type")
-            return built
+            return payload.dict_of(built, field) if type(built) is dict else built
         is_named_tuple = isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_fields")
         if kind in _LISTS or kind in _COLLECTIONS:
             need(isinstance(value, list), "a list")
@@ -143,18 +161,25 @@ class Converter:
                 return None if is_none else member(each, fields.get(name, Any), f".{name}")
 
             given = {name: part(name) for name in parts}
-            record = _built(lambda: _record(kind, given), field, value, annotation)
+            record = _built(lambda: _record(kind, given, payload), field, value, annotation)
             if hasattr(kind, "__post_init__") and payload.class_name == kind.__name__:
                 # The sender's `__post_init__` has made these values already.
                 for name in parts.keys() & {each.name for each in dataclasses.fields(kind)}:
                     if not _has_json(getattr(record, name, None), parts[name].json):
                         object.__setattr__(record, name, part(name))
-            return record
+            return payload.dict_of(record, field) if _is_typed_dict(kind) else with_marks(record, payload, field)
         if self.is_plain(annotation):
             return payload.value(field)
-        if written in _RESTORED and type(restored := payload.where("json").value(field)) is written:
+        # A function has returned the value, not the input of its validators.
+        exact = annotation if payload.is_result else written
+        if exact in _RESTORED and type(restored := payload.where("json").value(field)) is exact:
             return restored
-        if is_trial and isinstance(value, dict) and hasattr(kind, "model_fields") and not _is_instance(payload, kind):
+        if payload.is_result and is_instance(payload, kind) and hasattr(kind, "__pydantic_fields__"):
+            try:
+                return _validated(payload, annotation, field)
+            except InvalidRequest as error:  # The model can't read its own JSON.
+                return Lost(str(error))
+        if is_trial and isinstance(value, dict) and hasattr(kind, "model_fields") and not is_instance(payload, kind):
             known = {key for name, each in kind.model_fields.items() for key in (name, *read_keys(name, each))}
             need(value.keys() <= known, "without other fields")
         if is_trial and kind in (date, datetime):  # pydantic takes each of them for the other.
@@ -165,7 +190,8 @@ class Converter:
         """Prefers the member that gives the value as it was sent, then the first plain one, then the first other."""
         if payload.json is None and type(None) in choices:
             return None
-        if own := [each for each in choices if _is_instance(payload, self._bare(each))]:
+        own = [each for each in choices if is_instance(payload, self._bare(each))]
+        if own := own or [each for each in choices if _subclasses_for(payload, self._bare(each))]:
             choices = tuple(own)
         plain = [each for each in choices if self.is_plain(each) and each is not type(None)]
         typed = [each for each in choices if not self.is_plain(each)]
@@ -204,17 +230,19 @@ class Converter:
             self._fields[kind] = field_types(kind, self._names)
         return {name: _filled(each, annotation) for name, each in self._fields[kind].items()}
 
-    def _bare(self, annotation: Any) -> Any:
-        """Removes aliases, `NewType`, and wrappers such as `Annotated`."""
+    def _bare(self, annotation: Any, rules: list[Any] | None = None) -> Any:
+        """Removes aliases, `NewType`, and wrappers such as `Annotated`, whose metadata it adds to `rules`."""
         kind = get_origin(annotation) or annotation
-        if kind is Annotated or getattr(kind, "_name", None) in ("Required", "NotRequired", "ReadOnly", "Final"):
-            return self._bare((*get_args(annotation), Any)[0])
+        if kind is Annotated and rules is not None:
+            rules[:0] = get_args(annotation)[1:]
+        if kind is Annotated or is_mapped(kind) or getattr(kind, "_name", None) in _QUALIFIERS:
+            return self._bare((*get_args(annotation), Any)[0], rules)
         if type(kind).__name__ == "TypeAliasType":
             try:
-                return self._bare(_filled(evaluated(kind.__value__, kind, self._names), annotation))
+                return self._bare(_filled(evaluated(kind.__value__, kind, self._names), annotation), rules)
             except NameError:
                 return Any
-        return self._bare(annotation.__supertype__) if hasattr(annotation, "__supertype__") else annotation
+        return self._bare(annotation.__supertype__, rules) if hasattr(annotation, "__supertype__") else annotation
 
 
 substitute: ContextVar[type[Converter] | None] = ContextVar("substitute", default=None)
@@ -245,14 +273,51 @@ def _is_dataclass(kind: Any) -> bool:
     return dataclasses.is_dataclass(kind) and not hasattr(kind, "__pydantic_validator__")
 
 
-def _record(kind: Any, given: dict[str, Any]) -> Any:
+def _subclasses_for(payload: Payload, annotation: Any) -> list[type]:
+    """For a result: the imported subclasses of the annotated class that have the name of the sender's class."""
+    if not payload.is_result or payload.details(*RECORDS) is None or is_instance(payload, annotation):
+        return []
+    kind, found = get_origin(annotation) or annotation, {}
+    kinds = [kind] if dataclasses.is_dataclass(kind) or hasattr(kind, "__pydantic_fields__") else []
+    for each in kinds:
+        kinds += type.__subclasses__(each)
+        if each.__name__ == payload.class_name:
+            found[each.__module__] = each  # The latest counts, because `slots=True` defines a class twice.
+    return list(found.values())
+
+
+def _record(kind: Any, given: dict[str, Any], payload: Payload) -> Any:
     if not _is_dataclass(kind):
         return kind(**given)
-    fields = kind.__dataclass_fields__
-    record = kind(**{name: each for name, each in given.items() if name in fields and fields[name].init})
-    for name in given.keys() & {name for name in fields if not fields[name].init}:
-        object.__setattr__(record, name, given[name])
-    return record
+    is_whole = is_instance(payload, kind) and given.keys() >= fields_of(kind).keys()
+    try:  # The `__init__` of a row would make its relationships empty.
+        return dataclass_from(kind, given, calls_init=not is_whole or mapper_of(kind) is None)
+    except Exception:
+        if not (is_whole and payload.is_result):
+            raise
+    return dataclass_from(kind, given, calls_init=False)  # For example, `__init__` needs an `InitVar`.
+
+
+def _checked(value: Any, rules: list[Any], written: Any, field: str) -> Any:
+    """Applies the constraints and validators of `Annotated` to a converted value, and not to its members."""
+    import pydantic
+
+    parts = (type(value), *rules)
+    try:
+        adapter = _adapter(Annotated[parts])
+    except (TypeError, RuntimeError):  # The rules are for a union, as a discriminator is.
+        return value
+    try:
+        return adapter.validate_python(value) if adapter else value
+    except pydantic.ValidationError as error:
+        raise misfit(field, value, written, error.errors()[0]["msg"]) from None
+
+
+def _adapter(annotation: Any) -> Any:
+    try:
+        return adapter_of(annotation)
+    except TypeError:  # `Annotated` may hold values that have no hash.
+        return adapter_of.__wrapped__(annotation)
 
 
 def _built(build: abc.Callable[[], Any], field: str, value: Any, annotation: Any) -> Any:
@@ -269,22 +334,12 @@ def _has_json(value: Any, expected: Any) -> bool:
         return False
 
 
-def _is_instance(payload: Payload, annotation: Any) -> bool:
-    """True if the sender's value was of a class with the annotation's name."""
-    kind = get_origin(annotation) or annotation
-    return payload.types is not None and isinstance(kind, type) and payload.class_name == generic_class(kind).__name__
-
-
 def _validated(payload: Payload, annotation: Any, field: str) -> Any:
     if annotation is bytearray:
         return bytearray(_validated(payload, bytes, field))
     if annotation is Decimal and payload.json in ("NaN", "Infinity", "-Infinity"):  # pydantic would refuse it.
         return Decimal(payload.json)
-    try:
-        adapter = adapter_of(annotation)
-    except TypeError:  # `Annotated` may hold values that have no hash.
-        adapter = adapter_of.__wrapped__(annotation)
-    if adapter is not None:
+    if (adapter := _adapter(annotation)) is not None:
         return validated(payload, annotation, adapter, field)
     value = payload.where("json").value(field)
     bases = (

@@ -40,7 +40,7 @@ Start = Callable[[Job], None]
 class Options(TypedDict, total=False):
     signals: Sequence[Signal]
     children: Children
-    """For each processor that the run calls: a task, or a plain function from JSON arguments to the result."""
+    """For each processor that the run calls: a task, or a plain function from the arguments to the result."""
     cancel: threading.Event
     """Set it, for example in a step, to cancel the run."""
     strict_cancel: bool
@@ -54,14 +54,14 @@ class Options(TypedDict, total=False):
     """`ctx.labels` has these, and the processor's default labels."""
     middleware: Sequence[Middleware]
     output: list[Any]
-    """Gets the emitted values, as JSON. Of a step that was tried again, it gets those of the last try."""
+    """Gets the emitted values, as they arrive. Of a step that was tried again, it gets those of the last try."""
     payments: list[Any]
     """Gets what each try has paid, after `used`: `{"by": "step", "step": name, "costs": {…}}`. No step waits for it.
 
     What `used` says about the run's own budgets has `"by": "run"`.
     """
     statuses: list[Any]
-    """Gets each value of `set_status`, as JSON."""
+    """Gets each value of `set_status`, as it arrives."""
     replies: list[Any]
     """Gets each reply: `{"signal": index, "name": name, "value": …}`, with the signal's index in `signals`."""
     unread_signals: list[Signal]
@@ -82,7 +82,7 @@ class BatchOptions(TypedDict, total=False):
 
 
 def run_processor(processor: Callable[..., Any], arguments: Any = None, **options: Unpack[Options]) -> Any:
-    """Returns the result of one attempt, or raises its error. Values pass through JSON, and waits take no time.
+    """Returns the result of one attempt, or raises its error. Values arrive as from a server, and waits take no time.
 
     A plain function executes on the calling thread, so it shares the test's database transaction. A batch processor
     gets `arguments` as its only item. The `Throttled` of a step is raised too.
