@@ -201,6 +201,7 @@ def test_an_annotation_converts_from_the_json(annotation: Any, value: Any, arriv
         (Any, pydantic.SecretStr("a"), "send its get_secret_value()"),
         (Cart, Cart(1).filled(), "['value'].items is no field of its dataclass"),
         (Annotated[int, pydantic.Field(gt=0)], -1, "greater than 0"),
+        (Annotated[float, pydantic.Field(ge=0.5)], 0, "greater than or equal to 0.5"),
         (list[pydantic.PositiveInt | None], [None, 0], "value[1] is 0"),
         (Annotated[Decimal | None, pydantic.Field(lt=9)], PRICE, "less than 9"),
         (Annotated[list[Line], pydantic.Field(min_length=1)], [], "at least 1 item"),

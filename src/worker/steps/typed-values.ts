@@ -46,7 +46,7 @@ export class TypedValues {
 
   /** An HTTP worker gets no classes of errors, but Python keeps types among their fields. */
   #noteError(copy: string): void {
-    this.#hasAny ||= this.#isProxy ? copy.includes('"fieldTypes":') : untypedCopy(copy) !== copy;
+    this.#hasAny ||= copy.includes('"fieldTypes":') || (!this.#isProxy && untypedCopy(copy) !== copy);
   }
 
   #inputDiffers(): boolean {

@@ -18,6 +18,7 @@ export interface Row {
   readonly inPython?: string;
   readonly unlisted?: string;
   readonly needsAnnotation?: boolean;
+  readonly arrivesInResults?: boolean;
   readonly cannotArrive?: boolean;
   readonly lostField?: string;
 }
@@ -74,7 +75,8 @@ export function tripsOf(row: Row): Trip[] {
     const add = (mode: Trip['mode'], from: Trip['from'], to: Language): void => {
       const sender = from === 'foreign' ? to : from;
       const [client, worker] = receiver === 'worker' ? [sender, to] : [to, sender];
-      const expected = expectedOf(row, from, to, mode === 'typed' && hasType(row, way, to));
+      const isKnown = row.arrivesInResults === true && from === to && (way === 'step' || way === 'result');
+      const expected = expectedOf(row, from, to, isKnown || (mode === 'typed' && hasType(row, way, to)));
       trips.push({ key: `${way}_${from}_${to}_${mode}_${index}`, way, mode, from, to, client, worker, expected });
     };
     for (const from of languages.filter((each) => row[each] !== undefined)) {

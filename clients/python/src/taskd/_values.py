@@ -92,7 +92,9 @@ class Converter:
             bare = self._bare(written, rules)
             # pydantic has got any other type with its rules.
             if rules and (bare in _PLAIN or (get_origin(bare) or bare) in _DESCENDED):
-                return _checked(value, rules, written, field)
+                kinds = (bare, *get_args(bare))
+                is_float = type(value) is int and float in kinds and int not in kinds
+                return _checked(float(value) if is_float else value, rules, written, field)
         return value
 
     def _as_type(self, payload: Payload, written: Any, field: str, is_trial: bool) -> Any:
@@ -305,7 +307,7 @@ def _checked(value: Any, rules: list[Any], written: Any, field: str) -> Any:
     parts = (type(value), *rules)
     try:
         adapter = _adapter(Annotated[parts])
-    except (TypeError, RuntimeError):  # The rules are for a union, as a discriminator is.
+    except Exception:  # The rules are for a union, as a discriminator is.
         return value
     try:
         return adapter.validate_python(value) if adapter else value
