@@ -103,7 +103,7 @@ t.test('a command that can never start is dead at once, and its error names the 
     [{ command: 'missing.sh' }, /was not found among the commands/],
     [{ command: 'fine.sh --full' }, /put its arguments into "args"/],
     [{ command: join(jobs, 'missing.sh') }, /does not exist/],
-    [{ command: script('plain.sh', 'true', 0o644) }, /chmod \+x/],
+    [{ command: script('locked.sh', 'true', 0o644) }, /chmod \+x/],
     [{ command: script('windows.sh', '#!/bin/sh\r\ntrue\r\n') }, /Windows line endings/],
     [{ command: script('windows.py', '#!/usr/bin/env python3\r\n') }, /Windows line endings/],
     [{ command: 'marked.sh' }, /byte-order mark/],
