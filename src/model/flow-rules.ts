@@ -36,7 +36,7 @@ export function cancelRefuses(work: OpenWork, cancelId: number, isStrict: boolea
 }
 
 /** Throws INVALID if the execution has used this name. For a reply, `repliedWait` is the name of its signal's wait. */
-export function checkUnusedName(used: ReadonlySet<string>, name: string, repliedWait?: string): void {
+export function checkUnusedName(used: { has(name: string): boolean }, name: string, repliedWait?: string): void {
   if (!used.has(name)) return;
   if (repliedWait !== undefined)
     throw invalid(`reply was called twice for the message of ${shown(repliedWait)}: call it once`);

@@ -7,6 +7,7 @@ import { LeasePhase } from '../../worker/lease-core.js';
 import type { TaskContext } from '../../worker/processors/processor.js';
 import type { Step, Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
+import { HttpLinger } from './http-linger.js';
 import { HttpSteps, type MarkedTry, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
@@ -35,6 +36,12 @@ export interface StepStart {
 /** A try with an undo gets its mark instead of true. 'waiting': its budgets have no room yet. 'cancelled': it never begins. */
 export type StartAnswer = boolean | MarkedTry | 'waiting' | 'cancelled';
 
+interface Changes {
+  readonly steps: ToldStep[];
+  readonly entries: number;
+  readonly mustLeave?: true;
+}
+
 /**
  * One execution by an HTTP worker with steps. For each request, it first tells the log how far the code has come, then
  * stores the step, and then decides whether the worker may go on.
@@ -51,6 +58,7 @@ export class HttpExecution {
   readonly #clock: Clock;
   readonly #announces: boolean;
   readonly #undoes: boolean;
+  readonly #linger: HttpLinger;
   #timer: Timer | undefined;
 
   constructor(context: TaskContext, announces: boolean, isDraining: () => boolean, undoes = false) {
@@ -71,6 +79,7 @@ export class HttpExecution {
     };
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journal, journalStart, () => (this.permits.isHeld ||= !isDraining()));
+    this.#linger = new HttpLinger(this.#attempt, this);
     this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.adoption?.earlier);
   }
 
@@ -97,6 +106,7 @@ export class HttpExecution {
     if (cost !== undefined && (isNested || !isDenied)) {
       if (!(await this.payments.pay({ name, uses: cost.uses }, enclosing ?? [], cost.gone))) return 'waiting';
     }
+    this.#linger.stop();
     if (!isNested && !(await this.#permit(name))) {
       if (cost !== undefined) this.payments.end(name);
       return false;
@@ -146,6 +156,7 @@ export class HttpExecution {
 
   /** Like `HttpSteps.addTogether`. Resolves with the state of each step. */
   async addTogether(requests: readonly StepRequest[]): Promise<ToldStep[]> {
+    this.#linger.stop();
     for (const { kind, step } of requests) {
       if (step.hasUndo) this.#checkUndoes();
       const stored = this.steps.find(step.name);
@@ -175,9 +186,23 @@ export class HttpExecution {
     return this.#mayGoOn() ? isPatched : this.#dismiss();
   }
 
-  async changes(known: number): Promise<{ steps: ToldStep[]; entries: number }> {
-    await orAfter(this.#clock, changesMsMax, this.steps.changed(known), () => {});
-    return this.steps.changesSince(known);
+  /** `idle`: the code only waits, so the execution lingers. The linger lasts through repeats of this request. */
+  async changes(known: number, idle?: { readonly mayBeAtWork: boolean }): Promise<Changes> {
+    const linger = idle && known >= this.steps.length ? this.#linger.begin(idle.mayBeAtWork) : undefined;
+    // A linger that ends at once needs no read.
+    await Promise.resolve();
+    if (!linger?.isOver) {
+      const changed = this.steps.changed(known);
+      await orAfter(this.#clock, changesMsMax, linger ? Promise.race([changed, linger.over]) : changed, () => {});
+    }
+    const changes = this.steps.changesSince(known);
+    return linger?.isOver && changes.entries <= known ? { ...changes, mustLeave: true } : changes;
+  }
+
+  /** For a pause. Resolves like `StepPermits.hold`. */
+  hold(): Promise<void> {
+    this.#linger.end();
+    return this.permits.hold();
   }
 
   /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */
@@ -202,6 +227,7 @@ export class HttpExecution {
   /** Call this before the attempt is reported. */
   end(): void {
     this.#timer?.cancel();
+    this.#linger.end();
     this.payments.close();
     this.log.release();
   }

@@ -1,4 +1,4 @@
-import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { Mutex } from '../../base/mutex.js';
 import { shown } from '../../base/options.js';
 import { type ListedStep, stepList } from '../../client/jobs/step-list.js';
@@ -22,6 +22,7 @@ import type {
   SignalsRead,
   Step,
 } from '../../worker/steps/journal-link.js';
+import { isDueWithin } from '../../worker/steps/linger.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
 import { HttpMarks, type OpenUndo } from './http-marks.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
@@ -37,6 +38,12 @@ export interface StepRequest {
   readonly step: NamedStep;
   /** For a wait: as in `waitName` or `listWaitName`. */
   readonly number: number;
+}
+
+interface Addition {
+  readonly requests: readonly StepRequest[];
+  resolve(): void;
+  reject(error: unknown): void;
 }
 
 /** A step as an HTTP worker gets it. */
@@ -88,8 +95,12 @@ export class HttpSteps {
   /** The entries of each step, without marks. The steps are in the order of their last entries. */
   readonly #byName = new Map<string, taskd.StepEntry[]>();
   readonly #names = new Map<number, string>();
-  /** The entries of the open waits for signals, by name. */
-  readonly #openWaits = new Map<string, Step>();
+  /** The name of each entry's step, by index. A mark has none. */
+  readonly #nameAt: (string | undefined)[] = [];
+  /** The entries of the open waits, sleeps and calls, and of the failed tries whose delays last, by name. */
+  readonly #open = new Map<string, Step>();
+  /** Those that wait for the next write. */
+  readonly #additions: Addition[] = [];
   /** The names that this execution has used. */
   readonly #used = new Set<string>();
   /** The steps that were waiting when the worker last heard of them. */
@@ -224,36 +235,56 @@ export class HttpSteps {
 
   /**
    * Stores steps, or opens waits, unless an earlier execution has done so. Waits that are stored together are closed in
-   * the order of their events.
+   * the order of their events. Calls that come while the journal is busy share the next write.
    */
   addTogether(requests: readonly StepRequest[]): Promise<void> {
     for (const { step } of requests) this.asked(step.name);
-    return this.#mutex.run(async () => {
-      const fresh: NamedStep[] = [];
-      for (const request of requests) fresh.push(...this.#toStore(request, fresh));
-      await this.#store(...fresh);
-      for (const { step } of requests) {
-        const { name } = step;
-        if (!this.#byName.has(name)) continue;
-        if (this.#start.isCancelled && beginsWait(step) && fresh.includes(step)) await this.#cancelIfRefused(name);
-        if (step.kind !== StepKind.STEP_KIND_RETRY) this.#used.add(name);
-        this.#reached.add(name);
-      }
+    return new Promise((resolve, reject) => {
+      if (this.#additions.push({ requests, resolve, reject }) > 1) return;
+      void this.#mutex.run(() => this.#addAll(this.#additions.splice(0)));
     });
   }
 
+  async #addAll(additions: readonly Addition[]): Promise<void> {
+    try {
+      await this.#add(additions.flatMap(({ requests }) => requests));
+      for (const { resolve } of additions) resolve();
+    } catch (error) {
+      // Halving finds the one that is at fault. What was stored meanwhile is not stored again.
+      if (additions.length === 1 || isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.NOT_READY)) {
+        for (const { reject } of additions) reject(error);
+      } else {
+        await this.#addAll(additions.slice(0, additions.length >> 1));
+        await this.#addAll(additions.slice(additions.length >> 1));
+      }
+    }
+  }
+
+  async #add(requests: readonly StepRequest[]): Promise<void> {
+    const fresh = new Map<string, NamedStep>();
+    for (const request of requests) for (const step of this.#toStore(request, fresh)) fresh.set(step.name, step);
+    await this.#store(...fresh.values());
+    for (const { step } of requests) {
+      const { name } = step;
+      if (!this.#byName.has(name)) continue;
+      if (this.#start.isCancelled && beginsWait(step)) await this.#cancelIfRefused(name);
+      if (step.kind !== StepKind.STEP_KIND_RETRY) this.#used.add(name);
+      this.#reached.add(name);
+    }
+  }
+
   /** Checks a request, and returns its entry unless that is stored. `fresh` has the entries that are stored with it. */
-  #toStore({ kind, step, number }: StepRequest, fresh: readonly NamedStep[]): NamedStep[] {
+  #toStore({ kind, step, number }: StepRequest, fresh: ReadonlyMap<string, NamedStep>): NamedStep[] {
     const { name } = step;
     // A worker numbers its waits for signals itself, and may ask for one again.
     if (kind !== 'waitFor') checkUnusedName(this.#used, name, this.#names.get(step.repliesTo ?? 0));
-    checkUnusedName(new Set(fresh.map((each) => each.name)), name);
+    checkUnusedName(fresh, name);
     const { step: stored, retry } = this.find(name) ?? {};
     const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
     this.#checkKind(name, kind);
     if (kind === 'waitFor' && !step.signalNames) this.#checkWait(name, step.signalName || name, number);
     if (kind === 'waitFor' && stored === undefined) {
-      const open = [...this.#openWaits.values(), ...fresh.filter((each) => each.kind === StepKind.STEP_KIND_WAIT)];
+      const open = [...this.#open.values(), ...fresh.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_WAIT);
       checkNoRival(
         signalsOf(step),
         (signal) => open.find((each) => signalsOf(each).includes(signal))?.name ?? undefined,
@@ -329,8 +360,17 @@ export class HttpSteps {
 
   /** The steps with an entry after the first `known`. The answer may be lost, so they count as told only after `knows`. */
   changesSince(known: number): { steps: ToldStep[]; entries: number } {
-    const names = [...this.#byName.keys()].filter((name) => this.#places.get(name)!.last >= known);
-    return { steps: names.map((name) => this.find(name)!), entries: this.#length };
+    const names = this.#nameAt.slice(known).filter((name, i) => name && this.#places.get(name)!.last === known + i);
+    return { steps: names.map((name) => this.find(name!)!), entries: this.#length };
+  }
+
+  /** False if only sleeps and delays are open, and all of them are longer. */
+  mayChangeWithin(limitMs: number, wallMs: number): boolean {
+    for (const step of this.#open.values()) {
+      const isTimed = step.kind === StepKind.STEP_KIND_SLEEP || step.kind === StepKind.STEP_KIND_RETRY;
+      if (!isTimed || isDueWithin(step, limitMs, wallMs)) return true;
+    }
+    return false;
   }
 
   /** The worker says that it knows this many entries. */
@@ -443,22 +483,28 @@ export class HttpSteps {
     );
   }
 
-  /** Several steps must all be waits. */
   async #store(...given: Step[]): Promise<void> {
     let steps = given;
-    while (steps.length > 0 && !(this.defersWaits && beginsWait(steps[0]!))) {
+    for (;;) {
+      if (this.defersWaits) steps = steps.filter((each) => !beginsWait(each));
+      if (steps.length === 0) return;
       const { ids, length, refusal, isDraining, defersWaits } = await this.#link.store(steps);
       if (defersWaits) this.defersWaits = true;
       if (isDraining) this.#mustSuspend();
+      if (ids.length > 0 && refusal?.code !== ErrorCode.CONFLICT) await this.#noteStored(steps, ids, length);
       if (refusal !== undefined) throw refused(refusal);
-      if (ids.length === 0) continue;
-      const step = steps[0]!;
-      const isHeld = !this.#isInherited && step.child == null && (step.value?.length ?? 0) <= this.heldBytesMax;
-      if (length === this.#length + 1 && isHeld) this.#note({ id: ids[0]!, step });
-      await this.#readTo(length);
       // An earlier server's last steps may have taken these places in the lease's sequence.
       steps = steps.filter((each, i) => i >= ids.length || (this.#isInherited && this.#isOther(ids[i]!, each)));
     }
+  }
+
+  /** `ids` are those of the first `steps`, and `length` is that of the journal. Reads only what isn't known here. */
+  #noteStored(steps: readonly Step[], ids: readonly number[], length: number): Promise<void> {
+    const isHeld = (step: Step): boolean => step.child == null && (step.value?.length ?? 0) <= this.heldBytesMax;
+    if (!this.#isInherited && length === this.#length + ids.length && ids.every((_, i) => isHeld(steps[i]!))) {
+      for (const [i, id] of ids.entries()) this.#note({ id, step: steps[i]! });
+    }
+    return this.#readTo(length);
   }
 
   /** True if the entry with this id is not `step`. */
@@ -485,8 +531,9 @@ export class HttpSteps {
     if (step.isCancel) this.#cancelId = Math.min(this.#cancelId, id);
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;
     if (step.closes == null) this.#names.set(id, name);
-    if (step.kind === StepKind.STEP_KIND_WAIT) this.#openWaits.set(name, step);
-    else this.#openWaits.delete(name);
+    this.#nameAt[last] = name;
+    if (beginsWait(step) || step.kind === StepKind.STEP_KIND_RETRY) this.#open.set(name, step);
+    else this.#open.delete(name);
     if (!this.#byName.has(name)) this.#lastBegun = name;
     this.#places.set(name, { first: this.#places.get(name)?.first ?? last, last });
     this.#untold.add(name);

@@ -26,6 +26,7 @@ import type { OpenUndo } from './http-marks.js';
 import { HttpPreparations } from './http-preparations.js';
 import { type FailureFacts, refused, type ToldStep } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
+import { SharedRequests } from './shared-requests.js';
 
 const usesNoSteps = 'this worker uses no steps: create it with "steps": true';
 const storeMsMax = 20_000;
@@ -151,6 +152,7 @@ export class HttpWorker {
   readonly succession: Succession | undefined;
   readonly lookahead: RunsAhead = new RunsAhead();
   readonly preparations: HttpPreparations = new HttpPreparations(clock);
+  readonly requests: SharedRequests = new SharedRequests(clock);
   readonly batches: ReadonlyMap<string, BatchSettings>;
   readonly #driver: StandInDriver;
   readonly #slots: number;
@@ -582,7 +584,7 @@ export class HttpWorker {
       });
       attempt.flow.remote = {
         hold: async () => {
-          if (run.isGiven) await run.execution?.permits.hold();
+          if (run.isGiven) await run.execution?.hold();
           else if (this.#runs.get(token) === run)
             this.#lose(token, run, 'the run was paused before a worker received it');
         },

@@ -21,12 +21,26 @@ const payloadFields = new Set<Key>(['arguments', 'result', 'value']);
 /** The fields with types, and the fields whose types they have. */
 const typedFields = new Map<Key, string>([...payloadFields, 'items'].map((name) => [`${name}Types`, `${name}`]));
 /** Fields of a body whose members have payloads. */
-const nestingFields = new Set<Key>(['run', 'runs', 'submit', 'reports', 'items', 'values', 'output', 'rows']);
+const nestingFields = new Set<Key>([
+  'run',
+  'runs',
+  'submit',
+  'reports',
+  'items',
+  'values',
+  'output',
+  'rows',
+  'requests',
+]);
 /** The same for a field of the items of a body's list, by the name of the list. */
-const nestingInItems: Readonly<Record<Key, string>> = { output: 'values', rows: 'run' };
+const nestingInItems: Readonly<Record<Key, readonly Key[]>> = {
+  output: ['values'],
+  rows: ['run'],
+  requests: ['values', 'run'],
+};
 /** True if the members of the field `key` of the object at `path` have payloads. */
 const isNesting = (path: readonly Key[], key: Key): boolean =>
-  path.length === 0 ? nestingFields.has(key) : path.length === 2 && nestingInItems[path[0]!] === key;
+  path.length === 0 ? nestingFields.has(key) : path.length === 2 && nestingInItems[path[0]!]?.includes(key) === true;
 
 /**
  * Parses the JSON of a request. Its payloads (arguments, items, results and values) become `GivenPayload`, unless they are

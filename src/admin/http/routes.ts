@@ -1,3 +1,4 @@
+import { z } from 'zod';
 import { HttpProblem } from './problems.js';
 import type { Route } from './route.js';
 import { alarmRoutes } from './routes/alarms.js';
@@ -29,8 +30,14 @@ import { stepRoutes } from './routes/steps.js';
 import { taskRoutes } from './routes/tasks.js';
 import { tokenRoutes } from './routes/tokens.js';
 import { topicRoutes } from './routes/topics.js';
+import { sharedRequestsRoute } from './routes/worker-requests.js';
 import { workerStepRoutes } from './routes/worker-steps.js';
 import { workerRoutes } from './routes/workers.js';
+
+/** The operations that a worker sends for one of its runs. */
+const runRequests = [...workerRoutes, ...workerStepRoutes].filter(
+  ({ body }) => body instanceof z.ZodObject && 'leaseToken' in body.shape,
+);
 
 /** The operations by their OpenAPI tag. A generated client has a class or a module for each tag. */
 export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
@@ -55,7 +62,7 @@ export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
     ...appEventRoutes,
     ...erasureRoutes,
   ],
-  Workers: [...workerRoutes, ...workerStepRoutes],
+  Workers: [...workerRoutes, ...workerStepRoutes, sharedRequestsRoute(runRequests)],
   Topics: [...topicRoutes, ...recordRoutes],
   Groups: groupRoutes,
   Cluster: [...clusterRoutes, ...nameServerRoutes],

@@ -35,6 +35,7 @@ import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
 import type { JournalEntry, JournalStart, SignalsRead, Step } from './journal-link.js';
+import { isDueWithin, lingerLimitMs } from './linger.js';
 
 const { StepKind } = taskd;
 
@@ -523,15 +524,15 @@ export class ExecutionCore<A extends Manner> {
   }
 
   /**
-   * How long an idle execution should stay in its worker. Executing a long journal again takes longer, so it stays longer.
-   * 0 if no wait can end by then, unless the processor may be at work outside steps because it has just won a race.
+   * How long an idle execution should stay in its worker. 0 if no wait can end by then, unless the processor may be at
+   * work outside steps because it has just won a race.
    */
   lingerMs(wallMs: number): number {
-    const limitMs = 1_000 + this.known;
+    const limitMs = lingerLimitMs(this.known);
     if (!this.#hasAwaitedSinceHand || this.#paying?.size) return limitMs;
     for (const { kind, wait } of this.#awaited) {
       if (kind === 'call' || kind === 'waitFor') return limitMs;
-      if (wait !== undefined && (wait.step.delayMs ?? wait.step.untilMs! - wallMs) < limitMs) return limitMs;
+      if (wait !== undefined && isDueWithin(wait.step, limitMs, wallMs)) return limitMs;
     }
     return 0;
   }

@@ -10,9 +10,7 @@ import type { Timer } from '../../runtime/clock.js';
 import type { EarlyThrottle } from '../attempts/report.js';
 import type { Shared } from './ask.js';
 import type { PayingStep } from './journal-link.js';
-
-/** Code that is known to work outside steps stays for at most this part of the time that its attempt has left. */
-const busyShare = 0.9;
+import { busyStayMs } from './linger.js';
 
 export class Suspension {
   /** Identifies the linger in progress. */
@@ -41,11 +39,7 @@ export class Suspension {
     };
     const { busyMs = 0 } = attempt.flow.start;
     if (busyMs === 0) offerSlot();
-    else {
-      // An earlier execution seemed to wait while it worked. Give this one the time to finish that work.
-      const leftMs = (attempt.deadline ?? Number.POSITIVE_INFINITY) - clock.wallMs();
-      this.#busyTimer = clock.timer(Math.max(0, Math.min(2 * busyMs + 100, leftMs * busyShare)), offerSlot);
-    }
+    else this.#busyTimer = clock.timer(busyStayMs(busyMs, attempt.deadline, clock.wallMs()), offerSlot);
     // Read only in the next turn, because the linger may end at once.
     plan();
   }

@@ -611,15 +611,23 @@ export const workerStepRoutes: readonly Route[] = [
     id: 'awaitStepChanges',
     summary:
       'Get the steps of an executing run that have changed, such as waits that have ended. Waits up to 5 s for one.',
-    body: namedObject('StepChangesRequest', { leaseToken, knownEntries }),
+    body: namedObject('StepChangesRequest', {
+      leaseToken,
+      knownEntries,
+      lingers: z.boolean().optional().describe('The code only waits. The answer then says when to suspend the run'),
+      mayBeAtWork: z.boolean().optional().describe('With "lingers": a branch may be working outside steps'),
+    }),
     status: 200,
     answer: namedObject('StepChanges', {
       steps: z.array(storedStep),
       entries: z.int().describe('The "knownEntries" of the next request'),
+      mustLeave: z.boolean().optional().describe('Only after "lingers": nothing has changed, so suspend the run now'),
     }),
     handle: async (call) => {
-      const { steps, entries } = await withExecution(call, (execution) => execution.changes(call.body.knownEntries));
-      return { steps: steps.map(storedStepJson), entries };
+      const { knownEntries, lingers, mayBeAtWork = false } = call.body;
+      const idle = lingers ? { mayBeAtWork } : undefined;
+      const { steps, ...rest } = await withExecution(call, (execution) => execution.changes(knownEntries, idle));
+      return { steps: steps.map(storedStepJson), ...rest };
     },
   }),
   route({
