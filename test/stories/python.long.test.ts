@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageFolder } from '../../scripts/cache/python.js';
+import { packageFolder, python as system, withPackage } from '../../scripts/cache/python.js';
 import { run } from '../../scripts/package/tools.js';
 import { installPackage } from '../support/python.js';
 import t from '../support/tap.js';
@@ -24,6 +24,11 @@ for (const kind of ['sync', 'async', 'pool'] as const) {
     checkStories(t, `Python ${kind}`, (plays, folder) => host(plays.map(withFunction), folder)),
   );
 }
+
+t.test('Python async, on uvloop', async (t) => {
+  const host = served('http', [await withPackage(system, ['requirements-uvloop.txt']), '-B', program, 'uvloop']);
+  await checkStories(t, 'Python async', (plays, folder) => host(plays.map(withFunction), folder));
+});
 
 t.test('Python kit', (t) =>
   checkStories(t, 'Python kit', async (plays, folder) => {

@@ -1,5 +1,6 @@
 """Starts a real server that demands tokens. test/e2e/python.long.test.ts covers HTTPS from another host."""
 
+import importlib
 import re
 import socket
 import subprocess
@@ -70,6 +71,9 @@ class Taskd:
     def post(self, path: str, body: Any = None) -> Any:
         return self._send(Request("POST", path, body or {}))
 
+    def put(self, path: str, body: Any) -> Any:
+        return self._send(Request("PUT", path, body))
+
     def delete(self, path: str) -> None:
         self._send(Request("DELETE", path))
 
@@ -77,6 +81,17 @@ class Taskd:
         http = Http(Server(self.url))
         with http.transport:
             return http.send(request, 30)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--uvloop", action="store_true", help="make each event loop of this process with uvloop")
+
+
+@pytest.fixture(autouse=True)
+def event_loops(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.config.getoption("uvloop"):
+        for name in ("asyncio.new_event_loop", "asyncio.events.new_event_loop"):
+            monkeypatch.setattr(name, importlib.import_module("uvloop").new_event_loop)
 
 
 @pytest.fixture(scope="session")

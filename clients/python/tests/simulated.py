@@ -68,7 +68,8 @@ class FakeServer:
             asyncio.get_running_loop().call_later(drain_at, worker.drain)
             await worker.serve()
 
-        with patch.object(AsyncHttp, "send", self._send):
+        # Each item arrives as a request of its own.
+        with patch.object(AsyncHttp, "send", self._send), patch("taskd._shared_requests._ITEM_BYTES_MAX", 0):
             simulate(main())
         return self
 
@@ -104,11 +105,12 @@ class FakeServer:
                 asyncio.get_running_loop().call_later(body["waitMs"] / 1_000, self._latest.set)
                 await self._latest.wait()
         if operation == "changes" and not answer:
-            return await asyncio.sleep(5, {"steps": [], "entries": body["knownEntries"]})
+            unchanged = {"steps": [], "entries": body["knownEntries"]}
+            if "lingers" in body:
+                return await asyncio.sleep(body["mayBeAtWork"], unchanged | {"mustLeave": True})
+            return await asyncio.sleep(5, unchanged)
         if operation == "wait-groups":
             return {"steps": [await self._answer(kind, each) for kind in ("waits", "sleeps") for each in body[kind]]}
-        if operation == "updates":
-            return {name: [{"roomBytes": 2**24}] * len(items) for name, items in body.items()} | answer
         kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")
         step = {"name": body.get("name"), "kind": kind, "state": "succeeded", "value": body.get("result")}
         lists: Json = {name: [] for name in ("runs", "unstored", "refused", "stop", "timedOut", "finishStep")}

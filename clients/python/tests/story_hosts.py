@@ -1,9 +1,11 @@
 """The Python hosts of the flow stories. test/stories/python.long.test.ts starts this program.
 
-`sync|async|pool PORT PROXY_PORT PROCESSOR…` is a worker. `kit FILE` prints the endings of the plays in the file.
+`sync|async|uvloop|pool PORT PROXY_PORT PROCESSOR…` is a worker. `kit FILE` prints the endings of the plays in the file.
 """
 
+import asyncio
 import contextlib
+import importlib
 import json
 import logging.handlers
 import sys
@@ -30,6 +32,8 @@ def register(worker: taskd.Worker, name: str, is_async: bool) -> Any:
 
 
 def serve(kind: str, _port: str, proxy_port: str, *names: str) -> None:
+    if kind == "uvloop":
+        kind, vars(asyncio.events)["new_event_loop"] = "async", importlib.import_module("uvloop").new_event_loop
     pool: Json = {"pool": "process", "slots": 3} if kind == "pool" else {}
     url = f"http://127.0.0.1:{proxy_port}"
     worker, other = (

@@ -8,7 +8,6 @@ from typing import Any, cast
 
 import pytest
 from conftest import Taskd, until
-from simulated import FakeServer, run
 
 import taskd
 from taskd._http import AsyncHttp, Request
@@ -177,7 +176,7 @@ def test_the_runs_of_a_batch_share_their_requests(
         requests[operation := request.path.rpartition("/")[2]] += 1
         if isinstance(request.body, bytes) and b'"values"' in request.body:
             has_emitted.set()
-        elif operation in ("updates", "logs") and requests[operation] == 1:
+        elif operation == "requests" and requests[operation] == 1:
             await has_emitted.wait()  # All lines are written meanwhile, however busy the machine is.
         return await send(http, request, retry_for)
 
@@ -187,7 +186,7 @@ def test_the_runs_of_a_batch_share_their_requests(
     ids = client.submit_many(app, [{"processor": "talk", "arguments": each} for each in range(100)])
     with worker:
         assert client.result(ids[-1], timeout=60) == 99
-    assert requests["logs"] == requests["output"] == 0 and requests["updates"] < 30
+    assert requests["logs"] == requests["output"] == 0 and requests["requests"] < 60
     for item in 0, 50, 99:
         events = list(client.watch(ids[item]))
         assert [each.value for each in events if each.type == "output"] == [item, "end"]
@@ -209,54 +208,3 @@ def test_too_much_output_fails_only_its_run(client: taskd.Client, worker: taskd.
         with pytest.raises(taskd.RunFailed, match="16777216"):
             flood.result(large, timeout=60)
         assert [flood.result(each, timeout=60) for each in (first, last)] == [None, None]
-
-
-def emit_together(*texts: str, **answers: list[Any]) -> FakeServer:
-    """Executes a batch whose runs each emit their text at the same time, and then once more."""
-
-    async def work(contexts: list[taskd.AsyncContext], items: list[str]) -> list[Any]:
-        async def emit(ctx: taskd.AsyncContext, text: str) -> None:
-            await ctx.emit(text)
-            await ctx.emit(text)
-
-        return await asyncio.gather(*map(emit, contexts, items), return_exceptions=True)
-
-    runs = [run(token, batch=0, arguments=text) for token, text in enumerate(texts, 1)]
-    return FakeServer(exchange=[{"runs": runs}], **answers).serve(work, batch=taskd.Batch(len(texts), 0))
-
-
-def places(items: list[Any]) -> list[tuple[int, int]]:
-    return [(each["leaseToken"], each["index"]) for each in items]
-
-
-def shared(server: FakeServer) -> list[list[tuple[int, int]]]:
-    return [places(each["output"]) for each in server.bodies("updates")]
-
-
-def succeeded(server: FakeServer) -> list[int]:
-    return [each["leaseToken"] for each in server.exchanged("reports") if "result" in each]
-
-
-@pytest.mark.parametrize(("refusal", "given_up"), [(taskd.InvalidRequest("no room"), []), (taskd.NotFound(), [2])])
-def test_a_refusal_in_a_shared_request_harms_only_its_run(refusal: Exception, given_up: list[int]) -> None:
-    stored = {"roomBytes": 1_000}
-    server = emit_together("a", "b", "c", updates=[{"output": [stored, {"error": {}}, stored]}], output=[refusal])
-    assert shared(server) == [[(1, 0), (2, 0), (3, 0)], [(1, 1), (3, 1)]]
-    assert (succeeded(server), server.exchanged("givenUp")) == ([1, 3], given_up)
-
-
-def test_the_items_of_a_refused_request_go_alone() -> None:
-    server = emit_together("a", "b", updates=[taskd.InvalidRequest()])
-    assert (places(server.bodies("output")), succeeded(server)) == ([(1, 0), (2, 0)], [1, 2])
-
-
-def test_a_shared_request_is_repeated_after_a_new_login() -> None:
-    server = emit_together("a", "b", updates=[taskd.OutcomeUnknown()], workers=[{}, {"running": [1, 2]}])
-    assert shared(server) == [[(1, 0), (2, 0)], [(1, 0), (2, 0)], [(1, 1), (2, 1)]]
-    assert (len(server.times("workers")), succeeded(server)) == (2, [1, 2])
-
-
-def test_a_shared_request_stays_small() -> None:
-    server = emit_together("x" * 20_000, *["x" * 16_000] * 40)
-    assert places(server.bodies("output")) == [(1, 0), (1, 1)]
-    assert [len(each) for each in shared(server)] == [32, 8, 32, 8]

@@ -5,7 +5,6 @@ import contextlib
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
 from functools import partial
 from typing import Any
 
@@ -14,7 +13,7 @@ from conftest import Taskd, until
 from simulated import FakeServer, execute, now, raising, run
 
 import taskd
-from taskd.testing import Signal, run_processor
+from taskd.testing import Signal, arun_processor, run_processor
 
 OPEN = {"state": "waiting", "index": 0, "place": 0}
 
@@ -60,11 +59,34 @@ async def shielded(*branches: Any) -> Any:
 JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limited, background, shielded])
 
 
-@JOINS
-def test_a_run_that_only_waits_leaves_at_once(join: Any) -> None:
-    server = execute(lambda ctx: join(ctx.wait_for("a"), ctx.sleep("b", 99)), waits=[OPEN], sleeps=[OPEN])
-    assert server.times("suspensions") == [0]
-    assert server.bodies("wakes") == server.bodies("changes") == server.bodies("logs") == []
+@pytest.mark.parametrize(
+    ("join", "unwinds_at"), [(gather, 0), (group, 0), (limited, 0), (background, 0), (first, 60), (completed, 60)]
+)
+def test_a_run_that_only_waits_leaves_when_the_server_says_so(join: Any, unwinds_at: int) -> None:
+    ends = []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        try:
+            await join(ctx.wait_for("a"), ctx.sleep("b", 99))
+        finally:
+            ends.append(now())
+
+    server = execute(work, waits=[OPEN], sleeps=[OPEN])
+    assert (server.times("suspensions"), ends) == ([0], [unwinds_at])
+    assert server.bodies("wakes") == server.bodies("logs") == []
+
+
+def test_a_processor_that_was_left_unwinds_when_its_run_comes_back() -> None:
+    lock, got = asyncio.Lock(), []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async with lock:
+            got.append(now())
+            await first(ctx.wait_for("a"), ctx.sleep("b", 99))
+
+    again = run() | {"leaseToken": 2}
+    server = FakeServer(exchange=[{"runs": [run()]}, {}, {"runs": [again]}], waits=[OPEN], sleeps=[OPEN]).serve(work)
+    assert len(got) == 2 and got[1] < 10 and server.bodies("wakes") == []
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="no eager tasks")
@@ -78,14 +100,16 @@ def test_eager_tasks_are_branches_too(join: Any) -> None:
             assert factory.__code__ is vars(asyncio)["eager_task_factory"].__code__, "anyio must recognize it"
             await gather(join(ctx.wait_for("a"), ctx.sleep("b", 99)))
 
-    runs = [{"runs": [run(1), run(2)]}]
-    assert FakeServer(exchange=runs, waits=[OPEN], sleeps=[OPEN]).serve(work).times("suspensions") == [0]
+    runs = [{"runs": [run(1)]}, {}, {"runs": [run(2)]}]
+    assert FakeServer(exchange=runs, waits=[OPEN], sleeps=[OPEN]).serve(work).bodies("changes") == [
+        {"leaseToken": 2, "knownEntries": 1, "lingers": True, "mayBeAtWork": join is shielded}
+    ]
 
 
 async def behind_semaphore(ctx: taskd.AsyncContext) -> None:
     async def one(name: str, limit: asyncio.Semaphore) -> None:
         async with limit:
-            await asyncio.wait_for(ctx.call(name, "child"), 30)
+            await ctx.call(name, "child")
 
     limit = asyncio.Semaphore(1)
     await gather(*(one(name, limit) for name in "abc"))
@@ -111,10 +135,10 @@ def test_a_branch_behind_a_waiting_one_waits_too(queued: Any) -> None:
             ends.append(now())
 
     server = execute(work, calls=[OPEN])
-    assert (server.times("suspensions"), ends, server.bodies("wakes"), server.bodies("logs")) == ([0], [0], [], [])
+    assert (server.times("suspensions"), ends, server.bodies("wakes"), server.bodies("logs")) == ([0], [60], [], [])
 
 
-def test_a_branch_behind_a_lock_that_other_code_holds_gets_to_its_step() -> None:
+def test_a_branch_behind_a_lock_that_other_code_holds_wakes_its_run() -> None:
     async def work(ctx: taskd.AsyncContext) -> None:
         async def ask() -> None:
             async with lock:
@@ -125,55 +149,42 @@ def test_a_branch_behind_a_lock_that_other_code_holds_gets_to_its_step() -> None
         await lock.acquire()
         await gather(ctx.wait_for("a"), ask())
 
-    assert execute(work, waits=[OPEN]).times("steps") == [0.5]
+    assert execute(work, waits=[OPEN]).times("wakes") == [0.5]
 
 
 @JOINS
-@pytest.mark.parametrize(
-    ("seconds", "fields", "gets_there"),
-    [(0.5, {}, True), (8, {}, False), (8, {"busyMs": 8_000}, True), (8, {"lateFailures": 1}, False)],
-)
-def test_a_branch_at_work_gets_to_its_step(join: Any, seconds: float, fields: Any, gets_there: bool) -> None:
+@pytest.mark.parametrize(("seconds", "wakes"), [(0.5, []), (8, [8])])
+def test_a_branch_at_work_gets_to_its_step_or_wakes_its_run(join: Any, seconds: float, wakes: list[int]) -> None:
     async def ask(ctx: taskd.AsyncContext) -> None:
         await asyncio.sleep(seconds)
         await ctx.step("ask", str)
 
-    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), fields, waits=[OPEN])
-    wakes = [] if gets_there else [8] if join is background else [0]
-    assert [round(each["busyMs"] / 1_000) for each in server.bodies("wakes")] == wakes
-    assert len(server.bodies("steps")) == gets_there
+    server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), waits=[OPEN])
+    assert [round(each["busyMs"] / 1_000) for each in server.bodies("wakes") if "busyMs" in each] == wakes
+    assert len(server.bodies("steps")) == (not wakes)
 
 
-@pytest.mark.parametrize("join", [gather, group, background])
-@pytest.mark.parametrize(("failures", "leaves_at"), [(0, 1), (1, 5), (2, 13), (3, 31), (4, 61), (9, 61)])
-def test_the_stay_grows_with_each_late_failure(join: Any, failures: int, leaves_at: int) -> None:
-    def work(ctx: taskd.AsyncContext) -> Any:
-        return join(ctx.wait_for("a"), asyncio.Event().wait())
-
-    server = execute(work, {"lateFailures": failures}, waits=[OPEN])
-    assert server.times("suspensions") == [1 if join is background else leaves_at]
+@pytest.mark.parametrize("race", [first, completed])
+def test_work_that_wins_a_race_after_the_suspension_wakes_the_run(race: Any) -> None:
+    server = execute(lambda ctx: race(ctx.wait_for("a"), asyncio.sleep(8)), waits=[OPEN])
+    assert (server.bodies("wakes"), server.exchanged("reports")) == ([{"leaseToken": 1, "busyMs": 8_000}], [])
 
 
-def test_a_drain_ends_a_longer_stay() -> None:
-    server = FakeServer(exchange=[{"runs": [run(lateFailures=4)]}], waits=[OPEN])
-    server.serve(lambda ctx: gather(ctx.wait_for("a"), asyncio.Event().wait()), drain_at=3)
-    assert (list(map(round, server.times("suspensions"))), len(server.bodies("wakes"))) == ([5], 1)
+def test_a_race_against_a_future_that_is_no_branch_wakes_the_run() -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        loop = asyncio.get_running_loop()
+        loop.call_later(8, (other := loop.create_future()).set_result, None)
+        await asyncio.wait([other, asyncio.create_task(ctx.wait_for("a"))], return_when=asyncio.FIRST_COMPLETED)
+
+    assert execute(work, waits=[OPEN]).times("wakes") == [8]
 
 
-@JOINS
-def test_a_failure_during_a_longer_stay_is_a_late_one(join: Any) -> None:
-    def work(ctx: taskd.AsyncContext) -> Any:
-        return join(ctx.sleep("a", 99), raising(TimeoutError(), 0.5)())
-
-    server = execute(work, {"lateFailures": 1}, sleeps=[OPEN])
-    assert (server.times("suspensions"), server.exchanged("reports")) == ([0.1 if join is background else 0.5], [])
+@pytest.mark.parametrize("join", [gather, first, completed, group, limited, shielded])
+def test_a_failure_after_the_suspension_is_a_late_one(join: Any) -> None:
+    server = execute(lambda ctx: join(ctx.sleep("a", 99), raising(OSError("no route"), 8)()), sleeps=[OPEN])
+    assert (server.times("suspensions"), server.exchanged("reports")) == ([1], [])
     [wake] = server.bodies("wakes")
-    assert wake["busyMs"] == 0 and "TimeoutError" in wake["warning"]
-
-
-def test_a_failure_that_nothing_awaits_yet_wakes_the_run() -> None:
-    server = execute(lambda ctx: background(ctx.wait_for("a"), raising(OSError(), 0.5)()), waits=[OPEN])
-    assert (server.times("suspensions"), [each["busyMs"] for each in server.bodies("wakes")]) == ([0.5], [0])
+    assert wake["busyMs"] == 0 and "no route" in wake["warning"]
 
 
 @pytest.mark.parametrize("is_at_work", [True, False])
@@ -312,22 +323,8 @@ def test_a_cancelled_run_waits_for_a_thread_that_was_not_joined() -> None:
     assert len(did) == 1
 
 
-def test_stays_do_not_use_up_the_time_of_an_attempt() -> None:
-    async def work(ctx: taskd.AsyncContext) -> None:
-        async def poll() -> None:
-            for number in range(100):
-                await asyncio.sleep(0.5)
-                await ctx.step(f"poll {number}", str)
-
-        await gather(ctx.wait_for("a"), poll())
-
-    deadline = datetime.now(timezone.utc) + timedelta(seconds=40)
-    [left_at] = execute(work, {"deadline": deadline.isoformat()}, waits=[OPEN]).times("suspensions")
-    assert left_at < 6
-
-
 @pytest.mark.parametrize("is_awaited", [False, True])
-def test_an_endless_task_keeps_no_slot_and_no_lock(is_awaited: bool) -> None:
+def test_an_endless_task_keeps_no_slot(is_awaited: bool) -> None:
     ends = []
 
     async def beat() -> None:
@@ -345,9 +342,9 @@ def test_an_endless_task_keeps_no_slot_and_no_lock(is_awaited: bool) -> None:
             await ctx.step("not while unwinding", str)
 
     server = execute(work, sleeps=[OPEN])
-    assert (server.times("suspensions"), ends) == ([0.1], [0.1])
-    wakes = [(each["busyMs"], "beat was cancelled" in each["warning"]) for each in server.bodies("wakes")]
-    assert wakes == [(0, True)] * is_awaited
+    assert (server.times("suspensions"), ends) == ([1], [61 if is_awaited else 1])
+    wakes = [("busyMs" in each, "beat has worked outside steps" in each["warning"]) for each in server.bodies("wakes")]
+    assert wakes == [(False, True)] * is_awaited
     assert "beat is at work outside steps" in server.bodies("logs")[0]["text"]
 
 
@@ -471,3 +468,24 @@ def test_the_kit_and_a_processor_override_strict_cancel() -> None:
         with pytest.raises(taskd.Cancelled):
             run_processor(worker.processor(work, **of_processor), cancel=cancel, **of_kit)
         assert len(mails) == count
+
+
+@pytest.mark.parametrize("is_eager", [False, True])
+def test_the_tasks_of_anyio_are_branches(is_eager: bool) -> None:
+    anyio, got = pytest.importorskip("anyio"), []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def wait(name: str) -> None:
+            got.append(await ctx.wait_for(name))
+            tasks.cancel_scope.cancel()
+
+        async with anyio.create_task_group() as tasks:
+            for name in ("late", "early"):
+                tasks.start_soon(wait, name)
+
+    async def main() -> None:
+        asyncio.get_running_loop().set_task_factory(vars(asyncio).get("eager_task_factory") if is_eager else None)
+        await arun_processor(work, signals=[Signal("late", 2, after=0.3), Signal("early", 1, after=0.1)])
+
+    asyncio.run(main())
+    assert got == [1]

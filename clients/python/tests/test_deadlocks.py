@@ -1,6 +1,7 @@
 """A processor that awaits a run which needs the processor's own budget."""
 
 import asyncio
+import sys
 import threading
 from typing import Any
 
@@ -32,10 +33,18 @@ def test_only_a_wait_that_cannot_end_is_reported(client: taskd.Client, server: T
 
     @worker.processor
     async def async_step(ctx: taskd.AsyncContext) -> Any:
-        async def wait(_: str) -> Any:
-            return await asyncio.gather(result("async_step"), result("async_step"))
+        return await ctx.step("wait", lambda _: result("async_step"), uses=uses)
 
-        return await ctx.step("wait", wait, uses=uses)
+    @worker.processor
+    async def gathered(ctx: taskd.AsyncContext) -> Any:
+        return await asyncio.gather(result("gathered"), result("gathered"))
+
+    @worker.processor
+    async def block(ctx: taskd.AsyncContext) -> Any:
+        if sys.version_info < (3, 11):
+            return await asyncio.wait([asyncio.create_task(result("block"))], timeout=600)
+        async with asyncio.timeout(600):
+            return await asyncio.gather(result("block"))
 
     @worker.processor
     async def direct(ctx: taskd.AsyncContext) -> Any:
@@ -74,9 +83,9 @@ def test_only_a_wait_that_cannot_end_is_reported(client: taskd.Client, server: T
 
     with worker:
         try:
-            free = start("timeout", "wait_for", "working")
+            free = start("timeout", "wait_for", "block", "working")
             until(lambda: client.budgets.get(app, "plan").waiting >= len(free))
-            stuck = start("plain", "step", "async_step", "direct", "thread", "batch")
+            stuck = start("plain", "step", "async_step", "direct", "gathered", "thread", "batch")
             until(lambda: reported(stuck) == stuck.keys())
             assert reported(free) == set()
         finally:

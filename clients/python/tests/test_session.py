@@ -43,7 +43,7 @@ def test_a_restart_keeps_runs(server: Taskd, client: taskd.Client, worker: taskd
     until(lambda: [each["text"] for each in server.get(f"/runs/{ids[1]}/logs")["lines"]] == ["meanwhile"])
 
 
-@pytest.mark.parametrize("lost", ["runs", "steps", "sleeps", "suspensions", "report"])
+@pytest.mark.parametrize("lost", ["runs", "steps", "sleeps", "changes", "suspensions", "report"])
 def test_a_lost_answer(
     client: taskd.Client, worker: taskd.Worker, app: str, monkeypatch: pytest.MonkeyPatch, lost: str
 ) -> None:
@@ -51,8 +51,8 @@ def test_a_lost_answer(
 
     async def lose(http: AsyncHttp, request: Request, retry_for: float) -> Any:
         answer = await send(http, request, retry_for)
-        kind = "report" if "finished" in str(request.body) else request.path.rpartition("/")[2]
-        if lost == ("runs" if answer and answer.get("runs") else kind) and not was_lost.is_set():
+        sent = "finished" if lost == "report" else f'"operation":"{lost}"'
+        if (answer and answer.get("runs") if lost == "runs" else sent in str(request.body)) and not was_lost.is_set():
             was_lost.set()
             raise taskd.OutcomeUnknown("the answer is lost")
         return answer
@@ -60,7 +60,7 @@ def test_a_lost_answer(
     @worker.processor
     def work(ctx: taskd.Context) -> str:
         ctx.step("pay", lambda key: done.append("pay"))
-        ctx.sleep("rest", 0.2)
+        ctx.sleep("rest", 1.1 if lost == "suspensions" else 0.2)
         done.append("end")
         return "finished"
 

@@ -1,79 +1,94 @@
 """The *branches* of an `async` processor: its own task, and the tasks that it creates outside steps.
 
-asyncio has no public way to ask what a task awaits. All uses of its private attributes are in this file. If one is
-missing, a branch counts as being at work, which costs time but loses nothing.
+A branch that is not in a wait of taskd's is in one of three states, by what it awaits:
+
+- It *joins* others: it awaits one of them, a `gather`, or the end of a `TaskGroup`. It can't go on before they do.
+- It is *queued*: in `asyncio.wait`, or at a lock or a queue. It probably waits for others, but nothing proves that.
+- Otherwise it is *at work*.
 """
 
 from __future__ import annotations
 
 import asyncio
-import gc
-import inspect
-import itertools
 import sys
-from collections.abc import Callable, Collection, Coroutine, Generator, Iterator
+from collections.abc import Callable, Collection, Coroutine
 from contextvars import Context, ContextVar
-from types import CodeType, MethodType
-from typing import Any, TypeVar
+from types import CodeType
+from typing import Any, Literal, TypeVar
 
-Task = asyncio.Task[Any]
+from ._branch_tasks import Create, Followed, Task, TaskFactory, WatchedTask
+
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
+State = Literal["joins", "queued", "at work"]
 
+_HOPS_MAX = 6
+"""An outcome reaches the next branch within this many turns of the loop: one for each `gather` or `shield` between."""
 _TURNS_MAX = 100
 """A task that spins on `asyncio.sleep(0)` never comes to rest."""
+
+_GROUP_END = {vars(asyncio)["TaskGroup"].__aexit__.__code__} if sys.version_info >= (3, 11) else set()
+_TIME_LIMIT = asyncio.wait_for.__code__
+_JOINS = _GROUP_END | ({_TIME_LIMIT} if sys.version_info < (3, 12) else set())
+"""From Python 3.12 on, `wait_for` makes no task."""
+_FOR_TASKS = {asyncio.wait.__code__, asyncio.Queue.get.__code__}
+"""`as_completed` awaits a queue."""
+_GATES = {
+    each.__code__ for each in (asyncio.Lock.acquire, asyncio.Semaphore.acquire, asyncio.Queue.put, asyncio.Queue.join)
+}
 
 branches_here: ContextVar[Branches | None] = ContextVar("taskd branches", default=None)
 _watched: set[CodeType] = set()
 
 
-class WatchedTask(Task):
-    """Knows whether any code has looked at its outcome. No code looks at the loser of a race."""
-
-    was_read = False
-
-    def done(self) -> bool:
-        is_done = super().done()
-        self.was_read |= is_done
-        return is_done
-
-    def result(self) -> Any:
-        self.done()
-        return super().result()
-
-    def __await__(self) -> Generator[Any, None, Any]:
-        self.done()
-        return super().__await__()
-
-
 def watched(function: F) -> F:
-    """A branch that consists only of a call of this `async` function becomes a `WatchedTask`."""
+    """A branch that consists only of a call of this `async` function is always a `WatchedTask`."""
     _watched.add(function.__code__)
     return function
+
+
+def watched_branch() -> WatchedTask | None:
+    """Returns the current task if it is such a branch."""
+    task = asyncio.current_task()
+    return task if isinstance(task, WatchedTask) and getattr(task.get_coro(), "cr_code", None) in _watched else None
 
 
 class Branches:
     def __init__(self) -> None:
         self.root: Task | None = None
-        self.tasks: set[Task] = set()
-        self.creating = 0
+        self.tasks: dict[Task, Followed] = {}
+        self.on_end: Callable[[], object] = lambda: None
+        self._creating = 0
         """Above 0 while a branch creates a task. An eager task begins then, before it is known."""
-        self._groups: set[Any] = set()
+        self._factory: TaskFactory | None = None
+        self._has_moved = False
+        self._settling: asyncio.Future[None] | None = None
+        self._cancelled: set[Task] = set()
+        """Those that have got the run's cancel."""
+        self._failed_below: set[Task | None] = set()
+        """After that cancel: the parents of the branches that have failed."""
         self._spared: set[Task] = set()
-        self.on_end: Callable[[Task], object] = lambda _: None
+
+    def start(self, processor: Coroutine[Any, Any, None]) -> None:
+        """Creates the processor's task. Call `release` when no further branches matter."""
+        loop = asyncio.get_running_loop()
+        self._factory = TaskFactory.take(loop, _adopt)
+        token = branches_here.set(self)
+        self._creating += 1
+        try:
+            loop.create_task(processor)  # noqa: RUF006 (`tasks` keeps it)
+        finally:
+            self._creating -= 1
+            branches_here.reset(token)
 
     def enter(self) -> None:
-        """Call this in the processor's task."""
-        self.root = root = asyncio.current_task()
-        assert root
-        self.tasks.add(root)
-        branches_here.set(self)
-        _note_tasks_of(root.get_loop())
+        """Call this first in the processor's task."""
+        self.root = asyncio.current_task()
 
-    def add(self, task: Task) -> None:
-        if task not in self.tasks:
-            self.tasks.add(task)
-            task.add_done_callback(self._ended)
+    def release(self) -> None:
+        if self._factory:
+            self._factory.release()
+            self._factory = None
 
     @property
     def has_ended(self) -> bool:
@@ -81,44 +96,48 @@ class Branches:
 
     @property
     def is_alone(self) -> bool:
-        return len(self.tasks) == 1 and asyncio.current_task() is self.root
+        return len(self.tasks) == 1 and self.root in self.tasks and asyncio.current_task() is self.root
 
     async def settled(self) -> None:
-        """Returns when the loop has nothing to call for these branches, so each has reacted to all that it has got."""
-        ready = getattr(asyncio.get_running_loop(), "_ready", None)
-        for _ in range(_TURNS_MAX if self.root else 0):
-            if ready is not None and not any(each._context.get(branches_here) is self for each in ready.copy()):
-                return
-            await asyncio.sleep(0)
+        """Returns when each branch has reacted to all that it has got."""
+        if self._settling is None and self._has_moved and len(self.tasks) > 1:
+            self._settling = asyncio.get_running_loop().create_future()
+            self._settle(self._settling, _HOPS_MAX, _TURNS_MAX)
+        if self._settling is not None:
+            await asyncio.shield(self._settling)
 
-    def at_work(self, waiting: Collection[Task | None]) -> set[Task]:
-        """Returns the branches that are not `waiting` for taskd, and await something else than other branches."""
-        working = {each for each in self.tasks if not (each in waiting or asyncio.Task.done(each) or self._joins(each))}
-        if queued := {each: gate for each in working if (gate := _gate_of(each)) is not None}:
-            held = {id(gate) for each in self.tasks - working for gate in _gates_held_by(each)}
-            working -= {each for each, gate in queued.items() if id(gate) in held}
-        return working
+    def states(self, waiting: Collection[Task | None]) -> dict[Task, State]:
+        """Returns the states of the branches that are not `waiting` for taskd."""
+        others = [each for each in self.tasks if not (each in waiting or asyncio.Task.done(each))]
+        parents = {followed.parent for each, followed in self.tasks.items() if self.is_awaited(each)}
+        return {each: self._state_of(each, is_parent=each in parents) for each in others}
 
     def is_awaited(self, task: Task) -> bool:
-        # A callback such as `tasks.discard` only drops a reference.
-        owners = (getattr(each, "__self__", None) for each, _ in getattr(task, "_callbacks", None) or ())
-        return task is self.root or any(not isinstance(each, Branches | set | list) for each in owners)
+        """True too if that is not known, because the loop's own factory has made the task."""
+        return task is self.root or not isinstance(task, WatchedTask) or task.is_awaited
+
+    def are_endless(self, waiting: Collection[Task | None]) -> bool:
+        """True if the processor can't go on before these branches do, and no timer of asyncio limits any of them."""
+        return set(self.states(waiting).values()) <= {"joins"} and not any(
+            getattr(task, "may_time_out", True) or _TIME_LIMIT in followed.calls()
+            for task, followed in self.tasks.items()
+        )
 
     def cancel(self) -> None:
         """A group cancels its tasks only once, so those that have outlasted that need a cancel of their own."""
+        self._cancelled.clear()
         for each in (self.root, *self._spared):
             if each is not None:
                 each.cancel()
 
-    def note_groups(self) -> None:
-        """Remembers each `TaskGroup` that has a branch now."""
-        for task in self.tasks if sys.version_info >= (3, 11) else ():
-            owners = (getattr(each, "__self__", None) for each, _ in getattr(task, "_callbacks", None) or ())
-            self._groups.update(each for each in owners if isinstance(each, vars(asyncio)["TaskGroup"]))
+    def got_cancel(self) -> None:
+        """The current branch gets the run's cancel."""
+        if self.root is not None and (task := asyncio.current_task()):
+            self._cancelled.add(task)
 
     async def despite_groups(self, work: Coroutine[Any, Any, T]) -> T:
-        """If a noted group cancels the current branch because another has failed, `work` still ends first."""
-        if not self._groups:
+        """If a `TaskGroup` cancels the current branch because another has got the run's cancel, `work` ends first."""
+        if not (self._cancelled and _GROUP_END):
             return await work
         own: Any = asyncio.current_task()
         task, is_aborted = asyncio.create_task(work), False
@@ -128,132 +147,64 @@ class Branches:
             try:
                 await asyncio.wait([task])
             except asyncio.CancelledError:
-                if not any(getattr(each, "_aborting", False) for each in self._groups):
+                if not self._may_abort():
                     task.cancel()
                     raise
                 is_aborted = True
         # A group raises its error in its own task anyway.
-        if is_aborted and all(getattr(each, "_parent_task", None) is not own for each in self._groups):
+        if is_aborted and own not in self._failed_below:
             own.uncancel()
             own.cancel()
         return task.result()
 
-    def is_only_queued(self, task: Task) -> bool:
-        """True if the task is one of `as_completed`, which calls its `result` only when the code asks for the next."""
-        return any(_queues_outcome(each) for each, _ in getattr(task, "_callbacks", None) or ())
+    def _may_abort(self) -> bool:
+        """True if a branch has failed, or has left the block of a group after it has got the cancel."""
+        blocks = (self.tasks[each].calls() for each in self._cancelled if each in self.tasks)
+        return bool(self._cancelled and self._failed_below) or any(map(_GROUP_END.intersection, blocks))
 
-    def _joins(self, task: Task) -> bool:
-        if (awaited := getattr(task, "_fut_waiter", None)) is None or awaited.done():
-            return False
-        if self._is_own(awaited):
-            return True
-        # `wait`, `wait_for`, `as_completed` and `TaskGroup` await a plain future, which doesn't name their tasks.
-        for module, coroutine in _calls_of(task):
-            if module in ("asyncio.tasks", "asyncio.taskgroups"):
-                names = coroutine.cr_frame.f_locals
-                if not asyncio.iscoroutine(names.get("fut")):
-                    joined = [names["fut"]] if "fut" in names else names.get("fs", ())
-                    return coroutine.cr_code is not asyncio.sleep.__code__ and all(map(self._is_own, joined))
-        return False
+    def _state_of(self, task: Task, *, is_parent: bool) -> State:
+        followed = self.tasks[task]
+        if followed.awaited in self.tasks:
+            return "joins"
+        if followed.awaited is None or followed.awaited.done():
+            return "at work"
+        calls = set(followed.calls())
+        if is_parent and (calls & _JOINS or type(followed.awaited).__module__ == asyncio.gather.__module__):
+            return "joins"
+        return "queued" if calls & _GATES or (is_parent and calls & _FOR_TASKS) else "at work"
 
-    def _is_own(self, future: Any) -> bool:
-        if gathered := getattr(future, "_children", None):
-            return all(map(self._is_own, gathered))
-        if future in self.tasks or (asyncio.isfuture(future) and future.done()):
-            return True
-        for callback, _ in getattr(future, "_callbacks", None) or ():
-            if inspect.isfunction(callback) and callback.__code__ in asyncio.shield.__code__.co_consts:
-                names = inspect.getclosurevars(callback).nonlocals
-                if names.get("inner", future) is not future:
-                    return self._is_own(names["inner"])
-        return False
+    def _settle(self, settling: asyncio.Future[None], hops: int, turns: int) -> None:
+        hops = _HOPS_MAX if self._has_moved else hops - 1
+        self._has_moved = False
+        if hops and turns:
+            settling.get_loop().call_soon(self._settle, settling, hops, turns - 1)
+        else:
+            self._settling = None
+            settling.set_result(None)
+
+    def _moved(self) -> None:
+        self._has_moved = True
+
+    def _create(self, coroutine: Coroutine[Any, Any, Any], create: Create) -> Task:
+        followed = Followed(coroutine, asyncio.current_task(), self._moved)
+        self._creating += 1
+        try:
+            task = create(followed, getattr(coroutine, "cr_code", None) in _watched)
+        finally:
+            self._creating -= 1
+        self._has_moved, self.tasks[task] = True, followed
+        asyncio.Task.add_done_callback(task, self._ended, context=Context())
+        return task
 
     def _ended(self, task: Task) -> None:
-        self.on_end(task)
-        self.tasks.discard(task)
+        followed = self.tasks.pop(task, None)
+        if followed and self._cancelled and not task.cancelled() and asyncio.Task.exception(task):
+            self._failed_below.add(followed.parent)
+        self.on_end()
 
 
-def _queues_outcome(callback: object) -> bool:
-    iterator = getattr(asyncio.tasks, "_AsCompletedIterator", ())  # From Python 3.13 on.
-    if inspect.ismethod(callback):
-        return isinstance(callback.__self__, iterator)
-    return inspect.isfunction(callback) and callback.__code__ in asyncio.as_completed.__code__.co_consts
-
-
-def _calls_of(task: Task) -> Iterator[tuple[str, Any]]:
-    """Yields the coroutines that a task is in, outermost first, each after the name of its module."""
-    inner: Any = task.get_coro()
-    while frame := getattr(inner, "cr_frame", None):
-        yield frame.f_globals.get("__name__"), inner
-        inner = inner.cr_await
-
-
-def _gate_of(task: Task) -> object:
-    """Returns the lock or semaphore that a task is queued for, or the queue whose consumers it waits for."""
-    for module, coroutine in _calls_of(task):
-        if module in ("asyncio.locks", "asyncio.queues") and coroutine.__name__ in ("acquire", "put", "join"):
-            return coroutine.cr_frame.f_locals.get("self")
-    return None
-
-
-def _gates_held_by(task: Task) -> Iterator[object]:
-    """Yields the locks and semaphores whose `async with` a task is in, and the queues in its variables."""
-    leave = asyncio.Lock.__aexit__
-    for _, coroutine in _calls_of(task):
-        yield from (each for each in coroutine.cr_frame.f_locals.values() if issubclass(type(each), asyncio.Queue))
-        # The frame's stack has the method that ends the block. From Python 3.14 on, its object follows it.
-        for each, following in itertools.pairwise([*gc.get_referents(coroutine, coroutine.cr_frame), None]):
-            if each is leave:
-                yield following
-            elif type(each) is MethodType and each.__func__ is leave:
-                yield each.__self__
-
-
-def timer_contexts(loop: asyncio.AbstractEventLoop) -> list[Context]:
-    """Returns the context in which each pending timer was set."""
-    return [each._context for each in getattr(loop, "_scheduled", ()) if not each.cancelled()]
-
-
-def unhandled_error(task: Task) -> BaseException | None:
-    """Returns the error of a task that has ended, unless some code has taken it."""
-    return task.exception() if getattr(task, "_log_traceback", False) else None
-
-
-def _note_tasks_of(loop: asyncio.AbstractEventLoop) -> None:
-    factory: Any = loop.get_task_factory()
-    if sys.version_info >= (3, 12) and getattr(factory, "__code__", None) is asyncio.eager_task_factory.__code__:
-        # anyio's tasks fail unless it recognizes an eager factory, so wrap only that factory's constructor.
-        construct = factory.__closure__[0].cell_contents
-        if not isinstance(getattr(construct, "__self__", None), _Factory):
-            noting = _Factory(lambda loop, coroutine, **options: construct(coroutine, loop=loop, **options))
-            factory = asyncio.create_eager_task_factory(noting.construct)
-            loop.set_task_factory(factory)
-    elif not isinstance(factory, _Factory):
-        loop.set_task_factory(_Factory(factory))
-
-
-class _Factory:
-    """Notes the tasks that branches create. The loop's earlier factory still makes them, except a `WatchedTask`."""
-
-    def __init__(self, earlier: Callable[..., Any] | None) -> None:
-        self._create: Callable[..., Task] = earlier or (
-            lambda loop, coroutine, **options: asyncio.Task(coroutine, loop=loop, **options)
-        )
-
-    def construct(self, coroutine: Any, /, *, loop: asyncio.AbstractEventLoop, **options: Any) -> Task:
-        return self(loop, coroutine, **options)
-
-    def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, /, **options: Any) -> Task:
-        branches = branches_here.get()
-        if branches is None or not (branches.creating or asyncio.current_task(loop) in branches.tasks):
-            return self._create(loop, coroutine, **options)
-        branches.creating += 1
-        try:
-            if getattr(coroutine, "cr_code", None) in _watched:
-                task: Task = WatchedTask(coroutine, loop=loop, **options)
-            else:
-                task = self._create(loop, coroutine, **options)
-        finally:
-            branches.creating -= 1
-        branches.add(task)
-        return task
+def _adopt(coroutine: Coroutine[Any, Any, Any], create: Create) -> Task | None:
+    branches = branches_here.get()
+    if branches is None or not (branches._creating or asyncio.current_task() in branches.tasks):
+        return None
+    return branches._create(coroutine, create)

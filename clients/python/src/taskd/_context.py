@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import contextlib
 import inspect
 import logging
@@ -31,6 +30,7 @@ from ._retry import Retry, checked_retry
 from ._sending import carried
 from ._signal_types import check_signal_name
 from ._suspension import calling_thread, is_unwinding
+from ._threads import await_on
 from ._time_limits import await_within, call_within, checked_timeout
 from ._times import time_of
 from ._turns import Ask
@@ -309,16 +309,15 @@ class Context(_BaseContext):
         try:
             tried = self._on_loop(journal.begin(step.ask))
             while isinstance(tried, Try):
-                self._try(step, tried)
-                tried = self._on_loop(journal.after(step.ask, tried))
+                tried = self._try(step, tried) or self._on_loop(journal.after(step.ask, tried))
         finally:
             if self.raw.get("isCancelled"):
                 with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
                     self._lease.loop.call_soon_threadsafe(journal.turns.leave, step.ask)
         return Payload.of(tried, "value")
 
-    def _try(self, step: _Step, tried: Try) -> None:
-        """Stores the outcome of one try, or raises the error that the processor gets itself."""
+    def _try(self, step: _Step, tried: Try) -> Json | None:
+        """Stores the outcome of one try, and returns it after a success. Raises an error that is not stored."""
         journal, work = self._journal, partial(step.work, tried.key)
         if self._before_step is not None:
             self._before_step(tried.name)
@@ -333,8 +332,9 @@ class Context(_BaseContext):
                     self._on_loop(journal.caught(step.ask, tried, error))
                     raise
             else:
-                fields = self._carried(step, result)
+                return self._on_loop(journal.succeeded(step.ask, tried, self._carried(step, result)))
             self._on_loop(journal.store(step.ask, tried, fields))
+        return None
 
     def _undo_all(self) -> None:
         def work(undo: Undo, value: Payload, key: str) -> None:
@@ -432,8 +432,8 @@ class Context(_BaseContext):
         if not (self._lease.batch or self._lease).is_abandoned:
             calling_thread.set(None if is_unwinding() else threading.current_thread())
             try:
-                return asyncio.run_coroutine_threadsafe(coroutine, self._lease.loop).result()
-            except concurrent.futures.CancelledError:
+                return await_on(self._lease.loop, coroutine)
+            except asyncio.CancelledError:
                 raise Interrupted(self._lease.why) from None
         coroutine.close()
         raise Interrupted(self._lease.why)
@@ -584,8 +584,8 @@ async def _outcome_of(work: Callable[..., object], *args: object) -> object:
 
 
 def _cancel_requests() -> int:
-    """How often the current task was cancelled. Python 3.10 doesn't count that."""
-    return int(getattr(asyncio.current_task(), "cancelling", int)())
+    """How often the current task was cancelled. Python 3.10 doesn't count that. A `WatchedTask` doesn't notice this."""
+    return int(getattr(asyncio.Task, "cancelling", lambda _: 0)(asyncio.current_task()))
 
 
 def _sleep(duration: Duration | datetime) -> Json:

@@ -39,6 +39,7 @@ from ._packing import pack
 from ._payloads import Payload
 from ._processor import Processor
 from ._restart import RETURN_RESTART, Restart
+from ._suspension import close_earlier
 from ._threads import Job
 from ._throttle import Throttle, scope_of
 from ._undoing_calls import undo_async, undo_plain
@@ -437,24 +438,33 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
 
 def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
     ended: asyncio.Future[Outcome] = lease.loop.create_future()
+    branches, suspension = journal.branches, journal.suspension
+
+    def end(outcome: Outcome) -> None:
+        if not ended.done():
+            ended.set_result(outcome)
+            suspension.execution_ended()
 
     async def guarded() -> None:
-        journal.branches.enter()
+        branches.enter()
         # The task's own result would be lost if its processor has stopped the run just before it ends.
         try:
             lease.check()
-            ended.set_result((await call(), None))
+            end((await call(), None))
         except BaseException as error:  # also SystemExit, which would end the event loop
-            ended.set_result((None, error))
+            end((None, error))
 
     def stop() -> None:
-        if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
+        if suspension.is_left:
+            end((None, asyncio.CancelledError()))
+        elif lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
             lease.loop.call_later(0.1, stop)
-        elif journal.branches.root is task:  # A task that is cancelled before it begins would give no outcome.
-            journal.branches.cancel()
+        elif branches.root is not None:  # A task that is cancelled before it begins would give no outcome.
+            branches.cancel()
 
-    task = asyncio.create_task(guarded())
+    close_earlier(lease.run)
     lease.on_stop = stop
+    branches.start(guarded())
     return ended
 
 

@@ -72,6 +72,12 @@ def path_of(*segments: str) -> str:
     return "".join("/" + quote(each, safe="").replace(".", "%2E") for each in segments)
 
 
+def error_of(status: int, code: str | None, message: str) -> TaskdError:
+    error = _ERRORS.get(status, TaskdError)(message)
+    error.code = code
+    return error
+
+
 class Server:
     """The servers of a cluster. Requests go to `current` until it fails."""
 
@@ -143,9 +149,7 @@ class _Tries:
         except (ValueError, KeyError, TypeError):
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
-        error = _ERRORS.get(response.status, TaskdError)(message)
-        error.code = code
-        raise error
+        raise error_of(response.status, code, message)
 
     def pause_after(self, error: TaskdError) -> float:
         """Returns the seconds before the next try, or raises `error` if there is none."""

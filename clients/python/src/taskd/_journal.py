@@ -152,6 +152,10 @@ class Journal:
         return Turns(self._lease, self.branches, self.suspension, self.undoing, self._commit)
 
     @cached_property
+    def _key_base(self) -> uuid.UUID:
+        return uuid.UUID(self._lease.run["idempotencyBase"])
+
+    @cached_property
     def _payments(self) -> Payments:
         return Payments(self._lease, self.turns, self.suspension, self._marks)
 
@@ -165,7 +169,7 @@ class Journal:
 
     @cached_property
     def _signal_waits(self) -> SignalWaits:
-        return SignalWaits(self.branches)
+        return SignalWaits()
 
     @cached_property
     def _wait_groups(self) -> WaitGroups:
@@ -196,7 +200,7 @@ class Journal:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
         name = ask.name
         self._check(name)
-        key = str(uuid.uuid5(uuid.UUID(self._lease.run["idempotencyBase"]), name))
+        key = ""
         while True:
             stored = await self._claim(ask)
             key = stored.get("idempotencyKey", key) if ask.entry == name else key
@@ -254,6 +258,11 @@ class Journal:
             if tried.payment:
                 tried.payment.has_ended = True
 
+    async def succeeded(self, ask: Ask, tried: Try, fields: Json) -> Json:
+        """`store` and `after` in one, which saves a thread a call to the loop."""
+        await self.store(ask, tried, fields)
+        return self._handed(ask, await self._outcome(ask))
+
     async def after(self, ask: Ask, last: Try) -> Try | Json:
         """Like `begin`, after a try. One that was throttled is not stored, and `_announce` holds back the next."""
         stored = await self._outcome(ask) if ask.entry in self.turns.stored else {}
@@ -264,7 +273,7 @@ class Journal:
         if last.number:
             self._forget_nested(last.name)
         self._nested.pop(last.name, None)
-        key = ask.marked_key if ask.marked_key and ask.entry == ask.name else last.key
+        key = (ask.entry == ask.name and ask.marked_key) or last.key or str(uuid.uuid5(self._key_base, ask.name))
         return Try(last.name, key, stored.get("tries", 0) + 1, payment, enclosing)
 
     async def wait(
@@ -445,8 +454,7 @@ class Journal:
 
     async def wind_up(self, error: Exception | None) -> None:
         """The processor's function has ended, and has raised `error`. Its other branches get their due."""
-        if error is not None:
-            self.suspension.processor_failed(error)
+        self.suspension.processor_ended(error)
         if self._lease.stopping.is_set() or self._lease.batch:
             return
         if len(self.branches.tasks) > 1:
@@ -663,9 +671,8 @@ class Journal:
             self._lease.warn(f"{cause}: if it undoes work, declare that as the undo of the work's step")
 
     def _cancel(self) -> Cancelled:
-        if self._owes_cancel:
-            self._owes_cancel = False
-            self.branches.note_groups()
+        self._owes_cancel = False
+        self.branches.got_cancel()
         return Cancelled("the run was cancelled")
 
     def _free(self, ask: Ask) -> None:
@@ -724,7 +731,8 @@ class Journal:
 
     async def _commit(self) -> bool:
         """Stores the caught errors. Returns False if there were none."""
-        had_errors = bool(self._caught) or self._committing.locked()
+        if not (self._caught or self._committing.locked()):
+            return False
         async with self._committing:
             while self._caught:
                 entry, error, entries = self._caught.pop(0)
@@ -736,7 +744,7 @@ class Journal:
                 else:  # The processor's `except` would miss the copy.
                     text = "run %s: a %s can't be copied, so the step %r will run again: give it retry=taskd.Retry(1)"
                     logger.warning(text, self._lease.run["id"], type(error).__name__, entry)
-        return had_errors
+        return True
 
     async def _store(self, operation: str, entry: str, body: Json) -> None:
         self.turns.learn(entry, await self._post_in_order(operation, body))
@@ -746,11 +754,11 @@ class Journal:
 
     async def _post(self, operation: str, body: Json) -> Json:
         # Finished work is stored even if the run is being stopped, so that it is not repeated and can be undone.
-        request = asyncio.create_task(self._post_after_output(operation, body | self.spans.fields(operation)))
+        request = self._post_after_output(operation, body | self.spans.fields(operation))
         self.turns.add_busy(1)
-        request.add_done_callback(lambda _: self.turns.add_busy(-1))
         try:
-            stored: Json = await asyncio.shield(request)
+            # Nothing cancels the call of a thread.
+            stored: Json = await (asyncio.shield(self.turns.start(request)) if self.branches.root else request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
             if not self._lease.stopping.is_set():
                 self._lease.give_up(error)
@@ -758,9 +766,12 @@ class Journal:
         return stored
 
     async def _post_after_output(self, operation: str, body: Json) -> Any:
-        if operation != "starts":  # A refused value must not keep the undos from being stored.
-            await (self.output.store_all() if self.undoing else self.output.flush())
-        return await self._lease.post(operation, body | self.acceptance.fields(operation))
+        try:
+            if operation != "starts":  # A refused value must not keep the undos from being stored.
+                await (self.output.store_all() if self.undoing else self.output.flush())
+            return await self._lease.post(operation, body | self.acceptance.fields(operation))
+        finally:
+            self.turns.add_busy(-1)
 
 
 def _failure(error: Exception) -> Json:

@@ -19,10 +19,7 @@ logger = logging.getLogger("taskd")
 _LINES_MAX = 10_000
 _LINE_LENGTH_MAX = 8_192
 _BATCH_LENGTH = 100_000
-_REQUESTS_AT_ONCE_MAX = 32
 _GATHER_SECONDS = 0.04
-WORKER_DRAINS = "workerDrains"
-"""The session adds this field to each answer to `changes`, so that it also reaches the child of a pool."""
 STORING = frozenset(("steps", "sleeps", "waits", "calls", "patches", "wait-groups", "statuses", "replies"))
 
 StopCause = Literal["cancelled", "timed-out", "lease-lost", "worker-stops"]
@@ -55,6 +52,8 @@ class Lease:
     """What the processor has returned."""
     has_stored = False
     """This execution has added to the run's steps."""
+    on_stop_waits: Callable[[], object] | None = None
+    """Called after `on_stop`, so that the threads which linger in waits end too."""
 
     def __init__(self, session: LeaseHolder, run: Json) -> None:
         self.session, self.run = session, run
@@ -87,6 +86,8 @@ class Lease:
             self.why, self.cause = why, cause
             self.stopping.set()
             self.on_stop()
+            if self.on_stop_waits:
+                self.on_stop_waits()
 
     def abandon(self, why: str, cause: StopCause = "lease-lost") -> None:
         """Stops the run without a report. The server gives it to a worker again, and counts no failed attempt."""
@@ -199,8 +200,6 @@ class BatchLease(Lease):
         self.run, self.stopping = members[0].run, threading.Event()
         self.why, self.on_stop, self.is_abandoned = "", lambda: None, False
         self.on_member_stop: Callable[[Lease], object] = lambda _: None
-        self.requests = asyncio.Semaphore(_REQUESTS_AT_ONCE_MAX)
-        """Limits the requests that its runs send alone, such as large results, because each needs a connection."""
         self.has_stored_output = False
         self._sends: deque[Callable[[], object]] = deque()
         self._has_timer = False

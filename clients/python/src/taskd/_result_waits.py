@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
-import functools
 import weakref
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from ._branches import Branches, Task, timer_contexts
+from ._branch_tasks import Task
 from ._errors import TaskdError
 from ._journal import Journal, calling_journal, calling_payments
 from ._model import Json
@@ -20,8 +19,6 @@ _RENEWAL_SECONDS = 5
 """A new login doesn't know what the earlier one was told."""
 _RUNS_MAX = 10_000
 _TIMED_RUNS_MAX = 1_000
-
-_is_polling = contextvars.ContextVar("taskd result", default=False)
 
 
 @dataclass(frozen=True, eq=False)
@@ -48,11 +45,9 @@ def result_wait(run_id: str, *, is_timed: bool) -> Iterator[None]:
     wait, loop = _Wait(run_id, is_timed, calling_payments(), task), journal._lease.loop
     with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
         loop.call_soon_threadsafe(_add, journal, wait, context=contextvars.Context())
-    _is_polling.set(not is_timed)
     try:
         yield
     finally:
-        _is_polling.set(False)
         with contextlib.suppress(RuntimeError):
             loop.call_soon_threadsafe(lambda: _waits.get(journal, set()).discard(wait))
 
@@ -88,20 +83,9 @@ def _body(waits: set[_Wait]) -> Json:
 
 
 def _only_waits(journal: Journal, waits: set[_Wait]) -> bool:
-    """False if an `async` processor has a timer, as in `asyncio.wait_for`, or awaits something else than results."""
-    root, loop = journal.branches.root, journal._lease.loop
-    if root is None:
+    """False if an `async` processor may have a timer, as in `asyncio.wait_for`, or awaits more than these results."""
+    branches = journal.branches
+    if branches.root is None:
         return True
-    if id(journal) in _journals_with_timers(loop, int(loop.time())):
-        return False
-    tasks = {each.task for each in waits if each.task}
-    branches = Branches()
-    branches.tasks = journal.branches.tasks | tasks  # The journal's lack the tasks that steps have created.
-    # Each thread that waits has a task that awaits it.
-    return len(branches.at_work(tasks)) <= sum(each.task is None for each in waits)
-
-
-@functools.lru_cache(maxsize=1)
-def _journals_with_timers(loop: asyncio.AbstractEventLoop, _second: int) -> set[int]:
-    """All processors share one scan in each second."""
-    return {id(each.copy().run(calling_journal)) for each in timer_contexts(loop) if not each.get(_is_polling)}
+    # Only a processor without branches is known to be the task that awaits a thread.
+    return branches.are_endless({each.task or (branches.root if len(branches.tasks) == 1 else None) for each in waits})

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import itertools
 import json
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
 from ._batch import in_batches
@@ -19,11 +19,11 @@ from ._errors import InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, Taskd
 from ._http import AsyncHttp, Request, path_of
 from ._job_sync import log_warnings
 from ._late_branches import wake_unfinished
-from ._lease import WORKER_DRAINS, Lease, logger
+from ._lease import Lease, logger
 from ._model import Json, encode
+from ._shared_requests import SharedRequests
 from ._slots import AHEAD_MAX, Slots
 from ._throttle import Scope, scope_of, scopes_of
-from ._updates import Updates
 
 _BATCH_MAX = 200
 _BATCHED_BYTES_MAX = 4_096
@@ -44,7 +44,8 @@ class _Login:
     def __init__(self, http: AsyncHttp, login_id: str, slots: int, processors: list[str]) -> None:
         self._http, self.id, self.path, self.slots = http, login_id, path_of("workers", login_id), slots
         self.processors = processors
-        self._updates = Updates(lambda data: self._send("updates", data))
+        path = f"{self.path}/requests"
+        self._requests = SharedRequests(lambda data: http.send(Request("POST", path, data), 0), self.end)
         self.ended: asyncio.Future[TaskdError] = asyncio.get_running_loop().create_future()
         self.exchanges: set[asyncio.Task[None]] = set()
         self.unsent: dict[int, None] = {}
@@ -62,15 +63,13 @@ class _Login:
     def end(self, error: TaskdError) -> None:
         if not self.ended.done():
             self.ended.set_result(error)
+            self._requests.close(OutcomeUnknown(str(error)))
             for each in self.exchanges:
                 each.cancel()
 
-    async def post(self, lease: Lease, operation: str, data: bytes) -> Any:
-        """Tries a request for a run once."""
-        if lease.batch and (answer := await self._updates.send(lease.batch, operation, data)) is not None:
-            return answer
-        async with lease.batch.requests if lease.batch else contextlib.nullcontext():
-            return await self._send(operation, data)
+    def post(self, operation: str, data: bytes) -> Awaitable[Any]:
+        """Tries a request for a run once. The login must not have ended."""
+        return self._requests.send(operation, data, lambda: self._send(operation, data))
 
     async def _send(self, operation: str, data: bytes) -> Any:
         if not self.ended.done():
@@ -274,7 +273,7 @@ class Session:
                 await self._change()
                 continue
             try:
-                answer = await login.post(lease, operation, data)
+                answer = await login.post(operation, data)
             except TaskdError as error:
                 if login.is_changed and _ends_login(error):
                     continue
@@ -287,7 +286,7 @@ class Session:
             else:
                 if operation in ("reports", "suspensions"):
                     self._forget(lease)
-                return {**answer, WORKER_DRAINS: self._is_draining} if operation == "changes" else answer
+                return answer
         raise NotFound("the attempt has ended already")
 
     async def _log_in(self) -> _Login:

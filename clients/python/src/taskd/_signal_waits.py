@@ -6,7 +6,8 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from ._branches import Branches, WatchedTask
+from ._branch_tasks import WatchedTask
+from ._branches import watched_branch
 from ._errors import InvalidRequest
 from ._model import Json
 
@@ -21,8 +22,7 @@ class SignalWait:
 
 
 class SignalWaits:
-    def __init__(self, branches: Branches) -> None:
-        self._branches = branches
+    def __init__(self) -> None:
         self._open: dict[str, SignalWait] = {}
         """By the names of their signals."""
         self._lists = 0
@@ -58,12 +58,7 @@ class SignalWaits:
 
     def handed(self, entry: str) -> None:
         """Call this in the task that gets the outcome."""
-        task = asyncio.current_task()
-        self._handed[entry] = None
-        if isinstance(task, WatchedTask) and (
-            self._branches.is_only_queued(task) or not self._branches.is_awaited(task)
-        ):
-            self._handed[entry] = task
+        self._handed[entry] = watched_branch()
 
     def unread(self, stored: Mapping[str, Json]) -> list[str]:
         """Returns the entries of the waits from which the code has read no signal, including the open ones."""

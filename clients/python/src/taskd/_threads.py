@@ -2,12 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
 import queue
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from typing import Any
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+def await_on(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> T:
+    """Blocks this thread while another one's loop executes the coroutine. Half the cost of asyncio's own function."""
+    ended: queue.SimpleQueue[asyncio.Task[T]] = queue.SimpleQueue()
+    tasks = []  # The loop doesn't keep a task alive.
+
+    def start() -> None:
+        tasks.append(task := asyncio.Task(coroutine, loop=loop))
+        task.add_done_callback(ended.put)
+
+    loop.call_soon_threadsafe(start)
+    return ended.get().result()
 
 
 def start_daemon(name: str, call: Callable[[], Any]) -> Future[Any]:

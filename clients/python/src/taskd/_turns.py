@@ -6,7 +6,7 @@ Each *turn* waits until the branches have reacted to the one before, and then do
 2. Hand out the cancel, unless something that is not cancellable has yet to end.
 3. Let the new steps, waits and calls begin.
 4. If the function of a cancelled run has ended, and nothing that is not cancellable is left, let the execution end.
-5. If no step executes, store the caught errors, and consider a suspension.
+5. If no step executes, store the caught errors, and linger until the server says that the run must leave.
 
 So a race has the same winner in each execution, and its cancelled loser doesn't begin again. In an execution that
 undoes its run, 1, 2 and 4 may first wait for branches that are on their way to a step to undo.
@@ -24,10 +24,11 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from typing import Any, TypeVar, cast
 
-from ._branches import Branches, Task
+from ._branch_tasks import Task
+from ._branches import Branches
 from ._costs import Costs
 from ._errors import Interrupted, NotFound, OutcomeUnknown, Unavailable
-from ._lease import WORKER_DRAINS, Lease
+from ._lease import Lease
 from ._model import Json
 from ._suspension import Suspension, calling_thread
 from ._undo import Undo
@@ -95,13 +96,16 @@ class Turns:
         self._idle: asyncio.Event | None = None
         self._turning: Task | None = None
         self._fetching: Task | None = None
-        self._timer: asyncio.TimerHandle | None = None
-        branches.on_end = self._branch_ended
+        self._lingering: Task | None = None
+        """The fetch that asks when to leave, unless the code has gone on since."""
+        self._must_leave = False
+        branches.on_end = lease.on_stop_waits = self._plan
+        suspension.on_unwind = self._plan
 
     def enter(self, ask: Ask, entry: str) -> None:
         self._asks.pop(ask.entry, None)
         ask.entry, self._asks[entry] = entry, ask
-        self._suspension.progressed()
+        self._progressed()
 
     def leave(self, ask: Ask) -> None:
         """A plain function needn't call this for its steps, which take no turns, unless its run is cancelled."""
@@ -137,7 +141,7 @@ class Turns:
             await self._turn_of(ask)
         stored = self.stored[ask.entry]
         self._handed_entries = max(self._handed_entries, stored.get("index", -1) + 1)
-        self._suspension.progressed()
+        self._progressed()
         return stored
 
     async def unstored_outcome(self, ask: Ask) -> int:
@@ -188,7 +192,7 @@ class Turns:
         self._is_held |= is_held
         self._suspension.waiting_threads.add(thread := calling_thread.get())
         if ask.is_nested:
-            self._suspension.begin_now()
+            self._suspension.begin()
         self._lease.check()
         self._parked.add(ask)
         await self._turn_of(ask)
@@ -244,7 +248,8 @@ class Turns:
                 self._lease.warn(
                     f"the step {each.name!r} has not succeeded, and its run ends without it: await each step"
                 )
-        self._end_asks(None)
+        if not self._suspension.is_left:
+            self._end_asks(None)
 
     def start(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Creates a task that is no branch. The loop's factory may be eager, and end it before the caller has it."""
@@ -268,8 +273,9 @@ class Turns:
             ask.turn = None
             self._parked.discard(ask)
 
-    def _branch_ended(self, task: Task) -> None:
-        self._suspension.branch_ended(task)
+    def _progressed(self) -> None:
+        self._lingering, self._must_leave = None, False
+        self._suspension.progressed()
         self._plan()
 
     def _plan(self) -> None:
@@ -289,7 +295,7 @@ class Turns:
     async def _take_turn(self) -> bool:
         """Returns False if nothing can be done until there is new input."""
         await self._branches.settled()
-        if self._pauses or self._unanswered:
+        if self._pauses or self._unanswered or self._suspension.is_left:
             return False
         if (self._has_ended or self._branches.has_ended) and not self.busy:
             self._end_asks(None)
@@ -308,13 +314,14 @@ class Turns:
             if self._lease.stopping.is_set() and self._branches.root is None:
                 self._end_asks(None)
             return False
-        if self.busy:
+        is_stopping = self._lease.stopping.is_set()
+        if self.busy or (self._lease.steps_executing and not (self._is_held or is_stopping)):
             self._watch(_WATCH_DELAY_SECONDS)
             return False
-        if not self._lease.stopping.is_set():
+        if not is_stopping:
             if await self._commit():
                 return True
-            self._consider_suspension()
+            self._linger()
         if self._lease.stopping.is_set() and self._branches.root is None:
             self._end_asks(None)
         return False
@@ -330,7 +337,7 @@ class Turns:
         if self._undoing is None or self._undoing.has_begun or not self._undoing.awaits_code:
             return False
         waiting = {each.task for each in (*self._asks.values(), *self._cancels, *self._finishers) if each.turn}
-        return self._branches.root is None or bool(self._branches.at_work(waiting))
+        return self._branches.root is None or "at work" in self._branches.states(waiting).values()
 
     def _hand_out(self) -> bool:
         place, is_new, _, index, ask = self._outcomes[0]
@@ -346,42 +353,41 @@ class Turns:
             asks.append(heapq.heappop(self._outcomes)[-1])
         return _release(asks)
 
-    def _consider_suspension(self) -> None:
+    def _linger(self) -> None:
+        if self._lingering and not self._is_held:
+            return
+        self._stop_watching()
         waiting = {each.task for each in (*self._parked, *self._cancels, *self._finishers)}
-        only_sleeps = all(each.kind in ("sleep", "step") for each in self._parked)
-        seconds = self._suspension.consider(waiting, only_sleeps=only_sleeps, is_held=self._is_held)
-        if seconds is None:
-            self._stop_watching()
-        else:
-            self._watch(_WATCH_DELAY_SECONDS)
-            if self._timer:
-                self._timer.cancel()
-            self._timer = self._lease.loop.call_later(seconds, self._plan)
+        if self._is_held or self._must_leave:
+            return self._suspension.begin(None if self._is_held else waiting)
+        is_at_work = "at work" in self._branches.states(waiting).values()
+        self._lingering = self._fetching = self.start(self._fetch(0, {"lingers": True, "mayBeAtWork": is_at_work}))
 
     def _watch(self, delay: float) -> None:
         if self._fetching is None:
-            self._fetching = self.start(self._fetch(delay))
+            self._fetching = self.start(self._fetch(delay, {}))
 
     def _stop_watching(self) -> None:
-        for each in (self._fetching, self._timer):
-            if each is not None:
-                each.cancel()
+        if self._fetching is not None:
+            self._fetching.cancel()
+        self._fetching = self._lingering = None
 
-    async def _fetch(self, delay: float) -> None:
+    async def _fetch(self, delay: float, fields: Json) -> None:
         try:
-            await asyncio.sleep(delay)
+            if delay:
+                await asyncio.sleep(delay)
             if self._outcomes or self._parked:
-                answer = await self._lease.post("changes", {"knownEntries": self.known})
+                answer = await self._lease.post("changes", {"knownEntries": self.known, **fields})
+                self._must_leave = self._lingering is not None and "mustLeave" in answer
                 for each in answer["steps"]:
                     self.learn(entry_of(each), each)
                 self._advance(answer["entries"])
-                self._suspension.may_overstay = not answer.get(WORKER_DRAINS)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
             self._lease.give_up(error)
             self._end_asks(None)
         except Exception as error:
             self._end_asks(error)
-        self._fetching = None
+        self._fetching = self._lingering = None
         self._plan()
 
     def _advance(self, entries: int) -> None:

@@ -28,8 +28,10 @@ from ._payments import MemoryPayments
 _KINDS = {"steps": "step", "sleeps": "sleep", "waits": "waitFor", "calls": "call"}
 _TICK_MS = 50
 _LATE_FAILURES_MAX = 3
-_LATE_SECONDS_MAX = 4.0
-"""Limits the real time of one run for executions after late failures. With an endless task, each would be longer."""
+_WORK_MS_MAX = 3_000
+"""How long the executions of one run stay, in real time, for work outside steps. With an endless task, each would."""
+_WORK_MS_MIN = 100
+"""How long each stays after that."""
 
 Children = Mapping[str, Callable[..., object]]
 
@@ -62,7 +64,7 @@ class MemoryRun:
         self._now_ms, self._start_ms, self._finish_within_ms = 0.0, start_ms, finish_within_ms
         self._begin_journal()
         self._is_woken = False
-        self._late_seconds_left, self._taken_at = _LATE_SECONDS_MAX, 0.0
+        self._work_ms_left = _WORK_MS_MAX
         self.is_cancelled = self._is_overdue = False
         self.output, self.mailbox = MemoryOutput(), MemoryMailbox(signals)
 
@@ -80,8 +82,7 @@ class MemoryRun:
     def taken(self) -> Json:
         self.output.leased()
         self._taken_entries = self._fields["entries"] = self._entries
-        self._is_woken, self._taken_at = False, time.monotonic()
-        self._fields["lateFailures"] = self._late_failures
+        self._is_woken = False
         run = {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
         self._marks.execution_ended()
         return run | {"isUndoing": True, "undos": self.undos} if self.is_cancelled and self.is_marked else run
@@ -192,21 +193,27 @@ class MemoryRun:
             self._waits[name] = self._timer(body.get("until"), body.get("delayMs", 0), {"state": "succeeded"})
         return step
 
-    async def changes(self, known: int) -> Json:
-        """While the run executes, its waits end in real time."""
+    async def changes(self, body: Json) -> Json:
+        """While the run executes, its waits end in real time. It lingers only for work outside steps."""
+        known, stay_ms = body["knownEntries"], math.inf
+        if "lingers" in body:
+            stay_ms = max(self._work_ms_left, _WORK_MS_MIN) if body["mayBeAtWork"] else 0
+            if busy_ms := self._fields.get("busyMs"):
+                stay_ms = max(stay_ms, 2 * busy_ms + _WORK_MS_MIN)
         while known >= self._entries:
+            if stay_ms <= 0:
+                return {"entries": known, "steps": [], "mustLeave": True}
             if self._next_due_ms() <= self._now_ms and not self.must_stop:
                 self._end_next_wait()
             else:
                 await asyncio.sleep(_TICK_MS / 1_000)
-                self._now_ms += _TICK_MS
+                self._now_ms, stay_ms = self._now_ms + _TICK_MS, stay_ms - _TICK_MS
+                self._work_ms_left -= _TICK_MS * ("lingers" in body)
         return {"entries": self._entries, "steps": [each for each in self._steps.values() if each["index"] >= known]}
 
     def wake(self, busy_ms: int) -> None:
-        if self._fields["lateFailures"]:
-            self._late_seconds_left -= time.monotonic() - self._taken_at
         self._late_failures += not busy_ms
-        self._is_woken |= busy_ms > 0 or (self._late_failures <= _LATE_FAILURES_MAX and self._late_seconds_left > 0)
+        self._is_woken |= busy_ms > 0 or self._late_failures <= _LATE_FAILURES_MAX
         self._fields["busyMs"] = max(self._fields.get("busyMs", 0), busy_ms)
 
     def resume(self) -> None:
@@ -340,7 +347,7 @@ class MemoryLease(Lease):
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         if operation == "changes":
-            return _sent(await self._memory.changes(body["knownEntries"]))
+            return _sent(await self._memory.changes(body))
         return _sent(self._memory.answer(operation, _sent(body)))
 
     def write(self, text: str) -> None:

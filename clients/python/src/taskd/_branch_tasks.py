@@ -1,0 +1,134 @@
+"""Follows the asyncio tasks of a flow, through the public interfaces of tasks, coroutines and the loop's factory."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Callable, Coroutine, Generator, Iterator
+from types import CodeType
+from typing import Any
+
+Task = asyncio.Task[Any]
+Create = Callable[[Coroutine[Any, Any, Any], bool], Task]
+"""Makes a task. With True, that is a `WatchedTask` whatever the loop's own factory is."""
+Adopt = Callable[[Coroutine[Any, Any, Any], Create], Task | None]
+"""Is asked for each new task. Makes it and returns it, or returns None to leave it alone."""
+
+
+class Followed(Coroutine[Any, Any, Any]):
+    """Stands for a task's coroutine. Knows the future that this awaits, and calls `moved` whenever it executes."""
+
+    def __init__(self, inner: Coroutine[Any, Any, Any], parent: Task | None, moved: Callable[[], object]) -> None:
+        self._inner, self.parent, self._moved = inner, parent, moved
+        self.awaited: asyncio.Future[Any] | None = None
+
+    def send(self, value: Any = None) -> Any:
+        self._moved()
+        self.awaited = self._inner.send(value)
+        return self.awaited
+
+    def throw(self, *error: Any) -> Any:
+        self._moved()
+        self.awaited = self._inner.throw(*error)
+        return self.awaited
+
+    def close(self) -> None:
+        self._inner.close()
+
+    def __await__(self) -> Any:
+        return self
+
+    __next__ = send
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._inner, name)
+
+    def calls(self) -> Iterator[CodeType]:
+        """Yields the code of the `async` functions that it awaits."""
+        inner: Any = self._inner
+        while code := getattr(inner, "cr_code", None):
+            yield code
+            inner = inner.cr_await
+
+
+class WatchedTask(Task):
+    """Knows what other code does with it."""
+
+    was_read = False
+    """Code has looked at its outcome. None looks at the loser of a race."""
+    may_time_out = False
+    """Code has asked how often it was cancelled, as `asyncio.timeout` does when its block begins."""
+    _awaiters = 0
+
+    @property
+    def is_awaited(self) -> bool:
+        return self._awaiters > 0
+
+    def add_done_callback(self, callback: Callable[[Any], object], /, **options: Any) -> None:
+        # A callback such as `tasks.discard` only drops a reference.
+        self._awaiters += not isinstance(getattr(callback, "__self__", None), set | list)
+        super().add_done_callback(callback, **options)
+
+    def remove_done_callback(self, callback: Callable[[Any], object], /) -> int:
+        self._awaiters -= (count := super().remove_done_callback(callback))
+        return count
+
+    def done(self) -> bool:
+        is_done = super().done()
+        self.was_read |= is_done
+        return is_done
+
+    def result(self) -> Any:
+        self.done()
+        return super().result()
+
+    def exception(self) -> BaseException | None:
+        self.done()
+        return super().exception()
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        self.done()
+        return super().__await__()
+
+    if sys.version_info >= (3, 11):
+
+        def cancelling(self) -> int:
+            self.may_time_out = True
+            return super().cancelling()
+
+
+class TaskFactory:
+    """Stands before the loop's own factory while flows execute, and leaves the loop as it was after the last one."""
+
+    @classmethod
+    def take(cls, loop: asyncio.AbstractEventLoop, adopt: Adopt) -> TaskFactory:
+        factory: TaskFactory = getattr(loop.get_task_factory(), "taskd_factory", None) or cls(loop, adopt)
+        factory._users += 1
+        return factory
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, adopt: Adopt) -> None:
+        self._loop, self._adopt, self._users = loop, adopt, 0
+        self._earlier: Any = loop.get_task_factory()
+        self._is_eager = False
+        self._own: Any = lambda loop, coroutine, /, **options: self._construct(coroutine, loop=loop, **options)
+        if sys.version_info >= (3, 12):
+            self._is_eager = getattr(self._earlier, "__code__", None) is asyncio.eager_task_factory.__code__
+            if self._is_eager:  # anyio's tasks fail unless it recognizes an eager factory.
+                self._own = asyncio.create_eager_task_factory(self._construct)
+        vars(self._own)["taskd_factory"] = self
+        loop.set_task_factory(self._own)
+
+    def release(self) -> None:
+        self._users -= 1
+        if not self._users and self._loop.get_task_factory() is self._own:
+            self._loop.set_task_factory(self._earlier)
+
+    def _construct(self, coroutine: Any, /, *, loop: asyncio.AbstractEventLoop, **options: Any) -> Task:
+        def create(coroutine: Any, must_watch: bool, kind: type[Task] = WatchedTask) -> Task:
+            is_plain = self._earlier in (None, getattr(asyncio, "eager_task_factory", None))
+            if must_watch or is_plain or (self._is_eager and not options.pop("eager_start", False)):
+                return kind(coroutine, loop=loop, **options)
+            task: Task = self._earlier(loop, coroutine, **options)
+            return task
+
+        return self._adopt(coroutine, create) or create(coroutine, False, asyncio.Task)
