@@ -117,6 +117,12 @@ def unchecked(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
+def unshared(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A worker sends each request for a run alone, so that a test can tell it by its path."""
+    monkeypatch.setattr("taskd._shared_requests._ITEM_BYTES_MAX", 0)
+
+
+@pytest.fixture
 def app() -> str:
     return f"app-{uuid.uuid4().hex[:8]}"
 

@@ -15,6 +15,7 @@ def output_of(client: taskd.Client, run_id: str, after: str | None = None) -> li
     return [each for each in client.watch(run_id, after=after) if each.cursor]
 
 
+@pytest.mark.usefixtures("unshared")
 def test_values_share_requests_and_a_repeat_adds_none(
     client: taskd.Client, worker: taskd.Worker, app: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -112,6 +113,7 @@ def test_the_call_that_exceeds_a_limit_fails(client: taskd.Client, worker: taskd
     assert client.get(run_id).raw["outputCount"] == count > 270
 
 
+@pytest.mark.usefixtures("unshared")
 @pytest.mark.parametrize("has_step", [False, True])
 def test_a_refusal_that_the_code_has_not_seen_fails_the_attempt(
     client: taskd.Client, worker: taskd.Worker, app: str, monkeypatch: pytest.MonkeyPatch, has_step: bool
@@ -195,7 +197,11 @@ def test_a_value_names_only_a_step_that_has_begun(worker: taskd.Worker) -> None:
         run_processor(flow)
 
 
-def test_threads_with_steps_of_their_own_emit_outside_steps(client: taskd.Client, worker: taskd.Worker) -> None:
+def test_threads_with_steps_of_their_own_emit_outside_steps(
+    client: taskd.Client, worker: taskd.Worker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # As if the step of "b" had begun just when the run left.
+    monkeypatch.setattr("taskd._lease.Lease.count_steps", lambda *_: None)
     b_executes, b_has_emitted = threading.Event(), threading.Event()
 
     @worker.processor
@@ -206,7 +212,7 @@ def test_threads_with_steps_of_their_own_emit_outside_steps(client: taskd.Client
                 b_has_emitted.wait(60)
             ctx.emit("a done")
             try:
-                ctx.sleep("rest", 0.2)
+                ctx.sleep("rest", 1.1)
             finally:
                 ctx.emit("end")
 
