@@ -24,6 +24,8 @@ from taskd._payloads import Payload
 from taskd._values import converted
 from taskd.testing import run_processor
 
+pytestmark = pytest.mark.usefixtures("replays")
+
 PRICE, ID, PARIS = Decimal("20"), UUID(int=5), ZoneInfo("Europe/Paris")
 
 

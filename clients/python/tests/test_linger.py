@@ -12,6 +12,7 @@ from conftest import Taskd, until
 import taskd
 from taskd.testing import arun_processor
 
+pytestmark = pytest.mark.lingers
 POOLS = pytest.mark.parametrize("pool", ["thread", pytest.param("process", marks=pytest.mark.heavy)])
 
 

@@ -11,6 +11,8 @@ from random_values import exactly, random_value
 import taskd
 from taskd.testing import Signal, run_processor
 
+pytestmark = pytest.mark.usefixtures("replays")
+
 SEEDS = range(int(os.environ.get("SEEDS", "25")))
 WAYS = ("arguments", "restart", "step", "signal", "child's arguments", "child's result", "step again")
 

@@ -22,6 +22,8 @@ from taskd._records import is_same
 from taskd._values import converted
 from taskd.testing import Signal, run_processor
 
+pytestmark = pytest.mark.usefixtures("replays")
+
 T = TypeVar("T")
 NOON = datetime(2031, 1, 2, 12, tzinfo=timezone.utc)
 numbers = itertools.count()

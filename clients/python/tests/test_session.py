@@ -43,6 +43,7 @@ def test_a_restart_keeps_runs(server: Taskd, client: taskd.Client, worker: taskd
     until(lambda: [each["text"] for each in server.get(f"/runs/{ids[1]}/logs")["lines"]] == ["meanwhile"])
 
 
+@pytest.mark.lingers
 @pytest.mark.parametrize("lost", ["runs", "steps", "sleeps", "changes", "suspensions", "report"])
 def test_a_lost_answer(
     client: taskd.Client, worker: taskd.Worker, app: str, monkeypatch: pytest.MonkeyPatch, lost: str

@@ -13,6 +13,8 @@ from conftest import Taskd, until
 
 import taskd
 
+pytestmark = pytest.mark.usefixtures("replays")
+
 
 class Declined(Exception):
     def __init__(self, *, amount: Decimal) -> None:
