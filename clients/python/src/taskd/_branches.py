@@ -108,9 +108,14 @@ class Branches:
 
     def states(self, waiting: Collection[Task | None]) -> dict[Task, State]:
         """Returns the states of the branches that are not `waiting` for taskd."""
-        others = [each for each in self.tasks if not (each in waiting or asyncio.Task.done(each))]
-        parents = {followed.parent for each, followed in self.tasks.items() if self.is_awaited(each)}
-        return {each: self._state_of(each, is_parent=each in parents) for each in others}
+        others = {each for each in self.tasks.keys() - waiting if each and not asyncio.Task.done(each)}
+        childless = others.copy()
+        for each, followed in self.tasks.items():
+            if not childless:
+                break
+            if followed.parent in childless and self.is_awaited(each):
+                childless.remove(followed.parent)
+        return {each: self._state_of(each, is_parent=each not in childless) for each in others}
 
     def is_awaited(self, task: Task) -> bool:
         """True too if that is not known, because the loop's own factory has made the task."""
