@@ -42,9 +42,10 @@ def test_only_a_wait_that_cannot_end_is_reported(client: taskd.Client, server: T
     @worker.processor
     async def block(ctx: taskd.AsyncContext) -> Any:
         if sys.version_info < (3, 11):
-            return await asyncio.wait([asyncio.create_task(result("block"))], timeout=600)
-        async with asyncio.timeout(600):
-            return await asyncio.gather(result("block"))
+            await asyncio.wait([asyncio.create_task(result("block"))], timeout=600)
+        else:
+            async with asyncio.timeout(600):
+                await asyncio.gather(result("block"))
 
     @worker.processor
     async def direct(ctx: taskd.AsyncContext) -> Any:

@@ -141,7 +141,7 @@ def test_a_function_that_ignores_a_stop_loses_its_slot_after_10_s() -> None:
 
 @pytest.mark.parametrize(("options", "second"), [({}, 0), ({"ordered": True}, 1), ({"overlap": "skip"}, 1)])
 def test_submissions_take_turns_only_within_a_key(monkeypatch: pytest.MonkeyPatch, options: Any, second: int) -> None:
-    async def send(http: AsyncHttp, request: Request, retry_for: float) -> Any:
+    async def send(http: AsyncHttp, request: Request, retry_for: float, _lanes: object = None) -> Any:
         return {"id": await pause(None, 1)}
 
     async def submit() -> list[str]:

@@ -143,7 +143,7 @@ def answer_with(monkeypatch: pytest.MonkeyPatch, answers: list[Any]) -> list[Req
     """Replaces the server, for pages that only time would end. Returns the list to which the requests are added."""
     requests: list[Request] = []
 
-    def send(_http: object, request: Request, _retry_for: float) -> Any:
+    def send(_http: object, request: Request, *_options: object) -> Any:
         requests.append(request)
         return answers[len(requests) - 1]
 

@@ -19,7 +19,7 @@ def test_an_ordered_key_keeps_the_order_of_the_calls(
 ) -> None:
     send, seen = AsyncHttp.send, []
 
-    async def delay_the_first(http: AsyncHttp, request: Request, retry_for: float) -> Any:
+    async def delay_the_first(http: AsyncHttp, request: Request, retry_for: float, _lanes: object = None) -> Any:
         if "'number': 0" in str(request.body):
             await asyncio.sleep(0.05)
         return await send(http, request, retry_for)

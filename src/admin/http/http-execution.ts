@@ -166,7 +166,9 @@ export class HttpExecution {
       if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
       if (kind === 'step') this.payments.end(step.name);
     }
-    await this.steps.addTogether(requests.map((each) => ({ ...each, step: this.#traced(each.step) })));
+    if (await this.#mayBegin(requests[0])) {
+      await this.steps.addTogether(requests.map((each) => ({ ...each, step: this.#traced(each.step) })));
+    }
     for (const { step } of requests) this.permits.stored(step.name);
     const hasEnded = ({ step }: StepRequest): boolean =>
       (this.steps.find(step.name)?.step.state ?? 'waiting') !== 'waiting';
@@ -174,7 +176,7 @@ export class HttpExecution {
     return requests.map(({ kind, step: request }) => {
       const { name } = request;
       if (this.steps.find(name) !== undefined) return this.steps.tell(name);
-      // Otherwise the wait was deferred. The worker suspends the run, as for any open wait, and its next execution asks again.
+      // Otherwise the wait was deferred, or the call denied. The worker suspends the run, as for any open wait, and its next execution asks again.
       const state = kind === 'call' && this.steps.isRefused(kind, name, request) ? 'cancelled' : 'waiting';
       const step = { name, kind, state, startedMs: this.#clock.wallMs() } as const;
       return { step, outcome: undefined, isSeen: false };
@@ -243,6 +245,14 @@ export class HttpExecution {
     const { traceparent } = this.#attempt;
     if (step.child != null) step.child.traceparent ||= traceparent;
     return span && traceparent === '' ? { ...step, traceparent: span } : step;
+  }
+
+  /** A new call that was not announced announces itself. A call comes in a request of its own. */
+  #mayBegin(request: StepRequest | undefined): boolean | Promise<boolean> {
+    if (request?.kind !== 'call') return true;
+    const { step } = request;
+    const isNew = this.steps.find(step.name) === undefined && !this.steps.isRefused('call', step.name, step);
+    return !(isNew && this.permits.lacks(step.name)) || this.#permit(step.name);
   }
 
   async #permit(name: string): Promise<boolean> {

@@ -214,12 +214,13 @@ export class HttpWorker {
   };
 
   processorOf(name: string): BytesProcessor {
-    if (!this.batches.has(name)) return { bytes: true, run: (bytes, context) => this.#hold(name, bytes, context) };
+    const kind = { bytes: true, standsIn: true } as const;
+    if (!this.batches.has(name)) return { ...kind, run: (bytes, context) => this.#hold(name, bytes, context) };
     const run = batched<Uint8Array>(name, (items, contexts) => {
       const batch = ++this.#lastBatch;
       return items.map((bytes, i) => this.#hold(name, bytes, contexts[i]!, batch));
     });
-    return { bytes: true, run };
+    return { ...kind, run };
   }
 
   /** Resolves with the lease tokens of the inherited runs that the worker keeps. */

@@ -57,6 +57,11 @@ export class StepPermits {
     return true;
   }
 
+  /** True if the worker announces its steps, but has not announced this one. */
+  lacks(name: string): boolean {
+    return this.#executing?.has(name) === false;
+  }
+
   /** Call this when a try has ended whose outcome is not stored now. */
   ended(name: string): void {
     this.#executing?.delete(name);

@@ -352,7 +352,8 @@ export class Attempt extends DispatchedLease {
    * not JSON. If another thread or process has already started the attempt's span, pass its traceparent as `span`.
    */
   call(span = ''): unknown {
-    if (span === '' && !isTracing()) return inScope(this.scope, () => this.#call());
+    // A stand-in has no user's code, and an async context would slow every promise of its server.
+    if (span === '' && !isTracing()) return this.standsIn ? this.#call() : inScope(this.scope, () => this.#call());
     this.span = span === '' ? this.#startSpan() : Span.remote(span);
     return this.span.around(() => inScope(this.scope, () => this.#call()));
   }

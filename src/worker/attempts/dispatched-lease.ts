@@ -69,6 +69,11 @@ export class DispatchedLease extends HeldLease {
     if (links != null) this.related = relatedOf(shard, links);
   }
 
+  /** True if the processor only waits for the report of an HTTP worker. */
+  get standsIn(): boolean {
+    return this.processor !== undefined && 'standsIn' in this.processor;
+  }
+
   /** True if the processor runs in a thread or process of a `ProcessorPool`. */
   get isHosted(): boolean {
     return this.ownSlots !== undefined && 'isHosted' in this.processor!;

@@ -23,7 +23,7 @@ export class TypedValues {
 
   constructor(attempt: Attempt) {
     this.#attempt = attempt;
-    this.#isProxy = attempt.adoption !== undefined;
+    this.#isProxy = attempt.standsIn;
   }
 
   /** Call this for each entry that was read, with its whole value. */

@@ -61,21 +61,28 @@ t.test("an HTTP worker has the library of its User-Agent, not its proxy's", asyn
   t.equal(await take(), id);
 });
 
-t.test("an error with the types of Python's fields keeps its flow from older libraries", async (t) => {
-  const headers = { 'user-agent': 'taskd-python/0.6.0.dev0' };
-  const { id } = await client.runs.submit('errors', { processor: 'p', retry: { delaysMs: [0] } });
-  const body = { processors: ['p'], steps: true };
-  const worker = `/workers/${(await ask('POST', '/apps/errors/workers', { body, headers })).body.id}`;
-  const [{ leaseToken }] = (await ask('POST', `${worker}/take`, { body: {} })).body.runs;
-  const errorFields = { message: 'no', fee: '1', python: { fieldTypes: '{"fee":"Decimal"}' } };
-  const stored = await ask('POST', `${worker}/steps`, { body: { leaseToken, name: 'a', error: 'no', errorFields } });
-  t.has(stored.body, { errorFields });
-  await ask('DELETE', worker);
-  await poll(async () => (await client.runs.get(id)).state === 'READY');
-  const taken = (await httpWorker('errors', {}))();
-  const plain = await client.runs.submit('errors', { processor: 'p' });
-  t.equal(await taken, plain.id, 'a later run passes');
-});
+const errorFields = { message: 'no', fee: '1', python: { fieldTypes: '{"fee":"Decimal"}' } };
+const typedSteps = {
+  errors: { error: 'no', errorFields },
+  bytes: { result: { base64: '/w==' }, resultTypes: 'bytes' },
+};
+
+for (const [app, step] of Object.entries(typedSteps)) {
+  t.test(`an HTTP worker's step with typed ${app} keeps its flow from older libraries`, async (t) => {
+    const headers = { 'user-agent': 'taskd-python/0.6.0.dev0' };
+    const { id } = await client.runs.submit(app, { processor: 'p', retry: { delaysMs: [0] } });
+    const body = { processors: ['p'], steps: true };
+    const worker = `/workers/${(await ask('POST', `/apps/${app}/workers`, { body, headers })).body.id}`;
+    const [{ leaseToken }] = (await ask('POST', `${worker}/take`, { body: {} })).body.runs;
+    const stored = await ask('POST', `${worker}/steps`, { body: { leaseToken, name: 'a', ...step } });
+    t.has(stored.body, app === 'errors' ? { errorFields } : { valueTypes: 'bytes' });
+    await ask('DELETE', worker);
+    await poll(async () => (await client.runs.get(id)).state === 'READY');
+    const taken = (await httpWorker(app, {}))();
+    const plain = await client.runs.submit(app, { processor: 'p' });
+    t.equal(await taken, plain.id, 'a later run passes');
+  });
+}
 
 t.test('a Node.js worker has the library of its hello', async (t) => {
   t.teardown(() => client.close());

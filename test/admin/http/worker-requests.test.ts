@@ -60,6 +60,15 @@ t.test('an item that waits holds back no other, and its answer comes with a late
   t.match(await send(), [{ id: 1, answer: { steps: [{ signal: 'go', value: 7 }] } }]);
 });
 
+t.test('a call announces itself, so a pause keeps its child from being submitted', async (t) => {
+  const { all, linger } = await take(t, 'paused');
+  await ask('POST', '/apps/paused/pause', { body: {} });
+  t.match(await all({ operation: 'calls', name: 'c', run: { processor: 'child' } }), [
+    { answer: { state: 'waiting' } },
+  ]);
+  t.same(await linger(0), { steps: [], entries: 0, mustLeave: true });
+});
+
 t.test('a request with too many items is refused whole', async (t) => {
   const { post } = await take(t, 'many');
   const requests = Array.from({ length: 1_001 }, (_, id) => ({ id, operation: 'logs' }));

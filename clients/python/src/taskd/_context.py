@@ -200,6 +200,17 @@ class _BaseContext:
         has_noticed = self._may_see_stop or isinstance(error.__context__, asyncio.CancelledError)
         return has_noticed and self._lease.stopping.is_set()
 
+    def _child(
+        self,
+        name: str,
+        processor: str | Processor[..., Any],
+        arguments: Any,
+        app: str | None,
+        options: Mapping[str, Any],
+    ) -> Json | Exception:
+        """Returns the fields of a call, unless that is stored."""
+        return {} if name in self._journal.turns.stored else _call(processor, arguments, app, options, self.raw["app"])
+
     def _undo_of_call(
         self, name: str, processor: object, undo: UndoFunction | None, undo_retry: Retry | None, returns: Any
     ) -> Undo | None:
@@ -233,7 +244,7 @@ class Context(_BaseContext):
     """The context of a plain function. Nothing can stop its thread, so call `check` during long work."""
 
     _before_step: Callable[[str], None] | None = None
-    """Gets the name of a step whose function is about to be called, on that function's thread."""
+    """Gets the name of a step that is not stored yet, on its caller's thread."""
 
     @property
     def stopping(self) -> threading.Event:
@@ -291,6 +302,8 @@ class Context(_BaseContext):
 
         With `uses`, each try first pays these costs to their budgets. A long wait for that takes no slot.
         """
+        if self._before_step is not None and name not in self._journal.turns.stored:
+            self._before_step(name)
         step = self._step(
             name,
             work,
@@ -319,8 +332,6 @@ class Context(_BaseContext):
     def _try(self, step: _Step, tried: Try) -> Json | None:
         """Stores the outcome of one try, and returns it after a success. Raises an error that is not stored."""
         journal, work = self._journal, partial(step.work, tried.key)
-        if self._before_step is not None:
-            self._before_step(tried.name)
         with journal.in_step(tried):
             try:
                 with journal.spans.step(tried.name, tried.number):
@@ -417,7 +428,7 @@ class Context(_BaseContext):
         submitted, and not when the run resumes. Each call has a child of its own, so it must switch off a task's
         `idempotency_key`, and the `overlap` "skip", with None.
         """
-        child = _call(processor, arguments, app, options, self.raw["app"])
+        child = self._child(name, processor, arguments, app, options)
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
         value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable, undo=declared))
         return self._conversion(name, returns, processor)(value)
@@ -571,7 +582,7 @@ class AsyncContext(_BaseContext):
         returns: Any = None,
         **options: Unpack[CallOptions],
     ) -> Any:
-        child = _call(processor, arguments, app, options, self.raw["app"])
+        child = self._child(name, processor, arguments, app, options)
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
         calling = self._journal.wait("call", name, child, cancellable=cancellable, undo=declared)
         value = await (calling if cancellable else self._journal.branches.despite_groups(calling))

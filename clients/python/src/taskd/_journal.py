@@ -707,7 +707,8 @@ class Journal:
             await self._commit()
             if ask.kind in ("sleep", "waitFor") or (is_part and not ask.uses):
                 return None
-            if not (ask.uses or self.throttle) and await self._may_begin(ask):
+            # A call announces itself. If it may not begin, it stays waiting, and the run leaves.
+            if not (ask.uses or self.throttle) and (ask.kind == "call" or await self._may_begin(ask)):
                 return None
         if ask.uses and (is_part or not self.throttle) and (payment := await self._payments.pay(ask, enclosing)):
             if is_part or not self.throttle:  # Another step may have been throttled during the wait.

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-import json
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
@@ -379,7 +378,7 @@ class Session:
         given_up = [token for token, end in ends.items() if end is None]
         fields = {"returned": returned, "givenUp": given_up, "ahead": self.slots.ahead(), "drain": self._is_draining}
         reports = b",".join(end for end in ends.values() if end)
-        data = b'{"reports":[%b],%b' % (reports, json.dumps({**fields, "waitMs": wait_ms}).encode()[1:])
+        data = b'{"reports":[%b],%b' % (reports, encode({**fields, "waitMs": wait_ms})[1:])
         # Exchanges can overtake each other, so the answer says nothing about the ends in the other one.
         covered = login.received.union(ends)
         earlier = self._throttles = {

@@ -20,7 +20,8 @@ export function sharedRequestsRoute(single: readonly Route[]): Route {
     if (found === undefined) {
       throw new HttpProblem(400, 'INVALID', `an item's operation must be one of ${[...routes.keys()].join(', ')}`);
     }
-    return found.handle({ ...call, body: checked(found.body!, fields, 'the body'), gone: neverGone });
+    const body = checked(found.body!, fields, 'the body');
+    return found.handle(Object.create(call, { body: { value: body }, gone: { value: neverGone } }));
   };
   const item = z
     .looseObject({

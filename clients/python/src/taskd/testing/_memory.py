@@ -133,6 +133,8 @@ class MemoryRun:
             if may_begin and "uses" in body:
                 self._payments.pay(body["name"], body["uses"])
             return {"mayBegin": may_begin} | (self._mark(body["name"]) if may_begin and "hasUndo" in body else {})
+        if operation == "calls" and self.must_stop:
+            return {"name": body["name"], "kind": "call", "state": "waiting"}
         if operation == "try-ends":
             self._marks.end(body["name"], is_unknown=body["isUnknown"])
             return {}
