@@ -28,6 +28,8 @@ _BATCH_MAX = 200
 _BATCHED_BYTES_MAX = 4_096
 # While runs are waiting for a slot, a report waits this long for others.
 _GATHER_SECONDS = 0.01
+# After an answer with runs, the next exchange waits this long, so that it can carry the report of a short one.
+_SHORT_RUN_SECONDS = 0.002
 # How long an answer may be late, before the worker logs in again.
 _PATIENCE_SECONDS = 5
 # The same, if there is another server. Leases last for 10 s, and a login can take 5 s while a server hangs.
@@ -103,7 +105,7 @@ class Session:
         self._patience_min = _CLUSTER_PATIENCE_SECONDS if len(http.server.endpoints) > 1 else _PATIENCE_SECONDS
         self._patience = self._patience_min
         self._is_draining = False
-        self._is_urgent = False
+        self._is_urgent = self._has_new_runs = False
         self._accepted_tasks: Json = {}
         """The declarations in the last login."""
         self.is_connected = False
@@ -350,9 +352,12 @@ class Session:
                 return
             if not login.unsent and (login.exchanges or (self._is_draining and not (self._leases or self._ends))):
                 return
+            if not login.unsent and self._has_new_runs:
+                self._gathering = self._gathering or self._loop.call_later(_SHORT_RUN_SECONDS, self._hurry)
+                return
         if self._gathering is not None:
             self._gathering.cancel()
-        self._gathering, self._is_urgent = None, False
+        self._gathering, self._is_urgent, self._has_new_runs = None, False, False
         tokens = [login.suspects.pop()] if login.suspects else itertools.islice(login.unsent, _BATCH_MAX)
         ends = {token: self._ends[token] for token in tokens}
         for token in ends:
@@ -413,6 +418,7 @@ class Session:
 
     def _take(self, runs: list[Json], throttled: set[Scope]) -> None:
         leases = []
+        self._has_new_runs |= bool(runs)
         for run in runs:
             lease = self._leases[run["leaseToken"]] = Lease(self, run)
             if self._is_draining or (throttled and throttled & scopes_of(run)):
