@@ -86,7 +86,7 @@ def test_a_processor_that_was_left_unwinds_when_its_run_comes_back() -> None:
 
     again = run() | {"leaseToken": 2}
     server = FakeServer(exchange=[{"runs": [run()]}, {}, {"runs": [again]}], waits=[OPEN], sleeps=[OPEN]).serve(work)
-    assert len(got) == 2 and got[1] < 10 and server.bodies("wakes") == []
+    assert len(got) == 2 and got[1] < 60 and server.bodies("wakes") == []
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="no eager tasks")

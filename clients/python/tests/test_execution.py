@@ -151,14 +151,14 @@ def test_no_step_executes_if_the_stored_ones_do_not_fit() -> None:
     assert "stored as a sleep, not a step" in report["error"] and report["final"]
 
 
-def test_a_pause_holds_back_a_child_but_no_nested_step() -> None:
+def test_a_pause_holds_back_a_step_but_no_nested_one() -> None:
     async def work(ctx: taskd.AsyncContext) -> None:
         await ctx.step("outer", lambda _: ctx.step("inner", str))
-        await ctx.call("child", "ship")
+        await ctx.step("next", str)
 
     server = execute(work, starts=[{}, {"mayBegin": False}])
     assert [each["name"] for each in server.bodies("steps")] == ["inner", "outer"]
-    assert (server.bodies("calls"), server.bodies("suspensions")) == ([], [{"leaseToken": 1, "knownEntries": 0}])
+    assert server.bodies("suspensions") == [{"leaseToken": 1, "knownEntries": 0}]
 
 
 def test_a_step_that_undoes_work_passes_the_cancel_on() -> None:
