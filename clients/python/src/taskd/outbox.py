@@ -15,11 +15,12 @@ except ModuleNotFoundError as error:
 from ._client import AsyncClient, Client, _submission
 from ._model import RunOptions
 from ._outbox.database import Database, Source
-from ._outbox.engine import connect
+from ._outbox.engine import connect, is_table_missing
 from ._outbox.first_use import guard_first_use
 from ._outbox.relay import Relay
 from ._outbox.table import DIALECTS, Execute, RefusedRow, Table, check_id, new_row
 from ._outbox.transaction import async_transaction, insert, sync_transaction
+from ._outbox.turns import turns_of
 from ._submittable import Submittable
 
 if TYPE_CHECKING:
@@ -39,8 +40,10 @@ class Outbox(Source):
     """A table of runs in your database. `submit` adds a row within your transaction, and a relay submits it once.
 
     `engine` is sync or async, and must lead to the primary server. Each relay opens one connection with its settings
-    and `connect` listeners, outside its pool. The table is added to `metadata`, so `create_all` and Alembic
-    create it.
+    and `connect` listeners, outside its pool. It calls no `begin` listener: if one sets `search_path`, give `schema`.
+    The table is added to `metadata`, so `create_all` and Alembic create it.
+
+    On SQLite, a relay writes between this engine's transactions. It waits for them for up to 5 s.
     """
 
     table: sa.Table
@@ -59,6 +62,7 @@ class Outbox(Source):
             raise ValueError(f"the engine is for {plain.dialect.name}, but an outbox needs PostgreSQL or SQLite")
         self._engine = plain
         guard_first_use(plain)
+        self._turns = turns_of(plain) if plain.dialect.name == "sqlite" else None
         self.table = _define(sa.MetaData() if metadata is None else metadata, table, schema)
         schema = plain.get_execution_options().get("schema_translate_map", {}).get(self.table.schema, self.table.schema)
         quoted = [plain.dialect.identifier_preparer.quote(each) for each in (schema, table) if each]
@@ -177,7 +181,12 @@ class Outbox(Source):
             return work(database.execute)
 
     def _connect(self) -> contextlib.AbstractContextManager[Execute]:
-        return connect(self._engine)
+        return connect(self._engine, self._turns)
+
+    def _remedy(self, error: Exception) -> str | None:
+        if not is_table_missing(error):
+            return None
+        return "create the table, or name its schema with Outbox(schema=...): a relay calls no `begin` listener"
 
 
 def _define(metadata: sa.MetaData, name: str, schema: str | None) -> sa.Table:

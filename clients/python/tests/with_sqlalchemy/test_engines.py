@@ -51,6 +51,13 @@ class Shop:
         with self.engine.connect() as connection:
             return work(connection)
 
+    def create_schema(self) -> None:
+        def create(connection: sa.Connection) -> None:
+            connection.execute(sa.schema.CreateSchema(self.app))
+            connection.commit()
+
+        self.use(create)
+
     def create_table(self) -> None:
         def create(connection: sa.Connection) -> None:
             self.outbox.table.create(connection)
@@ -162,11 +169,7 @@ def test_a_connect_listener_that_leaves_its_transaction_open(open_shop: Open, ch
     def choose_schema(connection: Any, _: object) -> None:
         connection.cursor().execute(f'SET search_path = "{shop.app}"')
 
-    def create_schema(connection: sa.Connection) -> None:
-        connection.execute(sa.schema.CreateSchema(shop.app))
-        connection.commit()
-
-    shop.use(create_schema)
+    shop.create_schema()
     check(shop)
 
 
@@ -209,6 +212,25 @@ def test_pgbouncer_in_transaction_mode(open_shop: Open, check: Any, driver: str)
     # SQLAlchemy's manual gives this setup. The application's connections are too brief to reuse a prepared statement.
     names = {"prepared_statement_name_func": lambda: uuid.uuid4().hex} if driver == "asyncpg" else {}
     check(open_shop(driver, port=int(os.environ["PROBE_PGBOUNCER_PORT"]), poolclass=sa.NullPool, connect_args=names))
+
+
+@pytest.mark.parametrize("driver", POSTGRES_DRIVERS)
+@pytest.mark.parametrize("names_schema", [False, True])
+def test_a_search_path_of_each_transaction_needs_the_schema(
+    open_shop: Open, check: Any, client: taskd.Client, caplog: Any, driver: str, names_schema: bool
+) -> None:
+    names = {"prepared_statement_name_func": lambda: uuid.uuid4().hex} if driver == "asyncpg" else {}
+    shop = open_shop(driver, port=int(os.environ["PROBE_PGBOUNCER_PORT"]), poolclass=sa.NullPool, connect_args=names)
+    sa.event.listen(shop.engine, "begin", lambda each: each.exec_driver_sql(f'SET LOCAL search_path = "{shop.app}"'))
+    shop.create_schema()
+    if names_schema:
+        shop.outbox = Outbox(shop.given, schema=shop.app)
+        check(shop)
+    else:
+        shop.create_table()
+        with shop.outbox.relay(client):
+            until(lambda: caplog.text)
+        assert "Outbox(schema=...)" in caplog.text
 
 
 @pytest.mark.filterwarnings("error")

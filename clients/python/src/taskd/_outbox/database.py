@@ -33,6 +33,10 @@ class Source(ABC):
     def _connect(self) -> AbstractContextManager[Execute]:
         """Opens a connection that commits each statement, and that nothing else uses. It stays in one thread."""
 
+    def _remedy(self, error: Exception) -> str | None:
+        """What a relay's warning advises after this error."""
+        return None
+
 
 class Database:
     """Executes the statements of any thread, one at a time. After an error or a timeout, it connects again.

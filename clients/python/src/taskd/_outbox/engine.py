@@ -12,16 +12,18 @@ import sqlalchemy as sa
 
 from .._model import Json
 from .first_use import relay_connecting
-from .table import DIALECTS, Execute
+from .table import DIALECTS, Execute, is_write
+from .turns import Turns
 
 text = functools.lru_cache(256)(sa.text)
 
 
 @contextlib.contextmanager
-def connect(given: sa.Engine) -> Iterator[Execute]:
+def connect(given: sa.Engine, turns: Turns | None) -> Iterator[Execute]:
     """Connects with the settings and the pool's listeners of the application's engine, but outside its pool.
 
-    That pool may be used up, share one connection, or belong to another event loop.
+    That pool may be used up, share one connection, or belong to another event loop. The engine's own listeners, such as
+    `begin`, are left out: SQLAlchemy has no public way to copy them, and they may need a request or take a write lock.
     """
     if given.dialect.name == "sqlite" and given.url.database in (None, "", ":memory:"):
         raise ValueError("a second connection can't read an SQLite database in memory: give the engine a file")
@@ -30,7 +32,18 @@ def connect(given: sa.Engine) -> Iterator[Execute]:
         with relay_connecting(engine):
             call = stack.enter_context(_open_async(engine) if given.dialect.is_async else _open(engine))
         call(_prepare)
-        yield functools.partial(call, _execute)
+
+        def execute(statement: str, values: Json) -> Any:
+            with turns.writing() if turns and is_write(statement) else contextlib.nullcontext():
+                return call(_execute, statement, values)
+
+        yield execute
+
+
+def is_table_missing(error: Exception) -> bool:
+    """True for PostgreSQL's `undefined_table`, from any of its drivers."""
+    cause = getattr(error, "orig", error)
+    return "42P01" in (getattr(cause, "sqlstate", None), getattr(cause, "pgcode", None))
 
 
 @contextlib.contextmanager

@@ -49,6 +49,7 @@ class Relay:
 
     def __init__(self, source: Source, server: Server) -> None:
         self._table, self._only_app = source._table, source._only_app
+        self._remedy = source._remedy
         self._database = Database(source)
         self._execute = self._database.execute
         self._http = Http(server)
@@ -189,6 +190,8 @@ class Relay:
         if not self._is_closed and time.monotonic() - self._warned >= _WARNING_PAUSE_SECONDS:
             self._warned = time.monotonic()
             cause = str(error).partition("\n")[0] or type(error).__name__  # The other lines quote the statement.
+            if remedy := self._remedy(error):
+                cause += f" ({remedy})"
             logger.warning("the outbox's relay %s, and keeps trying; no row is lost: %s", what, cause)
 
 

@@ -102,6 +102,11 @@ def check_id(row_id: object) -> None:
         raise InvalidRequest(f"id is {row_id!r}: give the id of a refused row, or none for all rows")
 
 
+def is_write(statement: str) -> bool:
+    """For the statements that `Table` executes."""
+    return statement.startswith(("UPDATE", "DELETE"))
+
+
 class Table:
     """Each method but `insert` needs an `Execute` that commits each statement, so a relay holds locks only briefly."""
 
