@@ -453,6 +453,8 @@ class Context(_BaseContext):
 class AsyncContext(_BaseContext):
     """The context of an `async` function. Its methods are those of `Context`, and can be gathered or raced."""
 
+    _before_step: Callable[[str], Awaitable[None]] | None = None
+
     async def emit(self, value: object, *, step: str | None = None) -> None:
         one = self._journal.emitted(value, step)
         if not self._journal.output.offer(one):
@@ -475,6 +477,8 @@ class AsyncContext(_BaseContext):
         cancellable: bool = True,
         returns: Any = None,
     ) -> Any:
+        if self._before_step is not None and name not in self._journal.turns.stored:
+            await self._before_step(name)
         step = self._step(
             name,
             work,

@@ -21,11 +21,9 @@ LABEL = "django-id"
 _FORM = re.compile(r"django-[0-9a-f]{32}")
 
 
-def new_early_id(app: str, idempotency_key: str | None) -> str:
-    """Submissions with the same key get the same id, because they share a run."""
-    if idempotency_key:
-        return f"django-{hashlib.sha256(ascii((app, idempotency_key)).encode()).hexdigest()[:32]}"
-    return f"django-{uuid.uuid4().hex}"
+def new_early_id(*shared: object) -> str:
+    """Submissions that give the same values get the same id. Without values, it is random."""
+    return f"django-{hashlib.sha256(ascii(shared).encode()).hexdigest()[:32] if shared else uuid.uuid4().hex}"
 
 
 def is_early_id(run_id: object) -> bool:

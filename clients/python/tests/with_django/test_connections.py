@@ -1,5 +1,6 @@
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import httpx
 import pytest
@@ -9,7 +10,7 @@ from django.db import transaction
 import taskd
 
 from .conftest import Start
-from .probe.tasks import connection_id, query, transact
+from .probe.tasks import connection_id, query, step_beside_a_transaction, transact, transact_async, transact_manually
 from .test_options import immediate
 
 OF_APP = "from pg_stat_activity where application_name = %s"
@@ -68,10 +69,16 @@ def test_a_step_raises_inside_the_tasks_transaction(start: Start, client: taskd.
         with pytest.raises(taskd.RunFailed, match=f"the step 'around' is inside .*atomic.*'{database}'"):
             client.result(transact.enqueue(database).id, timeout=60)
     assert client.result(transact.enqueue("default", catches=True).id, timeout=60) == ["after"]
+    for result in (transact_manually.enqueue(), transact_async.enqueue(True), transact_async.enqueue(False)):
+        with pytest.raises(taskd.RunFailed, match=r"the step 'around' is inside .*'default'"):
+            client.result(result.id, timeout=60)
+    assert client.result(step_beside_a_transaction.enqueue().id, timeout=60) == ["beside", True]
 
 
 def test_the_immediate_backend_counts_only_the_tasks_own_transaction() -> None:
     with immediate(), transaction.atomic():
         assert transact.enqueue("default", catches=True).return_value == ["after"]
-        [error] = transact.enqueue("default").errors
-    assert "the step 'around' is inside" in error.traceback
+        beside: Any = step_beside_a_transaction.enqueue()
+        assert beside.return_value == ["beside", True]
+        results: Any = [transact.enqueue("default"), transact_async.enqueue(True), transact_async.enqueue(False)]
+    assert all("the step 'around' is inside" in each.errors[0].traceback for each in results)

@@ -104,6 +104,15 @@ def test_a_schedule_follows_the_time_zone(app: str, outbox: bool, schedule: Any,
     assert (stored.raw.get("zone") or "UTC") == (zone or "UTC")
 
 
+@override_settings(TIME_ZONE="Asia/Tokyo")
+def test_a_changed_schedule_follows_the_time_zone(app: str) -> None:
+    client = flaky.get_backend().client
+    client.put_job(app, "job", every=3_600, **submission(flaky))
+    changes: list[Any] = [{"cron": "0 3 * * *", "every": None}, {"zone": "UTC"}, {"cron": "0 4 * * *"}, {"zone": None}]
+    zones = [client.update_job(app, "job", **each).raw["zone"] for each in changes]
+    assert zones == ["Asia/Tokyo", "UTC", "UTC", "Asia/Tokyo"]
+
+
 def test_a_worker_brings_its_jobs(client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture) -> None:
     assert "jobSet" not in worker_of()._login_profile()
     assert "yearly are not stored" in caplog.text

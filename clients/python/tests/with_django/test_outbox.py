@@ -25,7 +25,7 @@ from taskd._outbox.relay import Relay
 from taskd.django.outbox.models import Row
 
 from .conftest import Start
-from .probe.tasks import add, decline, total
+from .probe.tasks import add, decline, flaky, total
 from .test_backend import finished
 from .test_options import backend, immediate
 from .test_transactions import submitted
@@ -165,6 +165,11 @@ def test_a_refused_task_has_failed_until_it_is_retried(client: taskd.Client, app
     assert decline.get_result(result.id).status == "READY"
     relay_all()
     assert (decline.get_result(result.id).status, command("refused")) == ("READY", "")
+
+
+def test_the_id_never_names_the_run_of_another_task() -> None:
+    assert decline.using(idempotency_key="a").enqueue("no").id != flaky.using(idempotency_key="a").enqueue().id
+    relay_all()
 
 
 def test_tasks_with_one_idempotency_key_share_their_id(client: taskd.Client, app: str) -> None:

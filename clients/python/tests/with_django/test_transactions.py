@@ -3,7 +3,9 @@
 import asyncio
 import contextlib
 import re
+import socket
 import unittest
+from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -11,7 +13,7 @@ from unittest.mock import patch
 
 import pytest
 from asgiref.sync import async_to_sync
-from conftest import Taskd, free_port
+from conftest import Taskd, free_port, until
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, transaction
@@ -22,6 +24,7 @@ from django.test import AsyncClient as AsyncBrowser
 from django.test import Client as Browser
 from django.test import TestCase, override_settings
 from django.urls import path
+from django.utils import timezone
 
 import taskd
 from taskd._http import Http
@@ -150,17 +153,56 @@ def test_a_duplicate_names_the_earlier_run(client: taskd.Client) -> None:
     assert (stored_id, skipped.id) == (first.id, second.id)
 
 
-def test_an_enqueue_is_one_request(client: taskd.Client, app: str) -> None:
+def test_outside_a_transaction_the_id_is_that_of_the_run(client: taskd.Client) -> None:
+    labels = dict.fromkeys("abcdefgh", "x")
+    result = decline.using(idempotency_key="a", labels=labels).enqueue("no")
+    assert (client.get(result.id).id, client.get(result.id).labels) == (result.id, labels)
+
+
+@pytest.mark.parametrize("block", [contextlib.nullcontext(), transaction.atomic()])
+def test_an_id_keeps_its_run_when_the_key_is_used_again(client: taskd.Client, app: str, block: Any) -> None:
+    def is_free() -> bool:
+        with contextlib.suppress(taskd.NotFound):
+            return not client.get(taskd.RunKey(app, "a"))
+        return True
+
+    ids = []
+    for message in ("first", "second"):
+        until(is_free)
+        with block:
+            ids.append(decline.using(idempotency_key="a", idempotency_for=0.05).enqueue(message).id)
+        client.cancel(ids[-1])
+    assert [decline.get_result(each).args for each in ids] == [["first"], ["second"]]
+
+
+def test_tasks_that_wait_with_one_key_share_their_id(client: taskd.Client, app: str) -> None:
+    client.submit(app, **submission(decline.using(idempotency_key="foreign"), "foreign"))
+    with patch("taskd.django._previews.time.time", return_value=0), transaction.atomic():
+        ids = [decline.using(idempotency_key=each).enqueue("own").id for each in ("a", "a", "foreign")]
+    assert [decline.get_result(each).args for each in ids] == [["own"], ["own"], ["foreign"]]
+
+
+def test_a_silent_server_is_asked_only_once() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent, backend(url=f"http://127.0.0.1:{silent.getsockname()[1]}"):
+        with patch.object(Http, "send", autospec=True, side_effect=Http.send) as send, transaction.atomic():
+            for each in "abc":
+                decline.using(idempotency_key=each, uses={each: 1}).enqueue("no")
+            transaction.set_rollback(True)
+        assert send.call_count == 1
+
+
+def test_an_enqueue_is_one_submit(client: taskd.Client, app: str) -> None:
     foreign = client.submit(app, **submission(decline.using(idempotency_key="foreign"), "no"))
     keys = (None, "a", "a", "foreign")
     tasks = [*(decline.using(idempotency_key=each) for each in keys), *[decline.using(key="b", overlap="skip")] * 2]
     with transaction.atomic():  # The server checks each set of settings once.
         decline.using(idempotency_key="first").enqueue("no")
         decline.using(key="first", overlap="skip").enqueue("no")
-    for block in (contextlib.nullcontext(), transaction.atomic()):
+    # In a transaction, a task with an idempotency key first asks who has that.
+    for block, reads in ((contextlib.nullcontext(), []), (transaction.atomic(), ["GET"] * 3)):
         with patch.object(Http, "send", autospec=True, side_effect=Http.send) as send, block:
             results = [each.enqueue("no") for each in tasks]
-        assert [each.args[1].method for each in send.call_args_list] == ["POST"] * len(tasks)
+        assert [each.args[1].method for each in send.call_args_list] == reads + ["POST"] * len(tasks)
         assert (results[1].id, results[3].id, results[4].id) == (results[2].id, foreign, results[5].id)
         assert [each.enqueued_at for each in results] == [client.get(each.id).created for each in results]
 
@@ -170,9 +212,14 @@ def test_the_idempotency_key_of_another_task_is_refused(client: taskd.Client) ->
     other, refusal = add.using(idempotency_key="order-7"), r"add was not enqueued, .*'order-7' belongs to .*decline"
     with pytest.raises(taskd.InvalidRequest, match=refusal):
         other.enqueue(Decimal(1))
+    with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match=refusal):
+        other.enqueue(Decimal(1))
     with transaction.atomic():
-        result: Any = other.enqueue(Decimal(1))
-    assert re.search(refusal, result.errors[0].traceback)
+        decline.using(idempotency_key="order-8").enqueue("first")
+        result: Any = add.using(idempotency_key="order-8").enqueue(Decimal(1))
+    assert re.search(refusal.replace("7", "8"), result.errors[0].traceback)
+    with pytest.raises(TaskResultDoesNotExist):
+        result.refresh()
 
 
 def test_a_failed_submit_is_logged_and_stops_nothing(
@@ -181,10 +228,12 @@ def test_a_failed_submit_is_logged_and_stops_nothing(
     def receive(**_: Any) -> None:
         raise KeyError("receiver")
 
+    client.budgets.put(app, "missing", concurrency=1)
     task_enqueued.connect(receive)
     try:
         with transaction.atomic():
             lost = flaky.using(uses={"missing": 1}).enqueue()
+            client.budgets.remove(app, "missing")
             kept: list[Any] = [decline.enqueue("one"), decline.enqueue("two")]
             transaction.on_commit(lambda: kept.append(lost))
     finally:
@@ -214,6 +263,10 @@ def test_errors(client: taskd.Client) -> None:
             decline.using(**options).enqueue("refused before the commit")
     with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match="strategy"):
         decline.using(strategy="unknown").enqueue("only the server knows this rule")
+    with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match="3660 days ahead"):
+        decline.using(run_after=timezone.now() + timedelta(4_000)).enqueue("too late")
+    with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match="no budget 'missing'"):
+        decline.using(uses={"missing": 1}).enqueue("no")
     with backend(on_commit="no"), pytest.raises(ImproperlyConfigured, match="True or False"):
         decline.enqueue("no")
 
@@ -231,7 +284,7 @@ def test_the_immediate_backend_waits_for_no_commit() -> None:
         assert add.enqueue(Decimal(1)).is_finished
 
 
-def test_a_test_case_calls_the_callbacks_itself() -> None:
+def test_a_test_case_calls_the_callbacks_itself(client: taskd.Client) -> None:
     class Case(TestCase):
         databases = "__all__"
 
@@ -240,6 +293,11 @@ def test_a_test_case_calls_the_callbacks_itself() -> None:
                 result: Any = add.enqueue(Decimal(1))
                 assert not result.is_finished
             assert result.return_value == 1
+            with self.captureOnCommitCallbacks(execute=True):
+                result = decline.enqueue("no")
+            client.cancel(result.id)
+            result.refresh()
+            assert result.status == "FAILED"
 
     unittest.TestSuite([Case("test")]).debug()
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from .._errors import InvalidRequest
@@ -71,6 +71,9 @@ def _check_option(option: str, value: Any) -> None:
         raise InvalidRequest(f"{option} has {_bytes_of(value)} bytes; at most {TEXT_BYTES_MAX[option]} are allowed")
     elif option == "overlap" and value not in RUN_OVERLAPS:
         raise InvalidRequest(f"overlap is {value!r}: give {' or '.join(map(repr, RUN_OVERLAPS))}")
+    elif option == "run_at" and isinstance(value, datetime) and value.tzinfo:
+        if value - datetime.now(timezone.utc) > (most := timedelta(milliseconds=RANGES["delay"][1])):
+            raise InvalidRequest(f"the run would start at {value}: give a time at most {most.days} days ahead")
     elif option == "labels":
         _check_labels(value)
 

@@ -27,26 +27,27 @@ def tend_connections(ctx: object) -> Any:
         return contextlib.nullcontext()
     if _pid != os.getpid():
         _forget_inherited()
-    guard_steps(ctx)
-    return _around_async() if isinstance(ctx, AsyncContext) else _around()
+    return _around_async(ctx) if isinstance(ctx, AsyncContext) else _around(ctx)
 
 
 @contextlib.contextmanager
-def _around() -> Iterator[None]:
+def _around(ctx: object) -> Iterator[None]:
     db.reset_queries()
     db.close_old_connections()
     try:
-        yield
+        with guard_steps(ctx):
+            yield
     finally:
         _finish(keeps_thread=True)
 
 
 @contextlib.asynccontextmanager
-async def _around_async() -> AsyncIterator[None]:
+async def _around_async(ctx: AsyncContext) -> AsyncIterator[None]:
     # As under ASGI, the queries of each run get a thread of their own.
     async with ThreadSensitiveContext():
         try:
-            yield
+            async with guard_steps(ctx):
+                yield
         finally:
             await sync_to_async(_finish)(keeps_thread=False)
 

@@ -9,7 +9,7 @@ from django.conf import settings
 
 from .._answers import Job
 from .._client import Client
-from .._model import JobOptions
+from .._model import JobChange, JobOptions, Json
 from .._submittable import Submittable
 
 if TYPE_CHECKING:
@@ -34,3 +34,13 @@ class ProjectClient(Client):
     def put_job(self, app: str, name: str, processor: str | Submittable[Any], **options: Unpack[JobOptions]) -> Job:
         # A task of `taskd.Worker` may have a zone of its own, which an option would replace.
         return super().put_job(app, name, processor, **(with_zone(options) if isinstance(processor, str) else options))
+
+    def update_job(self, app: str, name: str, **options: Unpack[JobChange]) -> Job:
+        """A job keeps the zone that it has, unless that is reset."""
+        if options.get("zone") is None and options.keys() & {"zone", *_IN_A_ZONE}:
+            job = self.get_job(app, name).raw
+            stored = {each: job.get(each) or None for each in ("zone", "cron", "calendars")}
+            changed: Json = {**stored, "only_workdays": job.get("onlyWorkdays"), **options}
+            if changed["zone"] is None and (zone := with_zone(changed)["zone"]):
+                options["zone"] = zone
+        return super().update_job(app, name, **options)

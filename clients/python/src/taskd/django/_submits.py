@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import functools
 import math
 import time
 from datetime import datetime
-from typing import Any
+from typing import NamedTuple
 
 from .._client import Client
-from .._early_ids import LABEL, early_id_of
-from .._errors import InvalidRequest, OutcomeUnknown, TaskdError, Unavailable
+from .._early_ids import early_id_of
+from .._errors import InvalidRequest, OutcomeUnknown, Unavailable
 from .._http import Request, path_of
-from .._model import encode
-from .._outbox.checks import check_run
 from .._own_duplicate import warn_of_own_duplicate
-from .._submissions import body_of
 from ._results import django_time, update
 from ._tasks import TaskResult
 
@@ -23,23 +19,17 @@ EXTRA_SECONDS = 1
 """The time limit of a request that must not hold its caller up."""
 
 
-def check_settings(client: Client, app: str, run: Any) -> None:
-    """Refuses bad settings while the transaction can still roll back. An outage doesn't refuse."""
-    try:
-        check_run(app, run)
-        # The server is asked once for each set of settings, so leave out the values that differ from task to task.
-        shared = {name: each for name, each in run.items() if name not in ("arguments", "labels", "run_at", "delay")}
-        keys: Any = {name: LABEL for name in ("key", "idempotency_key") if run.get(name)}
-        _ask_to_check(client, encode({"run": body_of(shared | keys)}))
-    except InvalidRequest as refusal:
-        raise InvalidRequest(f"{refusal} (in a transaction, the run also gets the label {LABEL})") from None
-    except TaskdError:
-        pass
+def key_is_taken(task: str, key: str | None, run_id: str, other_task: str) -> InvalidRequest:
+    taken = f"its idempotency key {key!r} belongs to run {run_id} of {other_task}"
+    return InvalidRequest(f"{task} was not enqueued, because {taken}: put the task's name into the key")
 
 
-@functools.lru_cache(maxsize=1_024)
-def _ask_to_check(client: Client, settings: bytes) -> None:
-    client._http.send(Request("POST", "/runs/check", settings, timeout=EXTRA_SECONDS), 0)
+class Ready(NamedTuple):
+    """The body of a submit, with the idempotency key and the early id that are in it."""
+
+    body: bytes
+    key: str | None
+    early_id: str | None
 
 
 class Submitter:
@@ -49,14 +39,13 @@ class Submitter:
         self._app = app
         self._gave_up_at = -math.inf
 
-    def submit(
-        self, client: Client, result: TaskResult, body: bytes, key: str | None, held_since: float = math.inf
-    ) -> datetime | None:
-        """Makes the result name the run, and returns when that was created. `key` is the idempotency key in `body`.
+    def submit(self, client: Client, result: TaskResult, ready: Ready, held_since: float = math.inf) -> datetime | None:
+        """Makes the result name the run, and returns when that was created.
 
         A task that was held back while an earlier one has waited for the server in vain gets only one short try.
         Otherwise the end of a transaction would wait `retry_for` for each of its tasks.
         """
+        body, key, early_id = ready
         is_hurried = held_since <= self._gave_up_at
         limit = EXTRA_SECONDS if is_hurried else Request.timeout
         path = f"{path_of('apps', self._app, 'runs')}?describe=true"
@@ -70,10 +59,8 @@ class Submitter:
         self._gave_up_at, run_id = -math.inf, answer["id"]
         warn_of_own_duplicate(self._app, run_id)
         if key not in (None, result.id) and (other := answer.get("processor")):
-            taken = f"its idempotency key {key!r} belongs to run {run_id} of {other}"
-            name = result.task.module_path
-            raise InvalidRequest(f"{name} was not enqueued, because {taken}: put the task's name into the key")
+            raise key_is_taken(result.task.module_path, key, run_id, other)
         # Only an earlier run comes with its labels, and it may have another early id, or none.
-        if not result.id or ("labels" in answer and early_id_of(answer) != result.id):
+        if result.id != (early_id_of(answer) if "labels" in answer else early_id):
             update(result, id=run_id)
         return django_time(answer.get("created"))

@@ -55,14 +55,16 @@ def _without_autocommit(alias: str) -> TransactionManagementError:
 def pending_result(result_id: str) -> TaskResult | None:
     """Returns the result of a task that waits for a transaction of this thread."""
     callbacks = (entry[1] for each in db.connections.all(initialized_only=True) for entry in each.run_on_commit)
-    return next((it.result for it in callbacks if isinstance(it, _Callback) and it.result.id == result_id), None)
+    # `captureOnCommitCallbacks` leaves the callbacks that it has called in the list.
+    waiting = (it.result for it in callbacks if isinstance(it, _Callback) and it.commits_left > 0)
+    return next((each for each in waiting if each.id == result_id), None)
 
 
 class _Callback:
     def __init__(self, result: TaskResult, submit: Callable[[], None], commits: int) -> None:
-        self.result, self._submit, self._commits = result, submit, commits
+        self.result, self._submit, self.commits_left = result, submit, commits
 
     def __call__(self) -> None:
-        self._commits -= 1
-        if self._commits == 0:
+        self.commits_left -= 1
+        if self.commits_left == 0:
             self._submit()

@@ -37,11 +37,12 @@ from .._submissions import body_of
 from ._discovery import import_task
 from ._frameworks import RUN_OPTIONS, Framework, framework_of, frameworks, is_task
 from ._outbox import Outbox, OutboxClient, Stored, problem_of
+from ._previews import check_settings, id_of_earlier_run, id_of_new_run
 from ._results import add_error, new_result, result_of, result_of_row, update
 from ._schedules import ProjectClient, with_zone
 from ._signals import send_finished, send_started
 from ._steps import guard_steps
-from ._submits import EXTRA_SECONDS, Submitter, check_settings
+from ._submits import EXTRA_SECONDS, Ready, Submitter
 from ._tasks import Task, TaskResult, arguments_of, call, checked_value, schema_of
 from ._transactions import after_commit, must_wait, pending_result
 
@@ -210,7 +211,7 @@ class TaskdBackend(_Backend):
 
     @property
     def client(self) -> Client:
-        """For what Django has no call for, such as `cancel(result.id)`. Its `put_job` follows `TIME_ZONE`."""
+        """For what Django has no call for, such as `cancel(result.id)`. Its jobs follow `TIME_ZONE`."""
         return OutboxClient(self._client, self.outbox) if self.outbox else ProjectClient(self._client)
 
     @property
@@ -240,22 +241,23 @@ class TaskdBackend(_Backend):
         run = _submission(task, arguments := arguments_of(task, args, kwargs), self)
         if self.outbox:
             return self._store(self.outbox, task, run)
-        commits_first, key = self._commits_first(task), run.get("idempotency_key")
-        is_held, early_id = commits_first and must_wait(), ""
-        # A later task with the same key may wait for a commit, and must then find this run by its early id.
-        if is_held or (commits_first and key):
-            run = _with_id(run, early_id := new_early_id(self.app, key))
-        body, key = encode(body_of(run, self.app)), run.get("idempotency_key")
-        result = new_result(task, early_id, arguments.json)
-        if is_held:
-            check_settings(self._client, self.app, run)
-            _hold(result, functools.partial(self._submit, result, body, key, time.monotonic()))
-        else:
-            self._enqueued(result, self._submitter.submit(self._client, result, body, key))
+        if not (self._commits_first(task) and must_wait()):
+            result = new_result(task, "", arguments.json)
+            self._enqueued(result, self._submitter.submit(self._client, result, self._ready(run)))
+            return result
+        early_id = id_of_new_run(self.app, run)
+        ready = self._ready(named := _with_id(run, early_id), early_id)
+        check_settings(self._client, self.app, named)
+        result = new_result(task, id_of_earlier_run(self._client, self.app, run) or early_id, arguments.json)
+        _hold(result, functools.partial(self._submit, result, ready, time.monotonic()))
         return result
 
+    def _ready(self, run: Any, early_id: str | None = None) -> Ready:
+        return Ready(encode(body_of(run, self.app)), run.get("idempotency_key"), early_id)
+
     def _store(self, outbox: Outbox, task: Task, run: Any) -> TaskResult:
-        early_id = new_early_id(self.app, run.get("idempotency_key"))
+        key = run.get("idempotency_key")
+        early_id = new_early_id(self.app, task.module_path, key) if key else new_early_id()
         check_run(self.app, run)
         # The outbox needs no key. But a skipped task gives its key to the earlier run, where `_run_of` finds it.
         named = (_with_id if run.get("overlap") == "skip" or "idempotency_for" in run else _with_label)(run, early_id)
@@ -268,8 +270,8 @@ class TaskdBackend(_Backend):
         _hold(result, insert) if outbox._must_wait() else insert()
         return result
 
-    def _submit(self, result: TaskResult, body: bytes, key: str, held_since: float) -> None:
-        self._enqueued_late(result, self._submitter.submit(self._client, result, body, key, held_since))
+    def _submit(self, result: TaskResult, ready: Ready, held_since: float) -> None:
+        self._enqueued_late(result, self._submitter.submit(self._client, result, ready, held_since))
 
     def _enqueued_late(self, result: TaskResult, created: datetime | None = None) -> None:
         """For after the commit, where a receiver that raises must not stop the other tasks."""

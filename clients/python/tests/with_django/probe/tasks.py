@@ -1,13 +1,14 @@
 import asyncio
 import os
 import signal
+import threading
 from contextlib import nullcontext, suppress
 from datetime import date
 from decimal import Decimal
 from typing import Any
 from uuid import UUID, uuid4
 
-from asgiref.sync import sync_to_async
+from asgiref.sync import async_to_sync, sync_to_async
 from django.db import connection, transaction
 from django.tasks import task
 from pydantic import BaseModel, Field
@@ -110,6 +111,42 @@ def transact(context: Any, database: str, catches: bool = False) -> list[str]:
         context.taskd.step("around", lambda _: done.append("around"))
     context.taskd.sleep("a moment", 0.01)
     return [context.taskd.step("after", lambda _: "after"), *(each for each in done if each == "around")]
+
+
+@task(takes_context=True)
+def transact_manually(context: Any) -> None:
+    transaction.set_autocommit(False)
+    try:
+        context.taskd.step("around", lambda _: None)
+    finally:
+        transaction.set_autocommit(True)
+
+
+@task(takes_context=True)
+async def transact_async(context: Any, has_helper: bool) -> None:
+    if has_helper:
+        await sync_to_async(transaction.atomic(async_to_sync(context.taskd.step)))("around", lambda _: None)
+        return
+    await sync_to_async((block := transaction.atomic()).__enter__)()
+    try:
+        await context.taskd.step("around", lambda _: None)
+    finally:
+        await sync_to_async(block.__exit__)(None, None, None)
+
+
+@task(takes_context=True)
+async def step_beside_a_transaction(context: Any) -> Any:
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    @transaction.atomic
+    def hold(_: str) -> bool:
+        has_begun.set()
+        return may_end.wait(60)
+
+    holding = asyncio.ensure_future(context.taskd.step("hold", sync_to_async(hold)))
+    await asyncio.to_thread(has_begun.wait, 60)
+    asyncio.get_running_loop().call_soon(may_end.set)
+    return [await context.taskd.step("beside", lambda _: "beside"), await holding]
 
 
 @task(takes_context=True)
