@@ -82,6 +82,15 @@ t.test('a flow lingers through a short sleep, but not beside a long one or in a 
   await roomy.all({ operation: 'sleeps', name: 'long', delayMs: 3_000 });
   t.same(await roomy.linger(3), { steps: [], entries: 3, mustLeave: true });
 
+  const working = await take(t, 'working');
+  await working.all({ operation: 'sleeps', name: 'long', delayMs: 60_000 });
+  const stay = { id: 1, operation: 'changes', knownEntries: 1, lingers: true, mayBeAtWork: true };
+  t.match(
+    await working.send(stay, { id: 2, operation: 'logs' }),
+    { length: 1, 0: { id: 2 } },
+    'work outside steps stays',
+  );
+
   const full = await take(t, 'full', 1);
   await full.all({ operation: 'sleeps', name: 'short', delayMs: 900 });
   t.same(await full.linger(1), { steps: [], entries: 1, mustLeave: true });

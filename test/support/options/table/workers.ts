@@ -35,6 +35,7 @@ const accepted = { testedIn: 'admin/http/worker-accepted' };
 const stepRows = { leaseToken, name: { value: 'charge' }, traceparent, inOrder: { value: true }, accepted };
 const inPayments = { testedIn: 'admin/http/worker-payments' };
 const inStories = { testedIn: 'stories/python' };
+const inRequests = { testedIn: 'admin/http/worker-requests' };
 const inServices = { testedIn: 'admin/http/worker-services' };
 
 const inUndo = { testedIn: 'admin/http/worker-undo' };
@@ -324,8 +325,14 @@ export const workerOperations: readonly Operation[] = [
     id: 'awaitStepChanges',
     ...step,
     given: { ...lease, knownEntries: 0 },
-    rows: { leaseToken, knownEntries: { testedIn: 'admin/http/http-steps' } },
+    rows: {
+      leaseToken,
+      knownEntries: { testedIn: 'admin/http/http-steps' },
+      lingers: inRequests,
+      mayBeAtWork: inRequests,
+    },
   },
+  { id: 'sendRequests', ...step, given: {}, rows: { requests: inRequests } },
   {
     id: 'setAwaitedRuns',
     ...step,
