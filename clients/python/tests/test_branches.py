@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import importlib
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -10,7 +11,7 @@ from typing import Any
 
 import pytest
 from conftest import Taskd, until
-from simulated import FakeServer, execute, now, raising, run
+from simulated import FakeServer, execute, now, raising, run, simulate
 
 import taskd
 from taskd.testing import Signal, arun_processor, run_processor
@@ -59,10 +60,8 @@ async def shielded(*branches: Any) -> Any:
 JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limited, background, shielded])
 
 
-@pytest.mark.parametrize(
-    ("join", "unwinds_at"), [(gather, 0), (group, 0), (limited, 0), (background, 0), (first, 60), (completed, 60)]
-)
-def test_a_run_that_only_waits_leaves_when_the_server_says_so(join: Any, unwinds_at: int) -> None:
+@pytest.mark.parametrize("join", [gather, first, completed, group, limited, background])
+def test_a_run_that_only_waits_unwinds_when_the_server_says_so(join: Any) -> None:
     ends = []
 
     async def work(ctx: taskd.AsyncContext) -> None:
@@ -72,21 +71,54 @@ def test_a_run_that_only_waits_leaves_when_the_server_says_so(join: Any, unwinds
             ends.append(now())
 
     server = execute(work, waits=[OPEN], sleeps=[OPEN])
-    assert (server.times("suspensions"), ends) == ([0], [unwinds_at])
+    assert (server.times("suspensions"), ends) == ([0], [0])
     assert server.bodies("wakes") == server.bodies("logs") == []
 
 
-def test_a_processor_that_was_left_unwinds_when_its_run_comes_back() -> None:
-    lock, got = asyncio.Lock(), []
+def test_a_processor_that_was_left_has_unwound_before_its_run_begins_again() -> None:
+    events = []
 
     async def work(ctx: taskd.AsyncContext) -> None:
-        async with lock:
-            got.append(now())
-            await first(ctx.wait_for("a"), ctx.sleep("b", 99))
+        events.append("open")
+        try:
+            await behind_semaphore(ctx)
+        finally:
+            await asyncio.sleep(0.5)
+            events.append("close")
 
     again = run() | {"leaseToken": 2}
-    server = FakeServer(exchange=[{"runs": [run()]}, {}, {"runs": [again]}], waits=[OPEN], sleeps=[OPEN]).serve(work)
-    assert len(got) == 2 and got[1] < 60 and server.bodies("wakes") == []
+    server = FakeServer(exchange=[{"runs": [run()]}, {}, {"runs": [again]}], calls=[OPEN]).serve(work)
+    assert (events, server.bodies("wakes")) == (["open", "close"] * 2, [])
+
+
+def test_a_branch_whose_wait_was_just_stored_is_not_at_work() -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        async def later() -> None:
+            await ctx.step("first", lambda _: asyncio.sleep(0.2))
+            await ctx.sleep("b", 99)
+
+        await gather(ctx.wait_for("a"), later())
+
+    server = execute(work, waits=[OPEN], sleeps=[OPEN | {"index": 1}])
+    assert [each["mayBeAtWork"] for each in server.bodies("changes") if "lingers" in each] == [False]
+
+
+def test_a_heartbeat_is_cancelled_at_once_on_a_loop_with_its_own_factory() -> None:
+    ends = []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        if ctx.run_id == "0:1":
+            loop: Any = asyncio.get_running_loop()
+            loop.set_task_factory(lambda loop, coroutine, **options: asyncio.Task(coroutine, loop=loop, **options))
+            return
+        beat = asyncio.create_task(asyncio.sleep(999))
+        try:
+            await ctx.wait_for("a")
+        finally:
+            ends.append(beat.cancel() and now())
+
+    server = FakeServer(exchange=[{"runs": [run(1)]}, {}, {"runs": [run(2)]}], waits=[OPEN]).serve(work)
+    assert ends == server.times("suspensions")
 
 
 @pytest.mark.skipif(sys.version_info < (3, 12), reason="no eager tasks")
@@ -168,15 +200,6 @@ def test_a_branch_at_work_gets_to_its_step_or_wakes_its_run(join: Any, seconds: 
 def test_work_that_wins_a_race_after_the_suspension_wakes_the_run(race: Any) -> None:
     server = execute(lambda ctx: race(ctx.wait_for("a"), asyncio.sleep(8)), waits=[OPEN])
     assert (server.bodies("wakes"), server.exchanged("reports")) == ([{"leaseToken": 1, "busyMs": 8_000}], [])
-
-
-def test_a_race_against_a_future_that_is_no_branch_wakes_the_run() -> None:
-    async def work(ctx: taskd.AsyncContext) -> None:
-        loop = asyncio.get_running_loop()
-        loop.call_later(8, (other := loop.create_future()).set_result, None)
-        await asyncio.wait([other, asyncio.create_task(ctx.wait_for("a"))], return_when=asyncio.FIRST_COMPLETED)
-
-    assert execute(work, waits=[OPEN]).times("wakes") == [8]
 
 
 @pytest.mark.parametrize("join", [gather, first, completed, group, limited, shielded])
@@ -472,7 +495,7 @@ def test_the_kit_and_a_processor_override_strict_cancel() -> None:
 
 @pytest.mark.parametrize("is_eager", [False, True])
 def test_the_tasks_of_anyio_are_branches(is_eager: bool) -> None:
-    anyio, got = pytest.importorskip("anyio"), []
+    anyio, got = importlib.import_module("anyio"), []
 
     async def work(ctx: taskd.AsyncContext) -> None:
         async def wait(name: str) -> None:
@@ -487,5 +510,5 @@ def test_the_tasks_of_anyio_are_branches(is_eager: bool) -> None:
         asyncio.get_running_loop().set_task_factory(vars(asyncio).get("eager_task_factory") if is_eager else None)
         await arun_processor(work, signals=[Signal("late", 2, after=0.3), Signal("early", 1, after=0.1)])
 
-    asyncio.run(main())
+    simulate(main())
     assert got == [1]

@@ -133,8 +133,10 @@ def test_the_loop_keeps_its_own_task_factory(server: Taskd, app: str, has_factor
         return asyncio.Task(coroutine, loop=loop, **options)
 
     async def race(ctx: taskd.AsyncContext) -> None:
+        lock = asyncio.Lock()
         try:
-            await asyncio.wait([asyncio.create_task(ctx.sleep("long", 999))])
+            await lock.acquire()
+            await asyncio.gather(ctx.sleep("long", 999), lock.acquire() if ctx.raw["app"] == app else asyncio.sleep(0))
         finally:
             unwound.append(ctx.run_id)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import sys
 from collections.abc import Callable, Coroutine, Generator, Iterator
 from types import CodeType
@@ -21,8 +22,45 @@ class Followed(Coroutine[Any, Any, Any]):
     def __init__(self, inner: Coroutine[Any, Any, Any], parent: Task | None, moved: Callable[[], object]) -> None:
         self._inner, self.parent, self._moved = inner, parent, moved
         self.awaited: asyncio.Future[Any] | None = None
+        self.awaiters = 0
+        """The task's callbacks, such as that of a `gather`."""
+        self.may_time_out = False
+        """Code has asked how often the task was cancelled, as `asyncio.timeout` does when its block begins."""
+        self._task: Task | None = None
+
+    def watch(self, task: Any) -> None:
+        """Wraps methods of this one task, because the loop's own factory may have chosen its class."""
+        if self._task is None:
+            self._task = task
+            task.add_done_callback, task.remove_done_callback = self._add_callback, self._remove_callback
+            if sys.version_info >= (3, 11):
+                task.cancelling = self._cancelling
+
+    def unwatch(self) -> None:
+        """Without this, the task would be in a cycle of references."""
+        for name in ("add_done_callback", "remove_done_callback", "cancelling"):
+            with contextlib.suppress(AttributeError):
+                delattr(self._task, name)
+
+    def _add_callback(self, callback: Callable[[Any], object], /, **options: Any) -> None:
+        # A callback such as `tasks.discard` only drops a reference.
+        self.awaiters += not isinstance(getattr(callback, "__self__", None), set | list)
+        self._call("add_done_callback", callback, **options)
+
+    def _remove_callback(self, callback: Callable[[Any], object], /) -> Any:
+        self.awaiters -= (count := self._call("remove_done_callback", callback))
+        return count
+
+    def _cancelling(self) -> Any:
+        self.may_time_out = True
+        return self._call("cancelling")
+
+    def _call(self, method: str, *args: object, **options: object) -> Any:
+        return getattr(type(self._task), method)(self._task, *args, **options)
 
     def send(self, value: Any = None) -> Any:
+        if self._task is None:  # An eager task begins before its creator has it.
+            self.watch(asyncio.current_task())
         self._moved()
         self.awaited = self._inner.send(value)
         return self.awaited
@@ -52,26 +90,9 @@ class Followed(Coroutine[Any, Any, Any]):
 
 
 class WatchedTask(Task):
-    """Knows what other code does with it."""
+    """Knows whether any code has looked at its outcome. None looks at the loser of a race."""
 
     was_read = False
-    """Code has looked at its outcome. None looks at the loser of a race."""
-    may_time_out = False
-    """Code has asked how often it was cancelled, as `asyncio.timeout` does when its block begins."""
-    _awaiters = 0
-
-    @property
-    def is_awaited(self) -> bool:
-        return self._awaiters > 0
-
-    def add_done_callback(self, callback: Callable[[Any], object], /, **options: Any) -> None:
-        # A callback such as `tasks.discard` only drops a reference.
-        self._awaiters += not isinstance(getattr(callback, "__self__", None), set | list)
-        super().add_done_callback(callback, **options)
-
-    def remove_done_callback(self, callback: Callable[[Any], object], /) -> int:
-        self._awaiters -= (count := super().remove_done_callback(callback))
-        return count
 
     def done(self) -> bool:
         is_done = super().done()
@@ -89,12 +110,6 @@ class WatchedTask(Task):
     def __await__(self) -> Generator[Any, None, Any]:
         self.done()
         return super().__await__()
-
-    if sys.version_info >= (3, 11):
-
-        def cancelling(self) -> int:
-            self.may_time_out = True
-            return super().cancelling()
 
 
 class TaskFactory:
@@ -124,11 +139,10 @@ class TaskFactory:
             self._loop.set_task_factory(self._earlier)
 
     def _construct(self, coroutine: Any, /, *, loop: asyncio.AbstractEventLoop, **options: Any) -> Task:
-        def create(coroutine: Any, must_watch: bool, kind: type[Task] = WatchedTask) -> Task:
-            is_plain = self._earlier in (None, getattr(asyncio, "eager_task_factory", None))
-            if must_watch or is_plain or (self._is_eager and not options.pop("eager_start", False)):
-                return kind(coroutine, loop=loop, **options)
+        def create(coroutine: Any, is_watched: bool) -> Task:
+            if is_watched or self._earlier is None or (self._is_eager and not options.pop("eager_start", False)):
+                return (WatchedTask if is_watched else asyncio.Task)(coroutine, loop=loop, **options)
             task: Task = self._earlier(loop, coroutine, **options)
             return task
 
-        return self._adopt(coroutine, create) or create(coroutine, False, asyncio.Task)
+        return self._adopt(coroutine, create) or create(coroutine, False)

@@ -2,8 +2,8 @@
 
 A branch that is not in a wait of taskd's is in one of three states, by what it awaits:
 
-- It *joins* others: it awaits one of them, a `gather`, or the end of a `TaskGroup`. It can't go on before they do.
-- It is *queued*: in `asyncio.wait`, or at a lock or a queue. It probably waits for others, but nothing proves that.
+- It *joins* others: it awaits one of them, a `gather`, `asyncio.wait`, or the end of a `TaskGroup`.
+- It is *queued* at a lock or a queue. Nothing tells whether it waits for other branches there, or for other code.
 - Otherwise it is *at work*.
 """
 
@@ -13,6 +13,7 @@ import asyncio
 import sys
 from collections.abc import Callable, Collection, Coroutine
 from contextvars import Context, ContextVar
+from functools import partial
 from types import CodeType
 from typing import Any, Literal, TypeVar
 
@@ -29,10 +30,11 @@ _TURNS_MAX = 100
 
 _GROUP_END = {vars(asyncio)["TaskGroup"].__aexit__.__code__} if sys.version_info >= (3, 11) else set()
 _TIME_LIMIT = asyncio.wait_for.__code__
-_JOINS = _GROUP_END | ({_TIME_LIMIT} if sys.version_info < (3, 12) else set())
-"""From Python 3.12 on, `wait_for` makes no task."""
-_FOR_TASKS = {asyncio.wait.__code__, asyncio.Queue.get.__code__}
+_MAY_TIME_OUT = {_TIME_LIMIT, asyncio.wait.__code__, asyncio.Queue.get.__code__}
+_JOINS = _GROUP_END | {asyncio.wait.__code__, asyncio.Queue.get.__code__}
 """`as_completed` awaits a queue."""
+if sys.version_info < (3, 12):  # Later, `wait_for` makes no task.
+    _JOINS.add(_TIME_LIMIT)
 _GATES = {
     each.__code__ for each in (asyncio.Lock.acquire, asyncio.Semaphore.acquire, asyncio.Queue.put, asyncio.Queue.join)
 }
@@ -110,22 +112,22 @@ class Branches:
         """Returns the states of the branches that are not `waiting` for taskd."""
         others = {each for each in self.tasks.keys() - waiting if each and not asyncio.Task.done(each)}
         childless = others.copy()
-        for each, followed in self.tasks.items():
+        for followed in self.tasks.values():
             if not childless:
                 break
-            if followed.parent in childless and self.is_awaited(each):
+            if followed.parent in childless and followed.awaiters > 0:
                 childless.remove(followed.parent)
         return {each: self._state_of(each, is_parent=each not in childless) for each in others}
 
     def is_awaited(self, task: Task) -> bool:
-        """True too if that is not known, because the loop's own factory has made the task."""
-        return task is self.root or not isinstance(task, WatchedTask) or task.is_awaited
+        if task is self.root or (task in self.tasks and self.tasks[task].awaiters > 0):
+            return True
+        return any(each.awaited is task for each in self.tasks.values())
 
     def are_endless(self, waiting: Collection[Task | None]) -> bool:
         """True if the processor can't go on before these branches do, and no timer of asyncio limits any of them."""
         return set(self.states(waiting).values()) <= {"joins"} and not any(
-            getattr(task, "may_time_out", True) or _TIME_LIMIT in followed.calls()
-            for task, followed in self.tasks.items()
+            each.may_time_out or not _MAY_TIME_OUT.isdisjoint(each.calls()) for each in self.tasks.values()
         )
 
     def cancel(self) -> None:
@@ -176,7 +178,7 @@ class Branches:
         calls = set(followed.calls())
         if is_parent and (calls & _JOINS or type(followed.awaited).__module__ == asyncio.gather.__module__):
             return "joins"
-        return "queued" if calls & _GATES or (is_parent and calls & _FOR_TASKS) else "at work"
+        return "queued" if calls & _GATES else "at work"
 
     def _settle(self, settling: asyncio.Future[None], hops: int, turns: int) -> None:
         hops = _HOPS_MAX if self._has_moved else hops - 1
@@ -187,23 +189,26 @@ class Branches:
             self._settling = None
             settling.set_result(None)
 
-    def _moved(self) -> None:
+    def moved(self) -> None:
+        """Something has happened to which branches may react."""
         self._has_moved = True
 
     def _create(self, coroutine: Coroutine[Any, Any, Any], create: Create) -> Task:
-        followed = Followed(coroutine, asyncio.current_task(), self._moved)
+        followed = Followed(coroutine, asyncio.current_task(), self.moved)
         self._creating += 1
         try:
             task = create(followed, getattr(coroutine, "cr_code", None) in _watched)
         finally:
             self._creating -= 1
         self._has_moved, self.tasks[task] = True, followed
-        asyncio.Task.add_done_callback(task, self._ended, context=Context())
+        followed.watch(task)
+        asyncio.Task.add_done_callback(task, partial(self._ended, followed), context=Context())
         return task
 
-    def _ended(self, task: Task) -> None:
-        followed = self.tasks.pop(task, None)
-        if followed and self._cancelled and not task.cancelled() and asyncio.Task.exception(task):
+    def _ended(self, followed: Followed, task: Task) -> None:
+        followed.unwatch()
+        self.tasks.pop(task, None)
+        if self._cancelled and not task.cancelled() and asyncio.Task.exception(task):
             self._failed_below.add(followed.parent)
         self.on_end()
 

@@ -599,7 +599,7 @@ async def _outcome_of(work: Callable[..., object], *args: object) -> object:
 
 
 def _cancel_requests() -> int:
-    """How often the current task was cancelled. Python 3.10 doesn't count that. A `WatchedTask` doesn't notice this."""
+    """How often the current task was cancelled. Python 3.10 doesn't count that. `Followed` doesn't notice this."""
     return int(getattr(asyncio.Task, "cancelling", lambda _: 0)(asyncio.current_task()))
 
 

@@ -64,6 +64,7 @@ async def perform(
 
     `start` gives a plain function a thread. After a stop, waits only `grace` seconds.
     """
+    await close_earlier(lease.run)
     call = _begin(lease, processor)
     observer = Observer(lease, listeners) if listeners and listeners.observe_attempts else None
     with _sentry.scope_for(lease.run), call.journals[0].spans.active(), call.journals[0].in_processor():
@@ -462,7 +463,6 @@ def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio
         elif branches.root is not None:  # A task that is cancelled before it begins would give no outcome.
             branches.cancel()
 
-    close_earlier(lease.run)
     lease.on_stop = stop
     branches.start(guarded())
     return ended

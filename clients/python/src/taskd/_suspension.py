@@ -30,6 +30,7 @@ from ._model import Json
 _JOIN_SECONDS = 0.1
 """A thread that joins a waiting one goes on within this time after each suspension."""
 _WORK_SECONDS_MAX = 60
+_UNWIND_SECONDS_MAX = 10
 _KEPT_MAX = 10_000
 _ERROR_LENGTH_MAX = 500
 _WHY = "the run waits, and will be executed again"
@@ -40,7 +41,7 @@ calling_thread: ContextVar[threading.Thread | None] = ContextVar("taskd thread",
 
 
 class _Kept(threading.local):
-    """The suspensions on this thread's loop whose branches may still go on, oldest first."""
+    """The suspensions on this thread's loop whose branches may still go on or are unwinding, oldest first."""
 
     def __init__(self) -> None:
         self.by_run: dict[str, Suspension] = {}
@@ -53,10 +54,13 @@ def is_unwinding() -> bool:
     return isinstance(sys.exc_info()[1], asyncio.CancelledError)
 
 
-def close_earlier(run: Json) -> None:
-    """Unwinds what an earlier execution of this run has left."""
+async def close_earlier(run: Json) -> None:
+    """Unwinds what an earlier execution of this run has left, and waits for its `finally`."""
     if _kept.by_run and (earlier := _kept.by_run.get(run["idempotencyBase"])):
         earlier.close()
+        if root := earlier._branches.root:
+            await asyncio.wait([root], timeout=_UNWIND_SECONDS_MAX)
+        earlier._forget()
 
 
 class Suspension:
@@ -93,7 +97,7 @@ class Suspension:
             branches.tasks = {each: branches.tasks[each] for each in self._working}
         if unsure:
             if len(_kept.by_run) >= _KEPT_MAX:
-                next(iter(_kept.by_run.values()))._expire()
+                _kept.by_run.pop(next(iter(_kept.by_run)))._expire()
             _kept.by_run[self._lease.run["idempotencyBase"]] = self
             self._timer = loop.call_later(_WORK_SECONDS_MAX, self._expire, context=Context())
         self._lease.stop(_WHY)
@@ -107,8 +111,11 @@ class Suspension:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-            del _kept.by_run[self._lease.run["idempotencyBase"]]
             self._branches.release()
+            if self.is_left and self._branches.root:
+                self._branches.root.add_done_callback(lambda _: self._forget())
+            else:
+                self._forget()
         if self.is_left:
             self.is_left = False
             self._branches.tasks.clear()
@@ -143,6 +150,10 @@ class Suspension:
             self._lease.wake(0, None)
         with contextlib.suppress(RuntimeError):  # The loop may be closed.
             self._lease.loop.call_soon_threadsafe(self.close)
+
+    def _forget(self) -> None:
+        if _kept.by_run.get(base := self._lease.run["idempotencyBase"]) is self:
+            del _kept.by_run[base]
 
     def _went_on(self) -> None:
         if self._busy_seconds < _WORK_SECONDS_MAX:

@@ -193,6 +193,8 @@ class Turns:
         self._suspension.waiting_threads.add(thread := calling_thread.get())
         if ask.is_nested:
             self._suspension.begin()
+        elif self._suspension.is_left:
+            self._suspension.used_context()
         self._lease.check()
         self._parked.add(ask)
         await self._turn_of(ask)
@@ -279,6 +281,7 @@ class Turns:
         self._plan()
 
     def _plan(self) -> None:
+        self._branches.moved()
         asks = self._outcomes or self._cancels or self._beginners or self._finishers or self._parked
         if self._turning is None and asks:
             self._turning = self.start(self._take_turns())

@@ -169,7 +169,7 @@ async def _execute(
         lease = MemoryLease(memory)
         whole = BatchLease([lease]) if processor.batch else lease
         [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
-        close_earlier(lease.run)
+        await close_earlier(lease.run)
         memory.accept(body)
         if memory.is_marked and memory.must_stop and operation == "reports":
             memory.stop()
