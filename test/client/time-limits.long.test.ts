@@ -15,7 +15,7 @@ const others = {
   'reads real files, and then uploads like putBytes': 'artifacts.put',
   internal: `runs.matching runs.otherAppsWith runs.erasing runs.forgetArguments runs.watchEncoded runs.outputPage
     runs.find runs.cancelIn runs.storedTimeline runs.stepId jobs.page jobs.searchPage jobs.backfillFires jobs.syncDefinitions client.workDuringUpgrade
-    apps.clusterRelease tasks.page groups.close groups.removeAndListKept consumer.closeAll consumer.waitForOthers`,
+    runs.submitDescribed apps.clusterRelease tasks.page groups.close groups.removeAndListKept consumer.closeAll consumer.waitForOthers`,
 };
 
 const hosts = ['n', 'b', 's'];
