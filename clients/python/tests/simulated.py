@@ -68,9 +68,12 @@ class FakeServer:
             asyncio.get_running_loop().call_later(drain_at, worker.drain)
             await worker.serve()
 
-        # Each item arrives as a request of its own.
+        return self.answer(main())
+
+    def answer(self, main: Awaitable[None]) -> "FakeServer":
+        """Each item arrives as a request of its own."""
         with patch.object(AsyncHttp, "send", self._send), patch("taskd._shared_requests._ITEM_BYTES_MAX", 0):
-            simulate(main())
+            simulate(main)
         return self
 
     def bodies(self, operation: str) -> list[Json]:

@@ -91,6 +91,7 @@ def test_a_processor_that_was_left_has_unwound_before_its_run_begins_again() -> 
     assert (events, server.bodies("wakes")) == (["open", "close"] * 2, [])
 
 
+@pytest.mark.lingers
 def test_a_branch_whose_wait_was_just_stored_is_not_at_work() -> None:
     async def work(ctx: taskd.AsyncContext) -> None:
         async def later() -> None:

@@ -12,11 +12,10 @@ from unittest.mock import patch
 
 import pytest
 from conftest import Taskd
-from simulated import URL, FakeServer, run, simulate
+from simulated import URL, FakeServer, run
 from test_tasks import Line, offline, send, sent_by
 
 import taskd
-from taskd._http import AsyncHttp
 from taskd.testing import run_processor
 
 
@@ -25,10 +24,7 @@ def serve(worker: taskd.Worker, **answers: list[Any]) -> FakeServer:
         asyncio.get_running_loop().call_later(100, worker.drain)
         await worker.serve()
 
-    server = FakeServer(**answers)
-    with patch.object(AsyncHttp, "send", server._send):
-        simulate(main())
-    return server
+    return FakeServer(**answers).answer(main())
 
 
 def test_the_declaration_of_a_task() -> None:

@@ -54,8 +54,9 @@ def test_the_items_of_a_refused_request_go_alone() -> None:
     assert Wire(taskd.InvalidRequest()).send(1, 1) == ["alone"] * 2
 
 
-def test_a_lost_answer_fails_all_open_items() -> None:
-    wire = Wire([{"id": 0, "answer": 0}], taskd.OutcomeUnknown())
+@pytest.mark.parametrize("lost", [taskd.OutcomeUnknown(), None], ids=["no answer", "not taskd's answer"])
+def test_a_lost_answer_fails_all_open_items(lost: Any) -> None:
+    wire = Wire([{"id": 0, "answer": 0}], lost)
     assert list(map(type, wire.send(1, 1, 1))) == [int, taskd.OutcomeUnknown, taskd.OutcomeUnknown]
 
 

@@ -15,10 +15,10 @@ from unittest.mock import patch
 import declared
 import pytest
 from conftest import Taskd, until
-from simulated import URL, FakeServer, simulate
+from simulated import URL, FakeServer
 
 import taskd
-from taskd._http import AsyncHttp, Http
+from taskd._http import Http
 from taskd.testing import run_batch, run_processor
 
 YEARLY = "0 3 1 1 *"
@@ -361,8 +361,7 @@ def test_set_slots_outlasts_a_full_server_and_precedes_a_drain() -> None:
     full = taskd.Unavailable()
     full.code = "QUOTA"
     server = FakeServer(workers=[{}, full])
-    with patch.object(AsyncHttp, "send", server._send):
-        simulate(main())
+    server.answer(main())
     assert [each["slots"] for each in server.bodies("workers")] == [2, 50, 2, 1]
 
 

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from ._errors import InvalidRequest, TaskdError
+from ._errors import InvalidRequest, OutcomeUnknown, TaskdError
 from ._http import error_of
 
 _ITEMS_MAX = 1_000
@@ -93,17 +93,19 @@ class SharedRequests:
 
     async def _exchange(self, items: dict[int, bytes]) -> None:
         try:
-            answers = (await self._post(b'{"requests":[%b]}' % b",".join(items.values())))["answers"]
-        except TaskdError as error:
-            if not (items and isinstance(error, InvalidRequest)):
-                self._failed(error)
-                return
-            # None of them was taken. One may be the cause, or a proxy's limit on sizes.
-            answers = [{"id": each, "answer": _REFUSED} for each in items]
-        for each in answers:
-            if (answer := self._answers.pop(each["id"])).done():
-                continue
-            if "error" in each:
-                answer.set_exception(error_of(each["status"], **each["error"]))
+            self._hand_out((await self._post(b'{"requests":[%b]}' % b",".join(items.values())))["answers"])
+        except Exception as error:
+            if items and isinstance(error, InvalidRequest):
+                # None of them was taken. One may be the cause, or a proxy's limit on sizes.
+                self._hand_out([{"id": each, "answer": _REFUSED} for each in items])
             else:
-                answer.set_result(each["answer"])
+                self._failed(error if isinstance(error, TaskdError) else OutcomeUnknown(f"a bad answer: {error!r}"))
+
+    def _hand_out(self, answers: list[Any]) -> None:
+        for each in answers:
+            if not (answer := self._answers[each["id"]]).done():
+                if "error" in each:
+                    answer.set_exception(error_of(each["status"], **each["error"]))
+                else:
+                    answer.set_result(each["answer"])
+            del self._answers[each["id"]]
