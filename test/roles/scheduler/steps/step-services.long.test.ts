@@ -96,7 +96,11 @@ t.test('a refused step says why, and the steps before it are stored', async (t) 
     message: /the call "c" is refused: the processor is missing/,
   });
   const tooLong = call({ app: 'x'.repeat(200) });
-  t.match(await worker.store(lease, 2, [tooLong]), { indexes: [], code: ErrorCode.INVALID, message: /app's name/ });
+  t.match(await worker.store(lease, 2, [tooLong]), {
+    indexes: { length: 0 },
+    code: ErrorCode.INVALID,
+    message: /app's name/,
+  });
   t.match(await worker.store(lease, 2, [call({ app: 'mail' })]), { indexes: [1], code: 0 });
   t.ok((await rig.client().apps.list()).some(({ name }) => name === 'mail'));
   t.match(await worker.store({ ...lease, token: lease.token - 1 }, 1, [result('a', 1)]), { code: ErrorCode.CONFLICT });
@@ -131,7 +135,7 @@ t.test('a long poll is answered by the next entry, or empty before its deadline'
   const { ids } = await worker.store(lease, 1, [wait('packed')]);
   const request = { shard: worker.shard, run: lease.run, from: 1, wait: true };
   const empty = await worker.connection.call(methods.readSteps, { ...request, deadlineMs: 50 });
-  t.match(empty.message, { entries: [], length: 1 });
+  t.match(empty.message, { entries: { length: 0 }, length: 1 });
   const polling = worker.connection.call(methods.readSteps, request);
   await client.runs.signal(id, 'packed', 7);
   t.match((await polling).message.entries, [{ step: { kind: StepKind.STEP_KIND_SIGNAL, closes: ids[0] } }]);
@@ -196,6 +200,6 @@ t.test('a dead letter is replayed from a named step, and its id then means the r
   const replay = await client.dead.replay(id, { fromStep: 'charge' });
   await client.runs.signal(id, 'packed');
   const kept = { steps: [{ name: 'reserve' }], inbox: [{ name: 'packed' }] };
-  t.match(await client.runs.timeline(replay.id), { ...kept, attempts: [] });
+  t.match(await client.runs.timeline(replay.id), { ...kept, attempts: { length: 0 } });
   t.match(await client.runs.timeline(id), { ...kept, attempts: [{ error: 'broken' }] });
 });
