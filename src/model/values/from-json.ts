@@ -7,7 +7,7 @@ import { daysInMonth } from '../../timer/civil-date.js';
 import { builtInError, mainErrorFields } from './built-in-errors.js';
 import { type Classes, formRemedy } from './classes.js';
 import { datesTypes, withDates } from './dates.js';
-import { hide, lose } from './lost-parts.js';
+import { hide, isSymbolName, lose, withSymbolsByName } from './lost-parts.js';
 import { atPath, pathText, type ValuePath } from './value-path.js';
 
 /** Short types can select many parts. This bounds the work: for any payload, and for each character of its JSON. */
@@ -210,10 +210,8 @@ class Reader {
       case 'lostSymbols':
         need(isObject(inner), 'an object');
         // Libraries copy only enumerable keys. A query that lost a condition in that way would match too much.
-        for (const key of this.#names(details)) {
-          const get = this.#thrower([...this.path, `Symbol(${key})`], 'its key is a symbol', 'return it under a name');
-          hide(inner, Symbol.for(key), get, true);
-        }
+        for (const key of this.#names(details))
+          hide(inner, Symbol.for(key), this.#symbolThrower(`Symbol(${key})`), true);
         return inner;
       case 'instance': {
         need(typeof inner === 'object' && inner !== null, 'an object');
@@ -239,11 +237,18 @@ class Reader {
   #lose(holder: unknown, members: unknown, label: unknown, remedy: string, mark: typeof lose = lose): unknown {
     // A reader that doesn't list the class may get a string from its `toJSON`.
     if (typeof holder !== 'object' || holder === null) return holder;
-    for (const name of this.#names(members)) {
-      if (!Object.hasOwn(holder, name))
-        mark(holder, name, this.#thrower([...this.path, name], `it was a member of ${label}`, remedy));
+    const names = this.#names(members).filter((name) => !Object.hasOwn(holder, name));
+    for (const name of names) {
+      const get = isSymbolName(name)
+        ? this.#symbolThrower(name)
+        : this.#thrower([...this.path, name], `it was a member of ${label}`, remedy);
+      mark(holder, name, get);
     }
-    return holder;
+    return names.some(isSymbolName) ? withSymbolsByName(holder) : holder;
+  }
+
+  #symbolThrower(name: string): () => never {
+    return this.#thrower([...this.path, name], 'its key is a symbol', 'send its content under a name');
   }
 
   #names(given: unknown): string[] {

@@ -74,6 +74,17 @@ export function membersBeyond(base: object, prototype: object): string[] {
 /** For each class, whether each of its getters and conversions is known to need private fields. */
 const needsPrivate = new WeakMap<object, Map<string, boolean>>();
 
+/** Fields under symbols don't arrive, so they throw as private fields do. */
+function arrivingCopy(value: object, prototype: object): object {
+  const copy = { ...value };
+  for (const symbol of contentSymbols(copy)) {
+    hide(copy, symbol, () => {
+      throw new TypeError(`${String(symbol)} is missing`);
+    });
+  }
+  return Object.setPrototypeOf(copy, prototype);
+}
+
 /** Those of the getters and conversions in `names` that work for `value`, but not for a copy of its fields. Each is tried once for its class. */
 export function privateMembers(value: object, prototype: object, names: readonly string[]): string[] {
   const known = needsPrivate.get(prototype) ?? new Map<string, boolean>();
@@ -90,22 +101,49 @@ export function privateMembers(value: object, prototype: object, names: readonly
   };
   return names.filter((name) => {
     if (known.has(name)) return known.get(name);
-    if (works(Object.setPrototypeOf({ ...value }, prototype), name)) known.set(name, false);
+    if (works(arrivingCopy(value, prototype), name)) known.set(name, false);
     else if (works(value, name)) known.set(name, true);
     return known.get(name);
   });
 }
 
-/**
- * The symbol keys of a plain object that have content, as in Sequelize's `{ [Op.or]: […] }`. Libraries also tag rows with
- * symbols. A tag holds a function, or else a primitive beside fields with names.
- */
-export function contentSymbols(fields: object, symbols: readonly symbol[]): symbol[] {
+const wellKnownSymbols = new Set(Object.getOwnPropertyNames(Symbol).map((name): unknown => Reflect.get(Symbol, name)));
+
+/** The symbol keys that hold data. A function, such as Prisma's hook for `inspect`, counts as a method. */
+export function contentSymbols(holder: object): readonly symbol[] {
+  const symbols = Object.getOwnPropertySymbols(holder);
+  if (symbols.length === 0) return symbols;
   return symbols.filter((symbol) => {
-    const { enumerable, get, value } = Object.getOwnPropertyDescriptor(fields, symbol)!;
-    if (!enumerable || typeof value === 'function') return false;
-    return get !== undefined || (typeof value === 'object' && value !== null) || Object.keys(fields).length === 0;
+    const { enumerable, value } = Object.getOwnPropertyDescriptor(holder, symbol)!;
+    return enumerable && typeof value !== 'function' && !wellKnownSymbols.has(symbol);
   });
+}
+
+/** True if the key has the form of a query's condition, as in Sequelize's `{ [Op.or]: […] }` and `{ [Op.gt]: 5 }`. */
+export function isCondition(fields: object, symbol: symbol): boolean {
+  const { get, value } = Object.getOwnPropertyDescriptor(fields, symbol)!;
+  const hasParts = get !== undefined || (typeof value === 'object' && value !== null);
+  return Symbol.keyFor(symbol) !== undefined && (hasParts || Object.keys(fields).length === 0);
+}
+
+/** Among the names of members, `String(symbol)` stands for a symbol key. */
+export const isSymbolName = (name: string): boolean => name.startsWith('Symbol(');
+
+const symbolsByName: ProxyHandler<object> = {
+  get(holder, key, receiver) {
+    const isLost = typeof key === 'symbol' && !(key in holder) && Object.hasOwn(holder, String(key));
+    return Reflect.get(holder, isLost ? String(key) : key, receiver);
+  },
+};
+
+/**
+ * Returns a view of `holder` in which a missing symbol key reads the field with its name. It takes a proxy, because the
+ * reader can't get an unregistered symbol until the user's code asks for it.
+ */
+export function withSymbolsByName(holder: object): object {
+  const view = new Proxy(holder, symbolsByName);
+  lostNames.set(view, lostNames.get(holder) ?? []);
+  return view;
 }
 
 /** The `keys` of an array that are no indexes. */

@@ -14,6 +14,7 @@ import {
   contentSymbols,
   extraKeys,
   hidesContent,
+  isCondition,
   lostEarlier,
   membersBeyond,
   membersOf,
@@ -63,6 +64,8 @@ class Refusal extends Error {
 }
 
 type Fields = Record<string, unknown>;
+
+const symbolRemedy = 'send its content under a name, or remove the key if the receiver needs none of it';
 
 const hasToJson = (value: object): value is { toJSON(): unknown } => typeof (value as Fields)['toJSON'] === 'function';
 
@@ -152,13 +155,13 @@ class Writer {
 
   #literal(fields: Fields): unknown {
     const json = this.#fields(fields);
-    const symbols = Object.getOwnPropertySymbols(fields);
-    const lost = symbols.length === 0 ? symbols : contentSymbols(fields, symbols);
+    const lost = contentSymbols(fields);
     if (lost.length === 0) return json;
-    if (!this.#rules.marksLost) throw new Refusal(`the key ${String(lost[0])}`, 'send its content under a name');
-    // Only a registered symbol is the same in the reader's process.
-    const keys = lost.flatMap((each) => Symbol.keyFor(each) ?? []);
-    return keys.length === 0 ? json : this.#named('lostSymbols', json, keys);
+    if (!this.#rules.marksLost) throw new Refusal(`the key ${String(lost[0])}`, symbolRemedy);
+    const conditions = lost.filter((each) => isCondition(fields, each));
+    const others = lost.filter((each) => !conditions.includes(each));
+    if (conditions.length > 0) this.#named('lostSymbols', json, conditions.map(Symbol.keyFor));
+    return others.length === 0 ? json : this.#named('lostMembers', json, ['Object', others.map(String)]);
   }
 
   #array(array: readonly unknown[], items: readonly unknown[] = array): unknown {
@@ -259,14 +262,14 @@ class Writer {
     const [json, builtIn] = this.#builtIn(value, hasToJson(value)) ?? [this.#content(value)];
     if (hasToJson(value) && !isError(value)) return json;
     const label = labelOf(prototype);
-    const { all, conversions } = membersOf(prototype);
+    const { all } = membersOf(prototype);
     if (builtIn === undefined && hidesContent(value)) {
       const remedy = `send its content in plain objects and arrays, or ${formRemedy(label)}`;
       return this.#lostMembers(json, label, all, remedy);
     }
     const getters = gettersOf(value, builtIn);
     // These refuse no arguments, but must not be undefined or "[object Object]" in silence.
-    const hidden = hasToJson(value) ? getters.splice(0) : builtIn === undefined ? conversions : hiddenInArray(value);
+    const hidden = hasToJson(value) ? getters.splice(0) : builtIn ? hiddenInArray(value) : hiddenInInstance(value);
     if (hidden.length > 0) this.#named('hiddenMembers', json, [label, hidden]);
     const remedy = `send its value in a plain object, give ${label} a toJSON(), or add it to the task's classes`;
     return getters.length === 0 ? json : this.#lostMembers(json, label, getters, remedy);
@@ -274,7 +277,6 @@ class Writer {
 
   #content(value: object): unknown {
     if (hasToJson(value)) return this.#form(value, value.toJSON());
-    // In an instance, symbols are the keys of private fields.
     return isPlain(value) ? this.#literal({ ...value }) : this.#fields({ ...value });
   }
 
@@ -381,6 +383,12 @@ function gettersOf(value: object, builtIn: object = {}): string[] {
   return membersOf(Object.getPrototypeOf(value)).getters.filter(
     (each) => !(each in builtIn || Object.hasOwn(value, each)),
   );
+}
+
+/** Its conversions, and its symbol keys. Those are mostly the private fields of a library, such as `EventEmitter`. */
+function hiddenInInstance(value: object): string[] {
+  if (isPlain(value)) return [];
+  return [...membersOf(Object.getPrototypeOf(value)).conversions, ...contentSymbols(value).map(String)];
 }
 
 /** The fields of an array's subclass that aren't enumerable, such as the `count` of a query's rows. */

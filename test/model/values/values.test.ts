@@ -169,6 +169,7 @@ t.test('arguments refuse what cannot be carried, with its path', async (t) => {
     [{ query: new URLSearchParams('a=1') }, /URLSearchParams .* at query\./],
     [{ where: { tenant: 7, [Symbol.for('or')]: [{ a: 1 }] } }, /the key Symbol\(or\) at where: send its content under/],
     [[Object.assign(Object.create(null), { [Symbol('gt')]: 5 })], /the key Symbol\(gt\) at \[0\]/],
+    [{ a: 1, [Symbol('b')]: 2 }, /the key Symbol\(b\): send its content under a name/],
     [{ rows: Object.assign([1], { count: 3 }) }, /a member of an array .* at rows\.count/],
     [{ price: new Cents(5) }, /a member of Cents .* at price\.toString: .*fromJSON/],
     [new Map([[1, Symbol('s')]]), /a symbol at \[0\]\[1\]/],
@@ -209,7 +210,7 @@ t.test('in a result, only reading a lost part throws, also after it was sent on'
   deepStrictEqual(read(asArguments(first.order)), { prices: [1], total: 1 });
 });
 
-t.test("a symbol's content is lost in a result, and a library's tag is left out", async (t) => {
+t.test("a query's condition under a symbol is lost in a result, and a library's hook is left out", async (t) => {
   const or = Symbol.for('or');
   const first = read(asResult({ where: { tenant: 7, [or]: [{ a: 1 }] } }));
   for (const { where } of [first, read(asResult(first))]) {
@@ -218,9 +219,46 @@ t.test("a symbol's content is lost in a result, and a library's tag is left out"
     t.match(inspect(where), /tenant: 7/);
   }
   t.throws(() => asArguments(first), /the key Symbol\(or\) at where/);
-  const row = { id: 1, [inspect.custom]: () => 'row', [Symbol.for('kind')]: 'Row', [Symbol('id')]: 5 };
+  const row = { id: 1, [inspect.custom]: () => 'row', [Symbol.toStringTag]: 'Row' };
   Object.defineProperty(row, Symbol('state'), { value: {} });
   for (const encode of [asArguments, asResult]) t.equal(text(encode(row)), '{"id":1}');
+});
+
+t.test('any other symbol key throws when it is read, also after it was sent on', async (t) => {
+  for (const key of [Symbol('id'), Symbol(), Symbol.for('id')]) {
+    class Entity {
+      readonly a = 1;
+      readonly [key] = 2;
+    }
+    const first = read(asResult({ row: { a: 1, close() {}, [key]: 2 }, entity: new Entity() }));
+    for (const { row } of [first, read(asResult(first))]) {
+      t.throws(() => row[key], /row\["Symbol\((id)?\)"\] in they has not arrived, because its key is a symbol/);
+      t.throws(() => row.close, /has not arrived/);
+      deepStrictEqual(
+        [row, { ...row }, inspect(row), row[Symbol('other')]],
+        [{ a: 1 }, { a: 1 }, '{ a: 1 }', undefined],
+      );
+    }
+    t.throws(() => asArguments(first.row), /an earlier result/);
+    for (const entity of [first.entity, read(asArguments(new Entity()))]) t.throws(() => entity[key], /is a symbol/);
+    first.row[key] = 3;
+    t.equal(first.row[key], 3);
+  }
+  const key = Symbol('KEY');
+  t.throws(() => read(asResult({ a: 1, [key]: { id: 7 } }))[key], /has not arrived/);
+});
+
+t.test("a listed class's getter is lost if it reads a field under a symbol", async (t) => {
+  const count = Symbol('count');
+  class Stock extends EventEmitter {
+    readonly [count] = 3;
+    get left(): number {
+      return this[count];
+    }
+  }
+  const stocks = new Classes([Stock]);
+  t.throws(() => asArguments(new Stock(), stocks), /a member of Stock .* at left: .*fromJSON/);
+  t.throws(() => read(asResult(new Stock(), stocks), stocks).left, /left in they has not arrived/);
 });
 
 t.test('extra fields of an array and conversions to text throw in a result', async (t) => {
