@@ -307,7 +307,14 @@ def test_of_the_types_of_node_only_the_inner_ones_count() -> None:
 
 
 @pytest.mark.parametrize("annotation", [Any, dict[str, Any], Line])
-@pytest.mark.parametrize("types", [["lostMembers", None, "Bill", ["note"]], {"note": ["lost", None, "a function"]}])
+@pytest.mark.parametrize(
+    "types",
+    [
+        *([name, None, "Bill", ["note"]] for name in ("lostMembers", "hiddenMembers", "instance")),
+        {"note": ["lost", None, "a function"]},
+    ],
+    ids=str,
+)
 def test_what_node_has_lost_raises_when_it_is_read(annotation: Any, types: Any) -> None:
     got = converted(Payload({"price": "1"}, types), annotation)
     assert annotation is Line or got == {**got} == {"price": "1"}
@@ -315,6 +322,32 @@ def test_what_node_has_lost_raises_when_it_is_read(annotation: Any, types: Any) 
         str(got.note if annotation is Line else got.get("note"))
     with pytest.raises(taskd.InvalidRequest, match="an instance of Headers"):
         converted(Payload({}, ["lostMembers", None, "Headers", ["get"]]), annotation).get("a")
+
+
+def test_a_getter_of_node_does_not_give_way_to_the_default_of_a_parameter() -> None:
+    @taskd.Worker("idle").processor
+    def bill(ctx: taskd.Context, net: int, total: int = 0) -> None: ...
+
+    _, got = bill.bind(Payload({"net": 2}, ["instance", None, "Bill", ["total", "tax"]]))
+    assert list(got) == ["net", "total"]
+    with pytest.raises(taskd.InvalidRequest, match="the argument total has not arrived"):
+        int(got["total"])
+
+
+@pytest.mark.parametrize("annotation", [Any, dict[str, Decimal]])
+def test_a_symbol_key_of_node_is_lost(annotation: Any) -> None:
+    types = ["lostSymbols", None, "gt"]
+    with pytest.raises(taskd.InvalidRequest, match="its keys were symbols"):
+        bool(converted(Payload({}, types), annotation))
+    with pytest.raises(taskd.InvalidRequest, match=r"Symbol\(gt\).* has not arrived"):
+        converted(Payload({"price": "1"}, types), annotation).get("Symbol(gt)")
+
+
+@pytest.mark.parametrize("name", ["hiddenMembers", "instance"])
+@pytest.mark.parametrize("json", [{}, {"first": "Ada"}])
+def test_the_conversions_of_node_are_no_lost_fields(name: str, json: Any) -> None:
+    got = converted(Payload(json, [name, None, "Name", ["toString", "valueOf"]]), Any)
+    assert (type(got), got) == (dict, json)
 
 
 @pytest.mark.parametrize("annotation", [Any, dict[str, str], dict[str, Decimal], Stock, Line])

@@ -37,6 +37,10 @@ CLASSES = (*RECORDS, "object")
 
 SECRET_REMEDY = "let the code that needs it read it from its settings, or send its get_secret_value()"
 
+_WITH_MEMBERS = ("lostMembers", "hiddenMembers", "instance")
+"""The types of Node.js whose details are the name of a class, and the members that the JSON lacks."""
+_CONVERSIONS = ("toString", "valueOf")
+
 _MISFITS = (TypeError, ValueError, ArithmeticError, LookupError, OSError, RecursionError)
 
 
@@ -151,7 +155,8 @@ class Payload:
 
     @property
     def is_lost(self) -> bool:
-        return self.details("lost", "secret") is not None or (self.json == {} and bool(self.details("lostMembers")))
+        is_hollow = self.json == {} and bool(self.details("lostMembers", "lostSymbols"))
+        return is_hollow or self.details("lost", "secret") is not None
 
     def missing(self) -> dict[str, str]:
         """Returns the lost fields that an object's JSON lacks, each with what it was."""
@@ -259,10 +264,13 @@ class Reader:
         if name == "member" and self.has_enums and (kind := imported(details[0])) and issubclass(kind, Enum):
             with contextlib.suppress(ValueError):  # A deploy may have removed the member.
                 return kind(value)
-        if name == "lostMembers" and isinstance(value, dict):
-            if not value:  # Its content was hidden, as that of `Headers` is.
-                return Lost(not_arrived(self._place, f"an instance of {details[0]}"))
-            lost = _missing(value, [name, inner, *details])
+        if name == "lostMembers" and isinstance(value, dict) and not value:  # such as `Headers`
+            return Lost(not_arrived(self._place, f"an instance of {details[0]}"))
+        if name == "lostSymbols" and isinstance(value, dict) and not value:
+            return Lost(
+                not_arrived(self._place, "an object, and its keys were symbols", "send its content under names")
+            )
+        if lost := _missing(value, [name, inner, *details]):
             return Partial(value, self._place, getattr(value, "lost", {}) | lost)
         if name in _CONTAINERS:
             base, make = _CONTAINERS[name]
@@ -331,8 +339,11 @@ def _missing(value: Any, types: Any) -> dict[str, str]:
         absent = ((key, each) for key, each in types.items() if key not in value)
         return {key: str(each[2]) for key, each in absent if type(each) is list and each[2:] and each[0] == "lost"}
     match types:
-        case ["lostMembers", _, label, [*names]]:
-            return {name: f"a member of {label}" for name in map(str, names) if name not in value.keys()}  # noqa: SIM118
+        case [name, _, label, [*members]] if name in _WITH_MEMBERS:
+            absent_names = (each for each in map(str, members) if each not in value.keys())  # noqa: SIM118
+            return {each: f"a member of {label}" for each in absent_names if each not in _CONVERSIONS}
+        case ["lostSymbols", _, *keys]:
+            return {f"Symbol({key})": "under a symbol" for key in keys}
     return {}
 
 

@@ -29,7 +29,7 @@ from ._errors import InvalidRequest
 from ._json_schema import Schemas
 from ._model import Duration, JobOptions, Json, RunOptions, with_defaults
 from ._packing import pack
-from ._payloads import Payload
+from ._payloads import Lost, Payload, not_arrived
 from ._retry import Retry
 from ._sending import carried
 from ._submittable import Submittable
@@ -256,6 +256,9 @@ class _Signature:
             return (self._convert(given, *((self._all[0], self._all[0].name) if self._all else (None, ""))),), {}
         members = given.members("arguments").items()
         kwargs = {name: self._convert(each, self._named.get(name, self._others), name) for name, each in members}
+        for name, what in given.missing().items() if given.types is not None else ():
+            if name in self._named:  # Its default would hide the loss.
+                kwargs[name] = Lost(not_arrived(f"the argument {name}", what, "send its value in a field"))
         names = [each.name for each in self._all if each.kind is Parameter.POSITIONAL_ONLY and each.name in kwargs]
         return tuple(map(kwargs.pop, names)), kwargs
 
