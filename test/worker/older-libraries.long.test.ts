@@ -119,6 +119,33 @@ t.test('bytes that have passed a codec wait for a newer worker, and use no attem
   }
 });
 
+t.test('a model that only its types restore waits for a newer worker, and keeps them', async (t) => {
+  const typesOf = (form: object) => ({ price: ['model', null, 'Price', form] });
+  const [value, types] = [{ price: { cents: 1250 } }, typesOf({ needsTypes: true })];
+  const submit = async (argumentsTypes: unknown): Promise<string> =>
+    (await ask('POST', '/apps/model/runs', { body: { processor: 'p', arguments: value, argumentsTypes } })).body.id;
+  const older = await olderWorker(t, servers, 'model');
+  const given = await submit(types);
+  const signalled = await submit(typesOf({ byName: true }));
+  const lease = await older.take();
+  t.equal(String(lease.dispatch.run), signalled.split(':')[1], 'other models pass');
+  await needsLibrary(given);
+
+  await lease.store(waitFor('price'));
+  await ask('POST', `/runs/${signalled}/signals`, { body: { name: 'price', value, valueTypes: types } });
+  await lease.store(result('meanwhile'));
+  await t.rejects(lease.read(), { code: ErrorCode.CONFLICT, message: /upgrade the worker to 0\.6\.0/ });
+  await needsLibrary(signalled);
+
+  const login = { body: { processors: ['p'], steps: true, slots: 2 }, headers: { 'user-agent': 'taskd-go/0.6.0' } };
+  const { id: worker } = (await ask('POST', '/apps/model/workers', login)).body;
+  const taken = new Map<string, object>();
+  while (taken.size < 2)
+    for (const run of (await ask('POST', `/workers/${worker}/take`, { body: {} })).body.runs) taken.set(run.id, run);
+  t.has(taken.get(given), { attempt: 1, argumentsTypes: types });
+  t.has(taken.get(signalled), { attempt: 1, steps: [{ valueTypes: types }, { name: 'meanwhile' }] });
+});
+
 const padding = 'x'.repeat(70_000);
 
 for (const [what, args, signal, stored, isKept] of [

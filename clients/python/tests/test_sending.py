@@ -16,7 +16,7 @@ import pytest
 from pydantic import BaseModel, Field
 
 import taskd
-from taskd._packing import pack, to_json
+from taskd._packing import json_text, pack, to_json
 from taskd._payloads import Payload
 from taskd._records import is_same
 from taskd._values import converted
@@ -366,6 +366,16 @@ class Charge(BaseModel):
     ]
 
 
+class Fee(BaseModel):
+    """Its validator reverses its serializer in each mode."""
+
+    price: Annotated[
+        Decimal,
+        pydantic.BeforeValidator(lambda it: it if isinstance(it, Decimal) else Decimal(it) / 100),
+        pydantic.PlainSerializer(lambda it: int(it * 100), when_used="json"),
+    ]
+
+
 class Scan(BaseModel):
     data: bytes
     day: Annotated[date, pydantic.PlainSerializer(lambda it: f"{it}T00:00:00", when_used="json")]
@@ -500,3 +510,25 @@ def test_a_model_for_any_reader_has_all_fields_and_keeps_the_unset_ones(
         run_id = client.submit(app, "flow", Change(name="A"))
         assert flow.result(run_id, timeout=60).model_fields_set == {"name"}
     assert [client.result(run_id), {}] == client.get(run_id).status == [Change(name="A").model_dump(), {}]
+
+
+class Basket(BaseModel):
+    charges: list[Charge]
+
+
+@pytest.mark.parametrize("purpose", ["input", "result"])
+@pytest.mark.parametrize(
+    ("model", "needs_types"),
+    [
+        (Charge(price=Decimal("12.5")), True),
+        (Basket(charges=[Charge(price=Decimal("12.5"))]), True),
+        (Basket(charges=[]), False),
+        (Fee(price=Decimal("12.5")), False),
+        (Scan(data=b"\xff", day=NOON.date()), False),
+        (Strict(count=1, id=UUID(int=1)), False),
+        (Loose(at=NOON.astimezone(ZoneInfo("Europe/Paris")), extra={1: Decimal(1)}, ratio=float("nan")), False),
+    ],
+    ids=repr,
+)
+def test_only_a_model_that_its_json_would_misstate_needs_types(model: Any, needs_types: bool, purpose: Any) -> None:
+    assert ('"needsTypes":true' in json_text(pack(model, purpose=purpose).types)) is needs_types

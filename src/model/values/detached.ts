@@ -50,3 +50,10 @@ export function lacksBody(payload: Uint8Array | null | undefined): boolean {
 export function isCodedBytes(payload: Uint8Array | null | undefined): boolean {
   return payload != null && hasTrailer(payload) && areOfCodedBytes(splitPayload(payload).types);
 }
+
+/** True if a library without types would take the body for another value, and not just for the value's plain JSON. */
+export function needsTypes(payload: Uint8Array | null | undefined): boolean {
+  if (payload == null || !hasTrailer(payload)) return false;
+  const { types } = splitPayload(payload);
+  return areOfCodedBytes(types) || types.includes('"needsTypes":true');
+}

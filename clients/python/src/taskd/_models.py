@@ -10,7 +10,7 @@ import math
 import reprlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, get_origin
+from typing import Any, NamedTuple, get_origin
 
 from ._errors import InvalidRequest
 from ._payloads import RECORDS, Lost, Partial, Payload, not_arrived
@@ -53,11 +53,17 @@ def adapter_of(annotation: Any) -> Any:
         return None
 
 
-def dumps_of(model: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
-    """Yields the forms in which the model may be sent, the best first, each with the details for `validated`.
+class Dump(NamedTuple):
+    value: Any
+    """The model's own JSON, but a value that no serializer of the user has changed still has its type."""
+    form: dict[str, Any]
+    """The details for `validated`."""
+    has_own_json: bool
+    """True if a serializer or a setting has changed the JSON, but not the dump in Python mode."""
 
-    A form is the model's own JSON, but a value that no serializer of the user has changed still has its type.
-    """
+
+def dumps_of(model: Any) -> Iterator[Dump]:
+    """Yields the forms in which the model may be sent, the best first."""
     fields, config = fields_of(model), getattr(model, "model_config", {})
     if config.get("table"):  # After a commit, SQLAlchemy loads a row's values when they are read.
         for name in fields:
@@ -73,7 +79,9 @@ def dumps_of(model: Any) -> Iterator[tuple[Any, dict[str, Any]]]:
                     raise
                 continue
             for is_omissible in _OMISSIBLE:
-                yield _Merger(by_alias, is_omissible).merged(model, native, plain), {} if by_alias else {"byName": True}
+                merger = _Merger(by_alias, is_omissible)
+                value = merger.merged(model, native, plain)
+                yield Dump(value, {} if by_alias else {"byName": True}, merger.has_own_json)
 
 
 def _dumps(model: Any, by_alias: bool, round_trip: bool) -> tuple[Any, Any]:
@@ -100,10 +108,14 @@ def _dumps(model: Any, by_alias: bool, round_trip: bool) -> tuple[Any, Any]:
 class _Merger:
     by_alias: bool
     is_omissible: Callable[[Any], bool]
+    has_own_json: bool = False
 
     def merged(self, sent: Any, native: Any, plain: Any) -> Any:
         if type(native) in SCALARS:
-            return native if type(native) is float and plain is None and not math.isfinite(native) else plain
+            if type(native) is float and plain is None and not math.isfinite(native):
+                return native
+            self.has_own_json |= native != plain
+            return plain
         if is_secret(native):
             return Payload(plain, "secret") if plain == str(native) != native.get_secret_value() else plain
         if is_wrapper(sent):
@@ -113,7 +125,10 @@ class _Merger:
         if isinstance(native, SEQUENCES) and isinstance(plain, SEQUENCES) and len(native) == len(plain):
             items = sent if isinstance(sent, SEQUENCES) and len(sent) == len(native) else native
             return (tuple if isinstance(native, tuple) else list)(map(self.merged, items, native, plain))
-        return native if _is_usual_json(native, plain) else plain
+        if _is_usual_json(native, plain):
+            return native
+        self.has_own_json = True
+        return plain
 
     def _object(self, sent: Any, native: dict[Any, Any], plain: dict[str, Any]) -> dict[Any, Any]:
         unset, lost, members = set(), {}, sent if isinstance(sent, dict) else {}
@@ -135,7 +150,8 @@ class _Merger:
         merged = {}
         for (key, each), (text, other) in zip(native.items(), plain.items(), strict=True):
             value = self.merged(members.get(key), each, other)
-            key = key if key is text or key == text or _is_usual_json({key: 0}, {text: 0}) else text
+            if key is not text and key != text and not _is_usual_json({key: 0}, {text: 0}):
+                key, self.has_own_json = text, True
             merged[key] = Unset(value) if key in unset else value
         return Partial(merged, lost=lost) if lost else merged
 

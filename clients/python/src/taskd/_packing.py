@@ -22,7 +22,7 @@ from typing import Any, Literal
 from uuid import UUID
 
 from ._errors import InvalidRequest
-from ._models import Unset, adapter_of, dumps_of, validated
+from ._models import Dump, Unset, adapter_of, dumps_of, validated
 from ._payloads import FACTORIES, SECRET_REMEDY, Lost, Partial, Payload, path_of
 from ._records import (
     Change,
@@ -285,10 +285,10 @@ class Packer:
             return self._unreadable(model, error)
         return self._best_form(model, itertools.chain([first], dumps))
 
-    def _best_form(self, model: Any, dumps: Iterable[tuple[Any, dict[str, Any]]]) -> _Packed:
+    def _best_form(self, model: Any, dumps: Iterable[Dump]) -> _Packed:
         """Takes the first form from which the model's own class restores it, or else the one that loses least."""
         best: tuple[tuple[int, int], Payload, list[Change]] | None = None
-        for payload in self._payloads_of(model, dumps):
+        for payload, has_own_json in self._payloads_of(model, dumps):
             if (found := _round_trip(model, payload)) is None:
                 # The model may be only for output. A receiver that needs it will refuse it.
                 best = best or (_INVALID, payload, list(excluded_in(model)))
@@ -297,6 +297,8 @@ class Packer:
             score = (avoidable.count("changed") + avoidable.count("dict"), len(avoidable))
             if best is None or score < best[0]:
                 best = score, payload, found
+                if has_own_json and _needs_types(model, payload, found):
+                    payload.types[-1]["needsTypes"] = True
             if not avoidable:
                 break
         assert best
@@ -320,13 +322,13 @@ class Packer:
                 form.setdefault(mark, []).append(path)
         return [*types, form] if form else types
 
-    def _payloads_of(self, model: Any, dumps: Iterable[tuple[Any, dict[str, Any]]]) -> Iterator[Payload]:
+    def _payloads_of(self, model: Any, dumps: Iterable[Dump]) -> Iterator[tuple[Payload, bool]]:
         seen = []
-        for dump, form in dumps:
+        for dump, form, has_own_json in dumps:
             if (packed := self.pack(dump)) not in seen:
                 seen.append(packed)
                 for mode in ({}, {"asPython": True}):
-                    yield Payload(packed[0], ["model", packed[1], class_of(model).__name__, form | mode])
+                    yield Payload(packed[0], ["model", packed[1], class_of(model).__name__, form | mode]), has_own_json
 
     def _other(self, value: Any) -> _Packed:
         name = type(value).__name__
@@ -359,6 +361,12 @@ def _round_trip(model: Any, payload: Payload) -> list[Change] | None:
         return list(changes(model, validated(payload, type(model), adapter_of(model.__class__), "")))
     except Exception:
         return None
+
+
+def _needs_types(model: Any, payload: Payload, found: list[Change]) -> bool:
+    """True if only JSON mode reverses the model's serializers. A library without types validates in Python mode."""
+    untyped = None if payload.types[-1].get("asPython") else _round_trip(model, Payload(payload.json))
+    return any(each.kind == "changed" and each not in found for each in untyped or ())
 
 
 def _key_text(key: Any) -> str:

@@ -1,7 +1,7 @@
 /** Moves trailers into their own fields, just before a message is sent. See model/values/detached.ts. */
 
 import { untypedCopy } from '../../../model/copied-error.js';
-import { type Detached, detached, isCodedBytes, untypedTypes } from '../../../model/values/detached.js';
+import { type Detached, detached, needsTypes, untypedTypes } from '../../../model/values/detached.js';
 import { joinPayload } from '../../../model/values/trailer.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 
@@ -47,9 +47,9 @@ export function withValueDetached(step: taskd.Step.$Properties, isUntyped = fals
 const noBytes = new Uint8Array(0);
 const untypedTrailer = joinPayload(noBytes, untypedTypes);
 
-/** `isUntyped`: a library without types may have got this payload. None gets bytes that have passed a codec. */
+/** `isUntyped`: a library without types may have got this payload. None gets one that `needsTypes`. */
 function partsOf(payload: Bytes, isUntyped: boolean): Detached | undefined {
   const parts = detached(payload);
-  if (!isUntyped || isCodedBytes(payload)) return parts;
+  if (!isUntyped || needsTypes(payload)) return parts;
   return { body: parts?.body ?? payload ?? noBytes, trailer: untypedTrailer };
 }

@@ -1,5 +1,5 @@
 import { isTaskdError, Retry } from '../../../base/errors.js';
-import { isCodedBytes } from '../../../model/values/detached.js';
+import { needsTypes } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
@@ -112,7 +112,7 @@ export class DispatchSender {
   /** Takes the run back if the worker's library would misread its input. */
   #isTakenBack(session: SessionStream, { run, arguments: given, links }: Complete): boolean {
     if (session.knowsTypes) return false;
-    if (!isCodedBytes(given) && !links?.inputs?.some(({ result }) => isCodedBytes(result))) return false;
+    if (!needsTypes(given) && !links?.inputs?.some(({ result }) => needsTypes(result))) return false;
     this.#driver.sessions.requireTypes(session, run);
     return true;
   }

@@ -1,5 +1,5 @@
 import { isTaskdError, Retry } from '../../../base/errors.js';
-import { isCodedBytes } from '../../../model/values/detached.js';
+import { needsTypes } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { PrepareEffect } from '../core/effects.js';
 import { argumentsOf } from '../core/runs/arguments-cache.js';
@@ -13,7 +13,7 @@ export function sendPreparation(sessions: SessionService, records: RecordReader,
     sessions.prepared(sessions.find(sessionId), [new taskd.PreparationAnswer({ ...fields, number })]);
   const send = (given: Pick<taskd.Preparation.$Properties, 'arguments' | 'argumentsArtifact'>): void => {
     const session = sessions.touch(sessionId);
-    if (session?.knowsTypes === false && isCodedBytes(given.arguments)) answer({ isReturned: true });
+    if (session?.knowsTypes === false && needsTypes(given.arguments)) answer({ isReturned: true });
     else session?.prepare({ number, run, processor, settings, ...given });
   };
   if (effect.arguments !== undefined) {

@@ -1,6 +1,6 @@
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { ownRelease } from '../../../model/releases.js';
-import { isCodedBytes } from '../../../model/values/detached.js';
+import { needsTypes } from '../../../model/values/detached.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -111,9 +111,12 @@ export class StepReader {
     const attempts = withTimeline ? await readAttempts(driver, view.attempts) : [];
     const worker = driver.sessions.on(call.peer);
     const entries = await readEntries(driver, run, view.entries, call, worker?.knowsTypes ? view.untyped : 0);
-    if (worker?.knowsTypes === false && entries.some(({ step }) => isCodedBytes(step!.trailer))) {
+    if (
+      worker?.knowsTypes === false &&
+      entries.some(({ step }) => needsTypes(step!.trailer) || needsTypes(step!.value))
+    ) {
       driver.sessions.requireTypes(worker, run);
-      const problem = "the run has got bytes through a codec, which this worker's library can't restore";
+      const problem = "the run has got a value that this worker's library would misread";
       throw new TaskdError(ErrorCode.CONFLICT, `${problem}: upgrade the worker to ${ownRelease.name}`);
     }
     return { ...head, inbox, attempts, entries };
