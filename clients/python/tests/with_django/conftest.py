@@ -18,6 +18,13 @@ Start = Callable[..., subprocess.Popen[bytes]]
 
 
 @pytest.fixture(autouse=True)
+def patient_previews(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, `enqueue` would give up asking the server, and then not ask in the next tests either."""
+    monkeypatch.setattr("taskd.django._previews.EXTRA_SECONDS", 30)
+    monkeypatch.setattr("taskd.django._previews._failed_at", {})
+
+
+@pytest.fixture(autouse=True)
 def start(server: Taskd, app: str) -> Iterator[Start]:
     """Points the backend at the test's app. The value starts Python with the same settings, in the example's folder."""
     started: list[subprocess.Popen[bytes]] = []

@@ -4,10 +4,15 @@ import asyncio
 import contextlib
 import functools
 import io
+import sqlite3
+import threading
+import time
 import unittest
 from collections.abc import Iterator
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from conftest import Taskd, free_port, until
@@ -22,13 +27,14 @@ from django.test import TestCase, modify_settings
 
 import taskd
 from taskd._outbox.relay import Relay
+from taskd.django.backends import submission
 from taskd.django.outbox.models import Row
 
 from .conftest import Start
 from .probe.tasks import add, decline, flaky, total
 from .test_backend import finished
 from .test_options import backend, immediate
-from .test_transactions import submitted
+from .test_transactions import is_free, submitted
 
 
 @pytest.fixture(autouse=True)
@@ -51,6 +57,11 @@ def relay() -> Relay:
 def relay_all() -> None:
     with relay():
         until(lambda: not Row.objects.filter(error=None).exists())
+
+
+def in_hour(hour: int) -> Any:
+    """Sets the clock from which new ids are made."""
+    return patch("taskd.django._previews.time", wraps=time, time=lambda: hour * 3_600)
 
 
 def command(*arguments: str) -> str:
@@ -168,18 +179,78 @@ def test_a_refused_task_has_failed_until_it_is_retried(client: taskd.Client, app
 
 
 def test_the_id_never_names_the_run_of_another_task() -> None:
-    assert decline.using(idempotency_key="a").enqueue("no").id != flaky.using(idempotency_key="a").enqueue().id
+    first, other = decline.using(idempotency_key="a").enqueue("no"), flaky.using(idempotency_key="a")
+    assert other.enqueue().id != first.id
     relay_all()
+    assert other.enqueue().id != first.id
 
 
 def test_tasks_with_one_idempotency_key_share_their_id(client: taskd.Client, app: str) -> None:
     once = decline.using(idempotency_key="a")
-    refused = once.using(uses={"missing": 1}).enqueue("refused")
+    with in_hour(0):
+        refused = once.using(uses={"missing": 1}).enqueue("refused")
+        relay_all()
+        assert once.enqueue("first").id == refused.id
+    with in_hour(1), without_server(app):
+        assert once.enqueue("the row waits").id == refused.id
     relay_all()
-    assert once.enqueue("first").id == once.enqueue("second").id == refused.id
-    relay_all()
+    with in_hour(2):
+        assert once.enqueue("the run exists").id == refused.id
     found = decline.get_result(refused.id)
     assert (found.status, found.args) == ("READY", ["first"])
+
+
+def test_an_id_keeps_its_run_when_the_key_is_used_again(client: taskd.Client, app: str) -> None:
+    once, ids = decline.using(idempotency_key="a", idempotency_for=0.05), []
+    for message in ("first", "second"):
+        until(lambda: is_free(client, app, "a"))
+        ids.append(once.enqueue(message).id)
+        assert decline.get_result(ids[0]).args == ["first"]
+        relay_all()
+        client.cancel(ids[-1])
+    assert [decline.get_result(each).args for each in ids] == [["first"], ["second"]]
+
+
+def test_an_id_keeps_its_run_when_the_key_expires_before_the_relay(client: taskd.Client, app: str) -> None:
+    once = decline.using(idempotency_key="a", idempotency_for=0.05)
+    with in_hour(0):
+        first = once.enqueue("first")
+        relay_all()
+        once.enqueue("second")
+    client.cancel(first.id)
+    until(lambda: is_free(client, app, "a"))
+    relay_all()
+    assert decline.get_result(first.id).args == ["first"]
+
+
+def test_a_duplicate_finds_the_run_of_another_client(client: taskd.Client, app: str) -> None:
+    once = decline.using(idempotency_key="a")
+    client.submit(app, **submission(once, "foreign"))
+    duplicate = once.enqueue("own")
+    relay_all()
+    assert decline.get_result(duplicate.id).args == ["foreign"]
+
+
+def test_a_key_causes_no_serialization_failure() -> None:
+    with transaction.atomic(), db.connection.cursor() as cursor:
+        cursor.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        decline.using(idempotency_key="a").enqueue("no")
+        cursor.execute("SELECT locktype FROM pg_locks WHERE mode = 'SIReadLock' AND pid = pg_backend_pid()")
+        assert cursor.fetchall() == []
+
+
+def test_on_sqlite_an_enqueue_waits_for_another_writer(app: str, tmp_path: Path, monkeypatch: Any) -> None:
+    file = {"ENGINE": "django.db.backends.sqlite3", "NAME": tmp_path / "db", "OPTIONS": {"timeout": 60}}
+    connection = db.ConnectionHandler({"default": {}, "other": file})["other"]
+    monkeypatch.setattr(db.connections._connections, "other", connection, raising=False)
+    call_command("migrate", "taskd_outbox", database="other", verbosity=0)
+    writer = sqlite3.connect(tmp_path / "db", check_same_thread=False)
+    writer.execute("BEGIN IMMEDIATE")
+    threading.Timer(0.3, writer.close).start()  # If the enqueue is later than this, the test passes without the race.
+    with contextlib.closing(connection), without_server(app, "other"):
+        with transaction.atomic("other"):
+            decline.using(idempotency_key="a").enqueue("no")
+        assert Row.objects.using("other").count() == 1
 
 
 def test_a_skipped_task_has_the_result_of_the_earlier_one() -> None:

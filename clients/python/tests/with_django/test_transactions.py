@@ -36,6 +36,12 @@ from .test_backend import finished
 from .test_options import backend, immediate
 
 
+def is_free(client: taskd.Client, app: str, idempotency_key: str) -> bool:
+    with contextlib.suppress(taskd.NotFound):
+        return not client.get(taskd.RunKey(app, idempotency_key))
+    return True
+
+
 def submitted(client: taskd.Client, app: str) -> list[str]:
     with contextlib.suppress(taskd.NotFound):
         return sorted(each.arguments["args"][0] for each in client.search(app=app))
@@ -161,14 +167,9 @@ def test_outside_a_transaction_the_id_is_that_of_the_run(client: taskd.Client) -
 
 @pytest.mark.parametrize("block", [contextlib.nullcontext(), transaction.atomic()])
 def test_an_id_keeps_its_run_when_the_key_is_used_again(client: taskd.Client, app: str, block: Any) -> None:
-    def is_free() -> bool:
-        with contextlib.suppress(taskd.NotFound):
-            return not client.get(taskd.RunKey(app, "a"))
-        return True
-
     ids = []
     for message in ("first", "second"):
-        until(is_free)
+        until(lambda: is_free(client, app, "a"))
         with block:
             ids.append(decline.using(idempotency_key="a", idempotency_for=0.05).enqueue(message).id)
         client.cancel(ids[-1])
@@ -182,7 +183,8 @@ def test_tasks_that_wait_with_one_key_share_their_id(client: taskd.Client, app: 
     assert [decline.get_result(each).args for each in ids] == [["own"], ["own"], ["foreign"]]
 
 
-def test_a_silent_server_is_asked_only_once() -> None:
+def test_a_silent_server_is_asked_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("taskd.django._previews.EXTRA_SECONDS", 0.1)
     with socket.create_server(("127.0.0.1", 0)) as silent, backend(url=f"http://127.0.0.1:{silent.getsockname()[1]}"):
         with patch.object(Http, "send", autospec=True, side_effect=Http.send) as send, transaction.atomic():
             for each in "abc":

@@ -96,6 +96,21 @@ class Outbox(Source):
             return Stored(processor, json.loads(run), datetime.fromtimestamp(ms / 1000, timezone.utc), error)
         return None
 
+    def _waiting_id(self, prefix: str) -> str | None:
+        """The oldest waiting row's result id among those that start with `prefix`.
+
+        This read must not make the caller's transaction fail. So on SQLite it first waits for the write lock, and in a
+        serializable transaction of PostgreSQL it finds nothing.
+        """
+        waiting = "result_id BETWEEN :prefix AND :end AND error IS NULL AND NOT is_submitted"
+        if self._table.vendor == "sqlite":
+            self._execute(f"DELETE FROM {_TABLE} WHERE false", {})
+        else:
+            waiting += " AND current_setting('transaction_isolation') <> 'serializable'"
+        # The sum keeps the planner from walking the primary key.
+        statement = f"SELECT result_id FROM {_TABLE} WHERE {waiting} ORDER BY id + 0 LIMIT 1"
+        return next((each for (each,) in self._execute(statement, {"prefix": prefix, "end": f"{prefix}g"})), None)
+
     def _wait_for_relay(self, result_id: str, seconds: float) -> None:
         """It uses another connection, so it doesn't wait for a row of the caller's open transaction."""
         end = time.monotonic() + seconds

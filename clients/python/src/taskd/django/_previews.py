@@ -6,7 +6,7 @@ import contextlib
 import functools
 import math
 import time
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._client import Client
 from .._early_ids import LABEL, early_id_of, new_early_id
@@ -15,10 +15,11 @@ from .._http import Request, path_of
 from .._model import Json, encode, milliseconds
 from .._outbox.checks import check_run
 from .._submissions import body_of
-from ._submits import EXTRA_SECONDS, key_is_taken
+from ._submits import EXTRA_SECONDS
 
 _PAUSE_SECONDS = 10
 _PERIOD_MS_MAX = 3_600_000
+_PERIOD_DIGITS = 12
 
 _failed_at: dict[Client, float] = {}
 
@@ -43,29 +44,44 @@ def check_settings(client: Client, app: str, run: Any) -> None:
             pass
 
 
-def id_of_earlier_run(client: Client, app: str, run: Any) -> str | None:
-    """Returns None unless a run has the task's idempotency key. Raises if that is a run of another task."""
+class Ids(NamedTuple):
+    result: str
+    label: str
+    """For the run, if the task gets one. A duplicate does if its key expires before the submit."""
+
+
+def run_with_key(client: Client, app: str, run: Any) -> Json | None:
+    """Returns the run that has the task's idempotency key, if the server knows one. It may be of another task."""
     earlier: Json | None = None
     if key := run.get("idempotency_key"):
         with contextlib.suppress(TaskdError):
             earlier = _ask(client, "GET", path_of("apps", app, "idempotency-keys", key))
-    if earlier is None:
-        return None
-    if earlier["processor"] != run["processor"]:
-        raise key_is_taken(run["processor"], key, earlier["id"], earlier["processor"])
-    return early_id_of(earlier) or str(earlier["id"])
+    return earlier
 
 
-def id_of_new_run(app: str, run: Any) -> str:
+def ids_of(app: str, run: Any, earlier: Json | None, waiting_id: str | None = None) -> Ids:
+    """A duplicate gets the id of the `earlier` run, or else that of a task with its key that waits in the outbox."""
+    if earlier and earlier["processor"] == run["processor"]:
+        return Ids(early_id_of(earlier) or earlier["id"], new_early_id())
+    return Ids(shared := waiting_id or _new_id(app, run), shared)
+
+
+def id_prefix(app: str, run: Any) -> str:
+    """The start of each new id for this task and its idempotency key."""
+    return new_early_id(app, run["processor"], run["idempotency_key"])[:-_PERIOD_DIGITS]
+
+
+def _new_id(app: str, run: Any) -> str:
     """Transactions that race with one idempotency key share a run, so they get the same id.
 
     The id changes with a period that is no longer than the key's life, so the key's next run gets another one.
     """
-    key, life = run.get("idempotency_key"), run.get("idempotency_for")
-    period = _PERIOD_MS_MAX if life is None else min(milliseconds(life), _PERIOD_MS_MAX)
-    if not key or period <= 0:
+    if not run.get("idempotency_key"):
         return new_early_id()
-    return new_early_id(app, run["processor"], key, time.time() * 1_000 // period)
+    life = run.get("idempotency_for")
+    period = _PERIOD_MS_MAX if life is None else min(milliseconds(life), _PERIOD_MS_MAX)
+    suffix = new_early_id(period, time.time() * 1_000 // period) if period > 0 else new_early_id()
+    return id_prefix(app, run) + suffix[-_PERIOD_DIGITS:]
 
 
 @functools.lru_cache(maxsize=1_024)

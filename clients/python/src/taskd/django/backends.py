@@ -25,7 +25,7 @@ from .._answers import Run
 from .._client import Client
 from .._context import AsyncContext, Context
 from .._declarations import declaration_of
-from .._early_ids import LABEL, early_id_of, is_early_id, new_early_id, search_for
+from .._early_ids import LABEL, early_id_of, is_early_id, search_for
 from .._errors import InvalidRequest, NotFound, OutcomeUnknown, TaskdError, cause_of, throttled_in
 from .._lease import logger
 from .._model import JobOptions, Json, RunKey, encode, fields_of, with_defaults
@@ -37,12 +37,12 @@ from .._submissions import body_of
 from ._discovery import import_task
 from ._frameworks import RUN_OPTIONS, Framework, framework_of, frameworks, is_task
 from ._outbox import Outbox, OutboxClient, Stored, problem_of
-from ._previews import check_settings, id_of_earlier_run, id_of_new_run
+from ._previews import check_settings, id_prefix, ids_of, run_with_key
 from ._results import add_error, new_result, result_of, result_of_row, update
 from ._schedules import ProjectClient, with_zone
 from ._signals import send_finished, send_started
 from ._steps import guard_steps
-from ._submits import EXTRA_SECONDS, Ready, Submitter
+from ._submits import EXTRA_SECONDS, Ready, Submitter, key_is_taken
 from ._tasks import Task, TaskResult, arguments_of, call, checked_value, schema_of
 from ._transactions import after_commit, must_wait, pending_result
 
@@ -245,10 +245,13 @@ class TaskdBackend(_Backend):
             result = new_result(task, "", arguments.json)
             self._enqueued(result, self._submitter.submit(self._client, result, self._ready(run)))
             return result
-        early_id = id_of_new_run(self.app, run)
-        ready = self._ready(named := _with_id(run, early_id), early_id)
-        check_settings(self._client, self.app, named)
-        result = new_result(task, id_of_earlier_run(self._client, self.app, run) or early_id, arguments.json)
+        check_settings(self._client, self.app, _with_id(run, LABEL))
+        earlier = run_with_key(self._client, self.app, run)
+        if earlier and earlier["processor"] != task.module_path:
+            raise key_is_taken(task.module_path, run["idempotency_key"], earlier["id"], earlier["processor"])
+        ids = ids_of(self.app, run, earlier)
+        ready = self._ready(_with_id(run, ids.label), ids.label)
+        result = new_result(task, ids.result, arguments.json)
         _hold(result, functools.partial(self._submit, result, ready, time.monotonic()))
         return result
 
@@ -256,16 +259,19 @@ class TaskdBackend(_Backend):
         return Ready(encode(body_of(run, self.app)), run.get("idempotency_key"), early_id)
 
     def _store(self, outbox: Outbox, task: Task, run: Any) -> TaskResult:
-        key = run.get("idempotency_key")
-        early_id = new_early_id(self.app, task.module_path, key) if key else new_early_id()
         check_run(self.app, run)
+        waiting_id, earlier = None, None
+        if run.get("idempotency_key"):  # The row comes first: it is marked as submitted only when the run exists.
+            waiting_id = outbox._waiting_id(id_prefix(self.app, run))
+            earlier = run_with_key(self._client, self.app, run)
+        ids = ids_of(self.app, run, earlier, waiting_id)
         # The outbox needs no key. But a skipped task gives its key to the earlier run, where `_run_of` finds it.
-        named = (_with_id if run.get("overlap") == "skip" or "idempotency_for" in run else _with_label)(run, early_id)
+        named = (_with_id if run.get("overlap") == "skip" or "idempotency_for" in run else _with_label)(run, ids.label)
         try:
-            row = {**new_row(self.app, named), "result_id": early_id}
+            row = {**new_row(self.app, named), "result_id": ids.label}
         except InvalidRequest as refusal:
             raise InvalidRequest(f"{refusal} (with an outbox, the run also gets the label {LABEL})") from None
-        result = new_result(task, early_id, run["arguments"].json)
+        result = new_result(task, ids.result, run["arguments"].json)
         insert = functools.partial(outbox._insert, row, functools.partial(self._enqueued_late, result))
         _hold(result, insert) if outbox._must_wait() else insert()
         return result
