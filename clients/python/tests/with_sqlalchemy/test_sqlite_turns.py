@@ -16,6 +16,7 @@ from conftest import until
 
 import taskd
 from taskd._outbox import turns as turns_module
+from taskd._outbox.table import is_write
 
 from .test_engines import SQLITE_DRIVERS, Shop
 from .test_outbox import submitted
@@ -122,3 +123,13 @@ def test_a_relay_without_rows_needs_no_write_lock(tmp_path: Path, client: taskd.
         with shop.outbox.relay(client) as relay:
             relay.flush(20)
     assert caplog.text == ""
+
+
+def test_a_relay_writes_nothing_after_its_last_row(tmp_path: Path, client: taskd.Client, app: str) -> None:
+    statements: list[str] = []
+    with open_shop(tmp_path, app, "pysqlite", "default") as shop:
+        shop.order(1)
+        sa.event.listen(shop.engine, "connect", lambda connection, _: connection.set_trace_callback(statements.append))
+        with shop.outbox.relay(client):
+            until(lambda: shop.count_rows() == 0)
+    assert [each.split()[0] for each in statements if is_write(each)] == ["UPDATE", "UPDATE", "DELETE"]

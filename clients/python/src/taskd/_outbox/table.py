@@ -151,10 +151,12 @@ class Table:
 
         Claims only keep relays from doing the same work: no guarantee depends on them.
         """
-        statement = f"""UPDATE {self.name} SET claimed_ms = {self._now_ms} WHERE id = (
-                SELECT id FROM {self.name} WHERE id = ({self._oldest("id", ":app", 1)}) AND {self._is_unclaimed}
-                {self._brief} {self._dialect.skip_locked}
-            ) RETURNING id"""
+        free = f"SELECT id FROM {self.name} WHERE id = ({self._oldest('id', ':app', 1)}) AND {self._is_unclaimed}"
+        # SQLite takes its write lock even for an update that finds no row.
+        if self.vendor == "sqlite" and not execute(free, {"app": app}):
+            return False
+        locked = f"{free} {self._brief} {self._dialect.skip_locked}"
+        statement = f"UPDATE {self.name} SET claimed_ms = {self._now_ms} WHERE id = ({locked}) RETURNING id"
         return bool(execute(statement, {"app": app}))
 
     def batch(self, execute: Execute, app: str) -> list[Row]:
