@@ -40,8 +40,8 @@ class Outbox(Source):
     """A table of runs in your database. `submit` adds a row within your transaction, and a relay submits it once.
 
     `engine` is sync or async, and must lead to the primary server. Each relay opens one connection with its settings
-    and `connect` listeners, outside its pool. It calls no `begin` listener: if one sets `search_path`, give `schema`.
-    The table is added to `metadata`, so `create_all` and Alembic create it.
+    and `connect` listeners, outside its pool. If it doesn't find the table, it uses the `search_path` that the engine's
+    `begin` listeners set. The table is added to `metadata`, so `create_all` and Alembic create it.
 
     On SQLite, a relay writes between this engine's transactions. It waits for them for up to 5 s.
     """
@@ -181,12 +181,10 @@ class Outbox(Source):
             return work(database.execute)
 
     def _connect(self) -> contextlib.AbstractContextManager[Execute]:
-        return connect(self._engine, self._turns)
+        return connect(self._engine, self._table.name, self._turns)
 
     def _remedy(self, error: Exception) -> str | None:
-        if not is_table_missing(error):
-            return None
-        return "create the table, or name its schema with Outbox(schema=...): a relay calls no `begin` listener"
+        return "create the table, or name its schema with Outbox(schema=...)" if is_table_missing(error) else None
 
 
 def _define(metadata: sa.MetaData, name: str, schema: str | None) -> sa.Table:

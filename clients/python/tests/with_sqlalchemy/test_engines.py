@@ -174,8 +174,10 @@ def test_a_connect_listener_that_leaves_its_transaction_open(open_shop: Open, ch
 
 
 @pytest.mark.parametrize("driver", POSTGRES_DRIVERS)
-def test_the_relay_causes_no_serialization_failures(open_shop: Open, driver: str) -> None:
-    shop = open_shop(driver, isolation_level="SERIALIZABLE")
+@pytest.mark.parametrize("is_option", [False, True])
+def test_the_relay_causes_no_serialization_failures(open_shop: Open, driver: str, is_option: bool) -> None:
+    level = {"isolation_level": "SERIALIZABLE"}
+    shop = open_shop(driver, **{"execution_options": level} if is_option else level)
     assert shop.query_as_relay("SHOW transaction_isolation") == ["read committed"]
 
 
@@ -215,22 +217,26 @@ def test_pgbouncer_in_transaction_mode(open_shop: Open, check: Any, driver: str)
 
 
 @pytest.mark.parametrize("driver", POSTGRES_DRIVERS)
-@pytest.mark.parametrize("names_schema", [False, True])
-def test_a_search_path_of_each_transaction_needs_the_schema(
-    open_shop: Open, check: Any, client: taskd.Client, caplog: Any, driver: str, names_schema: bool
-) -> None:
+def test_a_search_path_of_each_transaction(open_shop: Open, check: Any, driver: str) -> None:
     names = {"prepared_statement_name_func": lambda: uuid.uuid4().hex} if driver == "asyncpg" else {}
     shop = open_shop(driver, port=int(os.environ["PROBE_PGBOUNCER_PORT"]), poolclass=sa.NullPool, connect_args=names)
     sa.event.listen(shop.engine, "begin", lambda each: each.exec_driver_sql(f'SET LOCAL search_path = "{shop.app}"'))
     shop.create_schema()
-    if names_schema:
-        shop.outbox = Outbox(shop.given, schema=shop.app)
-        check(shop)
-    else:
-        shop.create_table()
-        with shop.outbox.relay(client):
-            until(lambda: caplog.text)
-        assert "Outbox(schema=...)" in caplog.text
+    check(shop)
+
+
+@pytest.mark.parametrize("driver", ["psycopg", "asyncpg"])
+def test_a_begin_listener_that_needs_a_request(
+    open_shop: Open, check: Any, client: taskd.Client, caplog: Any, driver: str
+) -> None:
+    shop, request = open_shop(driver), threading.local()
+    request.user = "ann"
+    sa.event.listen(shop.engine, "begin", lambda each: each.exec_driver_sql(f"SET LOCAL shop.name = {request.user}"))
+    with shop.outbox.relay(client):
+        until(lambda: caplog.text)
+    assert "create the table, or name its schema with Outbox(schema=...)" in caplog.text
+    caplog.clear()
+    check(shop)
 
 
 @pytest.mark.filterwarnings("error")
