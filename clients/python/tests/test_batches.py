@@ -24,7 +24,8 @@ class Line:
 def test_each_run_has_its_own_end(server: Taskd, client: taskd.Client, app: str) -> None:
     worker, calls = taskd.Worker(app, url=server.url, slots=1), []
 
-    @worker.processor(batch=taskd.Batch(size=4, wait=600), attempts_max=1)
+    # If another test has just restarted the server, the unfit run comes again, and then waits alone for its batch.
+    @worker.processor(batch=taskd.Batch(size=4, wait=5), attempts_max=1)
     def double(contexts: list[taskd.Context], lines: list[Line]) -> list[Decimal | Exception]:
         calls.append([each.run_id for each in contexts])
         contexts[0].log.info("only here")
