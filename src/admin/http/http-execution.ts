@@ -87,9 +87,12 @@ export class HttpExecution {
     return !this.#announces && this.permits.hasDenied;
   }
 
-  /** False once the outcomes of the executing steps are no longer awaited: after a timeout, or a second cancel. */
+  /**
+   * False once the outcomes of steps are no longer awaited: after a timeout, or a second cancel. Whether a step is still
+   * executing is for the worker to know, because a stop can overtake the answer that the step is stored.
+   */
   get mayFinish(): boolean {
-    return this.#attempt.stopCause === undefined || this.#attempt.flow.delaysUndoing;
+    return this.#attempt.stopCause === undefined || this.#attempt.flow.isFirstCancel;
   }
 
   /** Resolves with true or with a mark if the step may begin, and has paid its cost. */

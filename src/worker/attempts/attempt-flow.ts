@@ -190,16 +190,16 @@ export class AttemptFlow {
 
   /** Passes the attempt's stop on to its steps. */
   stop(): void {
-    this.execution?.stop(this.#attempt.stopped!, this.#isFirstCancel);
+    this.execution?.stop(this.#attempt.stopped!, this.isFirstCancel);
   }
 
-  get #isFirstCancel(): boolean {
+  get isFirstCancel(): boolean {
     return this.#attempt.stopped?.stopCause === 'cancelled' && !this.start.isCancelled && !this.#isCancelFinal;
   }
 
   /** True if the attempt was cancelled, and must not end yet, because the run would undo work that is still under way. */
   get delaysUndoing(): boolean {
-    return this.#isFirstCancel && (this.execution?.isInStep ?? this.remote?.isExecuting ?? false);
+    return this.isFirstCancel && (this.execution?.isInStep ?? this.remote?.isExecuting ?? false);
   }
 
   /** The run will not undo its work, so no step is spared or waited for. Call this after the attempt's `stop`. */

@@ -1,6 +1,7 @@
 import { TaskdClient } from '../../../src/client/client.js';
 import { type Answer, openHttpServer } from '../../support/http-server.js';
 import type { Values } from '../../support/options/row.js';
+import { poll } from '../../support/poll.js';
 import t, { type Test } from '../../support/tap.js';
 
 const { ask, servers } = await openHttpServer(t);
@@ -89,6 +90,23 @@ t.test('a cancelled run undoes its steps and calls, the last first, and retries 
     { undoes: 'charge', tries: 2 },
     { undoes: 'room' },
   ]);
+});
+
+t.test('a cancel lets a step finish whose answer may still be on its way, unless it is forced', async (t) => {
+  const { id } = await client.runs.submit('overtaken', { processor: 'p' });
+  const profile = { processors: ['p'], ...undoing, resumable: true };
+  const worker = (await ask('POST', '/apps/overtaken/workers', { body: profile })).body.id;
+  t.teardown(() => ask('DELETE', `/workers/${worker}`));
+  const post = async (name: string, body: object) => (await ask('POST', `/workers/${worker}/${name}`, { body })).body;
+  const [{ leaseToken }] = (await post('exchange', { waitMs: 30_000 })).runs;
+  await post('starts', { leaseToken, name: 'ticket' });
+  await post('steps', { leaseToken, name: 'ticket' });
+  await client.runs.cancel(id);
+  const stopped = () => post('exchange', { waitMs: 20 });
+  await poll(async () => (await stopped()).stop.length > 0);
+  t.same((await stopped()).finishStep, [leaseToken]);
+  await client.runs.cancel(id, { force: true });
+  await poll(async () => (await stopped()).finishStep.length === 0);
 });
 
 t.test('a failed run keeps its error, and names only the tries that may have had an effect', async (t) => {
