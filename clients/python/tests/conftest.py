@@ -96,7 +96,7 @@ def replays(monkeypatch: pytest.MonkeyPatch) -> None:
     post = Session.post
 
     async def leave(session: Session, lease: Lease, operation: str, body: Any, retry_for: float) -> Any:
-        if body.get("mayBeAtWork") is False and not lease.run.get("busyMs"):
+        if body.get("mayBeAtWork") is False:
             return {"steps": [], "entries": 0, "mustLeave": True}
         return await post(session, lease, operation, body, retry_for)
 

@@ -56,6 +56,7 @@ class FakeServer:
     def __init__(self, **answers: list[Any]) -> None:
         self._answers = answers
         self._latest = asyncio.Event()
+        self._busy_seconds = 0.0
         self.requests: list[tuple[str, float, Json]] = []
 
     def serve(self, work: Work, *, drain_at: float = 100, batch: Any = None, **options: Any) -> "FakeServer":
@@ -102,6 +103,8 @@ class FakeServer:
         if isinstance(answer, Exception):
             raise answer
         if operation == "exchange":
+            for each in answer.get("runs", ()):
+                self._busy_seconds = each.get("busyMs", 0) / 1_000
             self._latest.set()
             self._latest = asyncio.Event()
             if not answer:  # The server holds an exchange until the next one arrives.
@@ -110,7 +113,9 @@ class FakeServer:
         if operation == "changes" and not answer:
             unchanged = {"steps": [], "entries": body["knownEntries"]}
             if "lingers" in body:
-                return await asyncio.sleep(body["mayBeAtWork"], unchanged | {"mustLeave": True})
+                return await asyncio.sleep(
+                    (2 * self._busy_seconds + 1) * body["mayBeAtWork"], unchanged | {"mustLeave": True}
+                )
             return await asyncio.sleep(5, unchanged)
         if operation == "wait-groups":
             return {"steps": [await self._answer(kind, each) for kind in ("waits", "sleeps") for each in body[kind]]}

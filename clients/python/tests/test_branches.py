@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
+import contextvars
 import importlib
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -57,10 +59,25 @@ async def shielded(*branches: Any) -> Any:
     return await asyncio.shield(gather(*branches))
 
 
-JOINS = pytest.mark.parametrize("join", [gather, first, completed, group, limited, background, shielded])
+async def each_shielded(*branches: Any) -> Any:
+    return await gather(*map(asyncio.shield, branches))
 
 
-@pytest.mark.parametrize("join", [gather, first, completed, group, limited, background])
+async def one_shielded(waiting: Any, other: Any) -> Any:
+    task = asyncio.create_task(other)
+    await asyncio.shield(waiting)
+    await task
+
+
+async def race_of_shields(*branches: Any) -> Any:
+    return await asyncio.wait(list(map(asyncio.shield, branches)), return_when=asyncio.FIRST_COMPLETED)
+
+
+EACH_JOIN = [gather, first, completed, group, limited, background, shielded, each_shielded, one_shielded]
+JOINS = pytest.mark.parametrize("join", EACH_JOIN)
+
+
+@pytest.mark.parametrize("join", [*EACH_JOIN, race_of_shields])
 def test_a_run_that_only_waits_unwinds_when_the_server_says_so(join: Any) -> None:
     ends = []
 
@@ -73,22 +90,6 @@ def test_a_run_that_only_waits_unwinds_when_the_server_says_so(join: Any) -> Non
     server = execute(work, waits=[OPEN], sleeps=[OPEN])
     assert (server.times("suspensions"), ends) == ([0], [0])
     assert server.bodies("wakes") == server.bodies("logs") == []
-
-
-def test_a_processor_that_was_left_has_unwound_before_its_run_begins_again() -> None:
-    events = []
-
-    async def work(ctx: taskd.AsyncContext) -> None:
-        events.append("open")
-        try:
-            await behind_semaphore(ctx)
-        finally:
-            await asyncio.sleep(0.5)
-            events.append("close")
-
-    again = run() | {"leaseToken": 2}
-    server = FakeServer(exchange=[{"runs": [run()]}, {}, {"runs": [again]}], calls=[OPEN]).serve(work)
-    assert (events, server.bodies("wakes")) == (["open", "close"] * 2, [])
 
 
 @pytest.mark.lingers
@@ -135,7 +136,7 @@ def test_eager_tasks_are_branches_too(join: Any) -> None:
 
     runs = [{"runs": [run(1)]}, {}, {"runs": [run(2)]}]
     assert FakeServer(exchange=runs, waits=[OPEN], sleeps=[OPEN]).serve(work).bodies("changes") == [
-        {"leaseToken": 2, "knownEntries": 1, "lingers": True, "mayBeAtWork": join is shielded}
+        {"leaseToken": 2, "knownEntries": 1, "lingers": True, "mayBeAtWork": False}
     ]
 
 
@@ -148,6 +149,19 @@ async def behind_semaphore(ctx: taskd.AsyncContext) -> None:
     await gather(*(one(name, limit) for name in "abc"))
 
 
+async def behind_shared_lock(ctx: taskd.AsyncContext) -> None:
+    async def one(name: str) -> None:
+        async with shared.lock:
+            try:
+                await ctx.call(name, "child")
+            finally:
+                await asyncio.sleep(0.5)
+
+    shared = SimpleNamespace(lock=asyncio.Lock())
+    for each in [asyncio.create_task(one(name)) for name in "abc"]:
+        await asyncio.wait([each])
+
+
 async def behind_queue(ctx: taskd.AsyncContext) -> None:
     async def consume() -> None:
         await ctx.call(await names.get(), "child")
@@ -157,7 +171,7 @@ async def behind_queue(ctx: taskd.AsyncContext) -> None:
     await background(names.join(), consume())
 
 
-@pytest.mark.parametrize("queued", [behind_semaphore, behind_queue])
+@pytest.mark.parametrize("queued", [behind_semaphore, behind_shared_lock, behind_queue])
 def test_a_branch_behind_a_waiting_one_waits_too(queued: Any) -> None:
     ends = []
 
@@ -168,45 +182,99 @@ def test_a_branch_behind_a_waiting_one_waits_too(queued: Any) -> None:
             ends.append(now())
 
     server = execute(work, calls=[OPEN])
-    assert (server.times("suspensions"), ends, server.bodies("wakes"), server.bodies("logs")) == ([0], [60], [], [])
+    assert (len(server.times("suspensions")), ends, server.bodies("wakes"), server.bodies("logs")) == (1, [0], [], [])
 
 
-def test_a_branch_behind_a_lock_that_other_code_holds_wakes_its_run() -> None:
+@JOINS
+@pytest.mark.parametrize("released_after", [0.5, 8])
+def test_a_branch_behind_a_lock_that_other_code_holds_wakes_its_run(join: Any, released_after: float) -> None:
     async def work(ctx: taskd.AsyncContext) -> None:
         async def ask() -> None:
             async with lock:
                 await ctx.step("ask", str)
 
-        async with (lock := asyncio.Lock()):
-            asyncio.get_running_loop().call_later(0.5, lock.release)
-        await lock.acquire()
-        await gather(ctx.wait_for("a"), ask())
+        await (lock := asyncio.Lock()).acquire()
+        asyncio.get_running_loop().call_later(released_after, lock.release, context=contextvars.Context())
+        try:
+            await join(ctx.wait_for("a"), ask())
+        finally:
+            await asyncio.sleep(1)
 
-    assert execute(work, waits=[OPEN]).times("wakes") == [0.5]
+    assert execute(work, waits=[OPEN]).bodies("wakes") == [{"leaseToken": 1, "busyMs": 2_000}]
 
 
 @JOINS
-@pytest.mark.parametrize(("seconds", "wakes"), [(0.5, []), (8, [8])])
-def test_a_branch_at_work_gets_to_its_step_or_wakes_its_run(join: Any, seconds: float, wakes: list[int]) -> None:
+@pytest.mark.parametrize("seconds", [0.5, 8])
+def test_a_branch_at_work_gets_to_its_step_or_wakes_its_run(join: Any, seconds: float) -> None:
     async def ask(ctx: taskd.AsyncContext) -> None:
         await asyncio.sleep(seconds)
         await ctx.step("ask", str)
 
     server = execute(lambda ctx: join(ctx.wait_for("a"), ask(ctx)), waits=[OPEN])
-    assert [round(each["busyMs"] / 1_000) for each in server.bodies("wakes") if "busyMs" in each] == wakes
-    assert len(server.bodies("steps")) == (not wakes)
+    is_awaited = join not in (background, one_shielded)
+    wakes = [round(each["busyMs"] / 1_000) for each in server.bodies("wakes")]
+    assert (wakes, len(server.bodies("steps"))) == (([], 1) if seconds < 1 else ([2 if is_awaited else 8], 0))
 
 
-@pytest.mark.parametrize("race", [first, completed])
-def test_work_that_wins_a_race_after_the_suspension_wakes_the_run(race: Any) -> None:
-    server = execute(lambda ctx: race(ctx.wait_for("a"), asyncio.sleep(8)), waits=[OPEN])
-    assert (server.bodies("wakes"), server.exchanged("reports")) == ([{"leaseToken": 1, "busyMs": 8_000}], [])
+@pytest.mark.parametrize("is_completed", [False, True])
+@pytest.mark.parametrize("is_task", [False, True])
+def test_work_that_may_win_a_race_wakes_the_run(is_completed: bool, is_task: bool) -> None:
+    async def work(ctx: taskd.AsyncContext) -> None:
+        loop = asyncio.get_running_loop()  # `run_in_executor` gives such a future.
+        racing = [
+            asyncio.create_task(ctx.wait_for("a")),
+            loop.create_task(asyncio.sleep(8)) if is_task else loop.create_future(),
+        ]
+        await (completed(*racing) if is_completed else asyncio.wait(racing, return_when=asyncio.FIRST_COMPLETED))
+
+    server = execute(work, waits=[OPEN])
+    assert (server.bodies("wakes"), server.exchanged("reports")) == ([{"leaseToken": 1, "busyMs": 2_000}], [])
+
+
+def test_a_run_stays_longer_each_time_that_its_work_is_cut_off_and_gives_up_after_a_minute() -> None:
+    def stay(busy_ms: int) -> Any:
+        server = execute(
+            lambda ctx: gather(ctx.sleep("a", 999), asyncio.sleep(999)), {"busyMs": busy_ms}, sleeps=[OPEN]
+        )
+        wake = server.bodies("wakes")[0]
+        return server.times("suspensions"), wake.get("busyMs"), "for 60 s" in wake.get("warning", "")
+
+    assert list(map(stay, (0, 2_000, 10_000, 30_000))) == [
+        ([1], 2_000, False),
+        ([5], 10_000, False),
+        ([21], 30_000, False),
+        ([61], None, True),
+    ]
+
+
+def test_only_a_wait_beside_work_stays_longer() -> None:
+    assert execute(lambda ctx: ctx.sleep("a", 999), {"busyMs": 30_000}, sleeps=[OPEN]).times("suspensions") == [0]
+
+
+def test_the_kit_does_not_stay_for_an_endless_task_again_and_again() -> None:
+    executions = []
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        executions.append(now())
+        for name in "ab":
+            await first(ctx.sleep(name, 3_600), asyncio.Event().wait())
+
+    simulate(arun_processor(work))
+    assert len(executions) == 3
+
+
+def test_work_that_a_drain_cuts_off_in_its_longest_stay_is_not_given_up() -> None:
+    changes = [{"steps": [], "entries": 1, "mustLeave": True}]
+    work: Any = lambda ctx: gather(ctx.sleep("a", 999), asyncio.sleep(40))  # noqa: E731
+    [wake] = execute(work, {"busyMs": 30_000}, sleeps=[OPEN], changes=changes).bodies("wakes")
+    assert wake["busyMs"] == 0 and "sleep was cancelled after 0.0 s" in wake["warning"]
 
 
 @pytest.mark.parametrize("join", [gather, first, completed, group, limited, shielded])
-def test_a_failure_after_the_suspension_is_a_late_one(join: Any) -> None:
-    server = execute(lambda ctx: join(ctx.sleep("a", 99), raising(OSError("no route"), 8)()), sleeps=[OPEN])
-    assert (server.times("suspensions"), server.exchanged("reports")) == ([1], [])
+def test_a_failure_that_only_a_longer_stay_lets_through_is_a_late_one(join: Any) -> None:
+    failing = raising(OSError("no route"), 8)
+    server = execute(lambda ctx: join(ctx.sleep("a", 99), failing()), {"busyMs": 10_000}, sleeps=[OPEN])
+    assert (server.times("suspensions"), server.exchanged("reports")) == ([8], [])
     [wake] = server.bodies("wakes")
     assert wake["busyMs"] == 0 and "no route" in wake["warning"]
 
@@ -366,9 +434,7 @@ def test_an_endless_task_keeps_no_slot(is_awaited: bool) -> None:
             await ctx.step("not while unwinding", str)
 
     server = execute(work, sleeps=[OPEN])
-    assert (server.times("suspensions"), ends) == ([1], [61 if is_awaited else 1])
-    wakes = [("busyMs" in each, "beat has worked outside steps" in each["warning"]) for each in server.bodies("wakes")]
-    assert wakes == [(False, True)] * is_awaited
+    assert (server.times("suspensions"), ends, len(server.bodies("wakes"))) == ([1], [1], is_awaited)
     assert "beat is at work outside steps" in server.bodies("logs")[0]["text"]
 
 

@@ -52,6 +52,10 @@ def test_only_a_wait_that_cannot_end_is_reported(client: taskd.Client, server: T
         return await result("direct")
 
     @worker.processor
+    async def shielded(ctx: taskd.AsyncContext) -> Any:
+        return await asyncio.shield(result("shielded"))
+
+    @worker.processor
     async def thread(ctx: taskd.AsyncContext) -> Any:
         return await asyncio.to_thread(client.result, submit("thread"))
 
@@ -86,7 +90,7 @@ def test_only_a_wait_that_cannot_end_is_reported(client: taskd.Client, server: T
         try:
             free = start("timeout", "wait_for", "block", "working")
             until(lambda: client.budgets.get(app, "plan").waiting >= len(free))
-            stuck = start("plain", "step", "async_step", "direct", "gathered", "thread", "batch")
+            stuck = start("plain", "step", "async_step", "direct", "gathered", "shielded", "thread", "batch")
             until(lambda: reported(stuck) == stuck.keys())
             assert reported(free) == set()
         finally:

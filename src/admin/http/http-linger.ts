@@ -60,7 +60,7 @@ export class HttpLinger {
     };
     const { busyMs = 0 } = flow.start;
     if (permits.isHeld || permits.hasDenied) end();
-    else if (busyMs === 0) offerSlot();
+    else if (busyMs === 0 || !mayBeAtWork) offerSlot();
     else linger.timer = clock.timer(busyStayMs(busyMs, deadline, clock.wallMs()), offerSlot);
     return linger;
   }

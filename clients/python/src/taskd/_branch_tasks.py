@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import sys
 from collections.abc import Callable, Coroutine, Generator, Iterator
 from types import CodeType
 from typing import Any
 
 Task = asyncio.Task[Any]
+Gate = asyncio.Lock | asyncio.Semaphore
 Create = Callable[[Coroutine[Any, Any, Any], bool], Task]
 """Makes a task. With True, that is a `WatchedTask` whatever the loop's own factory is."""
 Adopt = Callable[[Coroutine[Any, Any, Any], Create], Task | None]
@@ -22,7 +24,7 @@ class Followed(Coroutine[Any, Any, Any]):
     def __init__(self, inner: Coroutine[Any, Any, Any], parent: Task | None, moved: Callable[[], object]) -> None:
         self._inner, self.parent, self._moved = inner, parent, moved
         self.awaited: asyncio.Future[Any] | None = None
-        self.awaiters = 0
+        self.awaiters: list[Callable[[Any], object]] = []
         """The task's callbacks, such as that of a `gather`."""
         self.may_time_out = False
         """Code has asked how often the task was cancelled, as `asyncio.timeout` does when its block begins."""
@@ -38,18 +40,20 @@ class Followed(Coroutine[Any, Any, Any]):
 
     def unwatch(self) -> None:
         """Without this, the task would be in a cycle of references."""
+        self.awaiters = []
         for name in ("add_done_callback", "remove_done_callback", "cancelling"):
             with contextlib.suppress(AttributeError):
                 delattr(self._task, name)
 
     def _add_callback(self, callback: Callable[[Any], object], /, **options: Any) -> None:
         # A callback such as `tasks.discard` only drops a reference.
-        self.awaiters += not isinstance(getattr(callback, "__self__", None), set | list)
+        if not isinstance(getattr(callback, "__self__", None), set | list):
+            self.awaiters.append(callback)
         self._call("add_done_callback", callback, **options)
 
     def _remove_callback(self, callback: Callable[[Any], object], /) -> Any:
-        self.awaiters -= (count := self._call("remove_done_callback", callback))
-        return count
+        self.awaiters = [each for each in self.awaiters if each != callback]
+        return self._call("remove_done_callback", callback)
 
     def _cancelling(self) -> Any:
         self.may_time_out = True
@@ -81,12 +85,25 @@ class Followed(Coroutine[Any, Any, Any]):
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
 
-    def calls(self) -> Iterator[CodeType]:
-        """Yields the code of the `async` functions that it awaits."""
+    def coroutines(self) -> Iterator[Any]:
+        """Yields the calls of `async` functions that it is in, outermost first."""
         inner: Any = self._inner
-        while code := getattr(inner, "cr_code", None):
-            yield code
+        while hasattr(inner, "cr_code"):
+            yield inner
             inner = inner.cr_await
+
+    def calls(self) -> list[CodeType]:
+        return [each.cr_code for each in self.coroutines()]
+
+    def subject(self, code: CodeType) -> Any:
+        """Returns the first argument of its call of this function."""
+        call = next(each for each in self.coroutines() if each.cr_code is code)
+        return inspect.getcoroutinelocals(call)[code.co_varnames[0]]
+
+    def gate(self) -> Gate:
+        """Returns the lock or semaphore at which it is queued."""
+        gate: Gate = self.subject(self.calls()[-1])
+        return gate
 
 
 class WatchedTask(Task):

@@ -1,43 +1,25 @@
-"""The *branches* of an `async` processor: its own task, and the tasks that it creates outside steps.
-
-A branch that is not in a wait of taskd's is in one of three states, by what it awaits:
-
-- It *joins* others: it awaits one of them, a `gather`, `asyncio.wait`, or the end of a `TaskGroup`.
-- It is *queued* at a lock or a queue. Nothing tells whether it waits for other branches there, or for other code.
-- Otherwise it is *at work*.
-"""
+"""The *branches* of an `async` processor: its own task, and the tasks that it creates outside steps."""
 
 from __future__ import annotations
 
 import asyncio
-import sys
+import weakref
 from collections.abc import Callable, Collection, Coroutine
 from contextvars import Context, ContextVar
 from functools import partial
 from types import CodeType
-from typing import Any, Literal, TypeVar
+from typing import Any, TypeVar
 
-from ._branch_tasks import Create, Followed, Task, TaskFactory, WatchedTask
+from ._branch_states import GROUP_END, MAY_TIME_OUT, State, states_of
+from ._branch_tasks import Create, Followed, Gate, Task, TaskFactory, WatchedTask
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
-State = Literal["joins", "queued", "at work"]
 
 _HOPS_MAX = 6
 """An outcome reaches the next branch within this many turns of the loop: one for each `gather` or `shield` between."""
 _TURNS_MAX = 100
 """A task that spins on `asyncio.sleep(0)` never comes to rest."""
-
-_GROUP_END = {vars(asyncio)["TaskGroup"].__aexit__.__code__} if sys.version_info >= (3, 11) else set()
-_TIME_LIMIT = asyncio.wait_for.__code__
-_MAY_TIME_OUT = {_TIME_LIMIT, asyncio.wait.__code__, asyncio.Queue.get.__code__}
-_JOINS = _GROUP_END | {asyncio.wait.__code__, asyncio.Queue.get.__code__}
-"""`as_completed` awaits a queue."""
-if sys.version_info < (3, 12):  # Later, `wait_for` makes no task.
-    _JOINS.add(_TIME_LIMIT)
-_GATES = {
-    each.__code__ for each in (asyncio.Lock.acquire, asyncio.Semaphore.acquire, asyncio.Queue.put, asyncio.Queue.join)
-}
 
 branches_here: ContextVar[Branches | None] = ContextVar("taskd branches", default=None)
 _watched: set[CodeType] = set()
@@ -55,6 +37,19 @@ def watched_branch() -> WatchedTask | None:
     return task if isinstance(task, WatchedTask) and getattr(task.get_coro(), "cr_code", None) in _watched else None
 
 
+def note_releases(gate: Gate) -> None:
+    """From now on, the branches that release this lock or semaphore have it in their `released`."""
+    reference = weakref.ref(gate)
+
+    def noting() -> None:
+        own: Any = reference()
+        if (branches := branches_here.get()) and branches.released is not None:
+            branches.released.add(own)
+        type(own).release(own)
+
+    vars(gate).setdefault("release", noting)
+
+
 class Branches:
     def __init__(self) -> None:
         self.root: Task | None = None
@@ -63,13 +58,15 @@ class Branches:
         self._creating = 0
         """Above 0 while a branch creates a task. An eager task begins then, before it is known."""
         self._factory: TaskFactory | None = None
-        self._has_moved = False
+        self._has_moved = self._is_ending = False
         self._settling: asyncio.Future[None] | None = None
         self._cancelled: set[Task] = set()
         """Those that have got the run's cancel."""
         self._failed_below: set[Task | None] = set()
         """After that cancel: the parents of the branches that have failed."""
         self._spared: set[Task] = set()
+        self.released: set[Gate] | None = None
+        """While they unwind, the locks that they have released. See `note_releases`."""
 
     def start(self, processor: Coroutine[Any, Any, None]) -> None:
         """Creates the processor's task. Call `release` when no further branches matter."""
@@ -86,6 +83,12 @@ class Branches:
     def enter(self) -> None:
         """Call this first in the processor's task."""
         self.root = asyncio.current_task()
+
+    def release_after_last(self) -> None:
+        """Like `release`, once the branches that are left have ended."""
+        self._is_ending = True
+        if not self.tasks:
+            self.release()
 
     def release(self) -> None:
         if self._factory:
@@ -110,24 +113,17 @@ class Branches:
 
     def states(self, waiting: Collection[Task | None]) -> dict[Task, State]:
         """Returns the states of the branches that are not `waiting` for taskd."""
-        others = {each for each in self.tasks.keys() - waiting if each and not asyncio.Task.done(each)}
-        childless = others.copy()
-        for followed in self.tasks.values():
-            if not childless:
-                break
-            if followed.parent in childless and followed.awaiters > 0:
-                childless.remove(followed.parent)
-        return {each: self._state_of(each, is_parent=each not in childless) for each in others}
+        return states_of(self.tasks, waiting)
 
     def is_awaited(self, task: Task) -> bool:
-        if task is self.root or (task in self.tasks and self.tasks[task].awaiters > 0):
+        if task is self.root or (task in self.tasks and self.tasks[task].awaiters):
             return True
         return any(each.awaited is task for each in self.tasks.values())
 
     def are_endless(self, waiting: Collection[Task | None]) -> bool:
         """True if the processor can't go on before these branches do, and no timer of asyncio limits any of them."""
         return set(self.states(waiting).values()) <= {"joins"} and not any(
-            each.may_time_out or not _MAY_TIME_OUT.isdisjoint(each.calls()) for each in self.tasks.values()
+            each.may_time_out or not MAY_TIME_OUT.isdisjoint(each.calls()) for each in self.tasks.values()
         )
 
     def cancel(self) -> None:
@@ -144,7 +140,7 @@ class Branches:
 
     async def despite_groups(self, work: Coroutine[Any, Any, T]) -> T:
         """If a `TaskGroup` cancels the current branch because another has got the run's cancel, `work` ends first."""
-        if not (self._cancelled and _GROUP_END):
+        if not (self._cancelled and GROUP_END):
             return await work
         own: Any = asyncio.current_task()
         task, is_aborted = asyncio.create_task(work), False
@@ -167,18 +163,7 @@ class Branches:
     def _may_abort(self) -> bool:
         """True if a branch has failed, or has left the block of a group after it has got the cancel."""
         blocks = (self.tasks[each].calls() for each in self._cancelled if each in self.tasks)
-        return bool(self._cancelled and self._failed_below) or any(map(_GROUP_END.intersection, blocks))
-
-    def _state_of(self, task: Task, *, is_parent: bool) -> State:
-        followed = self.tasks[task]
-        if followed.awaited in self.tasks:
-            return "joins"
-        if followed.awaited is None or followed.awaited.done():
-            return "at work"
-        calls = set(followed.calls())
-        if is_parent and (calls & _JOINS or type(followed.awaited).__module__ == asyncio.gather.__module__):
-            return "joins"
-        return "queued" if calls & _GATES else "at work"
+        return bool(self._cancelled and self._failed_below) or any(map(GROUP_END.intersection, blocks))
 
     def _settle(self, settling: asyncio.Future[None], hops: int, turns: int) -> None:
         hops = _HOPS_MAX if self._has_moved else hops - 1
@@ -210,6 +195,8 @@ class Branches:
         self.tasks.pop(task, None)
         if self._cancelled and not task.cancelled() and asyncio.Task.exception(task):
             self._failed_below.add(followed.parent)
+        if self._is_ending:
+            self.release_after_last()
         self.on_end()
 
 

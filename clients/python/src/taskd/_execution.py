@@ -39,7 +39,6 @@ from ._packing import pack
 from ._payloads import Payload
 from ._processor import Processor
 from ._restart import RETURN_RESTART, Restart
-from ._suspension import close_earlier
 from ._threads import Job
 from ._throttle import Throttle, scope_of
 from ._undoing_calls import undo_async, undo_plain
@@ -64,7 +63,6 @@ async def perform(
 
     `start` gives a plain function a thread. After a stop, waits only `grace` seconds.
     """
-    await close_earlier(lease.run)
     call = _begin(lease, processor)
     observer = Observer(lease, listeners) if listeners and listeners.observe_attempts else None
     with _sentry.scope_for(lease.run), call.journals[0].spans.active(), call.journals[0].in_processor():
@@ -439,12 +437,11 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
 
 def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
     ended: asyncio.Future[Outcome] = lease.loop.create_future()
-    branches, suspension = journal.branches, journal.suspension
+    branches = journal.branches
 
     def end(outcome: Outcome) -> None:
-        if not ended.done():
-            ended.set_result(outcome)
-            suspension.execution_ended()
+        ended.set_result(outcome)
+        journal.suspension.execution_ended()
 
     async def guarded() -> None:
         branches.enter()
@@ -456,9 +453,7 @@ def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio
             end((None, error))
 
     def stop() -> None:
-        if suspension.is_left:
-            end((None, asyncio.CancelledError()))
-        elif lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
+        if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
             lease.loop.call_later(0.1, stop)
         elif branches.root is not None:  # A task that is cancelled before it begins would give no outcome.
             branches.cancel()

@@ -454,7 +454,8 @@ class Journal:
 
     async def wind_up(self, error: Exception | None) -> None:
         """The processor's function has ended, and has raised `error`. Its other branches get their due."""
-        self.suspension.processor_ended(error)
+        if error is not None:
+            self.suspension.processor_failed(error)
         if self._lease.stopping.is_set() or self._lease.batch:
             return
         if len(self.branches.tasks) > 1:
@@ -500,6 +501,7 @@ class Journal:
             self._watching.cancel()
         if self._trail or self._owes_cancel:
             await self.turns.close()
+            await self.suspension.close()
         await self.output.close()
 
     def _is_in_step(self) -> bool:

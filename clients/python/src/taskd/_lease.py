@@ -111,6 +111,10 @@ class Lease:
         """
         self.session.wake(self, busy_ms, warning)
 
+    def stay_longer(self, busy_ms: int) -> None:
+        """Like `wake`, for work that was cut off, and so may be endless."""
+        self.wake(busy_ms, None)
+
     def count_steps(self, change: int) -> None:
         self.steps_executing += change
 

@@ -100,7 +100,6 @@ class Turns:
         """The fetch that asks when to leave, unless the code has gone on since."""
         self._must_leave = False
         branches.on_end = lease.on_stop_waits = self._plan
-        suspension.on_unwind = self._plan
 
     def enter(self, ask: Ask, entry: str) -> None:
         self._asks.pop(ask.entry, None)
@@ -193,8 +192,6 @@ class Turns:
         self._suspension.waiting_threads.add(thread := calling_thread.get())
         if ask.is_nested:
             self._suspension.begin()
-        elif self._suspension.is_left:
-            self._suspension.used_context()
         self._lease.check()
         self._parked.add(ask)
         await self._turn_of(ask)
@@ -250,8 +247,7 @@ class Turns:
                 self._lease.warn(
                     f"the step {each.name!r} has not succeeded, and its run ends without it: await each step"
                 )
-        if not self._suspension.is_left:
-            self._end_asks(None)
+        self._end_asks(None)
 
     def start(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Creates a task that is no branch. The loop's factory may be eager, and end it before the caller has it."""
@@ -298,7 +294,7 @@ class Turns:
     async def _take_turn(self) -> bool:
         """Returns False if nothing can be done until there is new input."""
         await self._branches.settled()
-        if self._pauses or self._unanswered or self._suspension.is_left:
+        if self._pauses or self._unanswered:
             return False
         if (self._has_ended or self._branches.has_ended) and not self.busy:
             self._end_asks(None)
@@ -363,7 +359,7 @@ class Turns:
         waiting = {each.task for each in (*self._parked, *self._cancels, *self._finishers)}
         if self._is_held or self._must_leave:
             return self._suspension.begin(None if self._is_held else waiting)
-        is_at_work = "at work" in self._branches.states(waiting).values()
+        is_at_work = self._suspension.may_be_at_work(waiting)
         self._lingering = self._fetching = self.start(self._fetch(0, {"lingers": True, "mayBeAtWork": is_at_work}))
 
     def _watch(self, delay: float) -> None:

@@ -64,7 +64,7 @@ class MemoryRun:
         self._now_ms, self._start_ms, self._finish_within_ms = 0.0, start_ms, finish_within_ms
         self._begin_journal()
         self._is_woken = False
-        self._work_ms_left = _WORK_MS_MAX
+        self.work_ms_left = _WORK_MS_MAX
         self.is_cancelled = self._is_overdue = False
         self.output, self.mailbox = MemoryOutput(), MemoryMailbox(signals)
 
@@ -199,9 +199,8 @@ class MemoryRun:
         """While the run executes, its waits end in real time. It lingers only for work outside steps."""
         known, stay_ms = body["knownEntries"], math.inf
         if "lingers" in body:
-            stay_ms = max(self._work_ms_left, _WORK_MS_MIN) if body["mayBeAtWork"] else 0
-            if busy_ms := self._fields.get("busyMs"):
-                stay_ms = max(stay_ms, 2 * busy_ms + _WORK_MS_MIN)
+            busy_ms = self._fields.get("busyMs", 0)
+            stay_ms = max(self.work_ms_left, 2 * busy_ms + _WORK_MS_MIN) if body["mayBeAtWork"] else 0
         while known >= self._entries:
             if stay_ms <= 0:
                 return {"entries": known, "steps": [], "mustLeave": True}
@@ -210,7 +209,7 @@ class MemoryRun:
             else:
                 await asyncio.sleep(_TICK_MS / 1_000)
                 self._now_ms, stay_ms = self._now_ms + _TICK_MS, stay_ms - _TICK_MS
-                self._work_ms_left -= _TICK_MS * ("lingers" in body)
+                self.work_ms_left -= _TICK_MS * ("lingers" in body)
         return {"entries": self._entries, "steps": [each for each in self._steps.values() if each["index"] >= known]}
 
     def wake(self, busy_ms: int) -> None:
@@ -346,6 +345,10 @@ class MemoryLease(Lease):
     def wake(self, busy_ms: int | None, warning: str | None) -> None:
         if busy_ms is not None:
             self._memory.wake(busy_ms)
+
+    def stay_longer(self, busy_ms: int) -> None:
+        if self._memory.work_ms_left > 0:
+            self._memory.wake(1)
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         if operation == "changes":

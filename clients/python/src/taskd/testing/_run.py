@@ -20,7 +20,6 @@ from .._model import ATTEMPTS_DEFAULT, Duration, Json, milliseconds
 from .._packing import pack
 from .._payloads import Payload
 from .._processor import Destination, Processor
-from .._suspension import close_earlier
 from .._task import Task
 from .._threads import Job, Threads, start_daemon
 from ._mailbox import Signal
@@ -169,7 +168,6 @@ async def _execute(
         lease = MemoryLease(memory)
         whole = BatchLease([lease]) if processor.batch else lease
         [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
-        await close_earlier(lease.run)
         memory.accept(body)
         if memory.is_marked and memory.must_stop and operation == "reports":
             memory.stop()
