@@ -22,6 +22,8 @@ export interface Mark {
   state: number;
   /** A try or a child may have had its effect, and no result has come. An open call counts as such. */
   isUnknown: boolean;
+  /** The number of tries that have timed out, and whose functions are not known to have ended. See `Step.is_late`. */
+  lateTries: number;
   /** With UNDO_FAILED: the id of the undo's FAILURE. Otherwise 0. */
   failedUndo: number;
 }
@@ -79,11 +81,11 @@ export class Marks {
       return;
     }
     const name = step.name!;
-    const mark =
-      this.#byName.get(name) ??
-      (isMarking(step) ? this.#add({ id, name, state: MarkState.IDLE, isUnknown: false, failedUndo: 0 }) : undefined);
+    const mark = this.#byName.get(name) ?? (isMarking(step) ? this.#add(newMark(id, name, false)) : undefined);
+    if (mark === undefined) return;
+    mark.lateTries = Math.max(0, mark.lateTries + (step.endsLateTry ? -1 : step.isLate ? 1 : 0));
     // A cancel says nothing about the try before it.
-    if (mark === undefined || mark.state > MarkState.TRYING || step.isCancel) return;
+    if (mark.state > MarkState.TRYING || step.isCancel || step.endsLateTry) return;
     if (kind === StepKind.STEP_KIND_RESULT) this.#succeed(mark);
     else {
       const isTry = kind === StepKind.STEP_KIND_MARK;
@@ -95,7 +97,7 @@ export class Marks {
   /** `call` is the id of any call of the run. With its `name`, it gets a mark if the child has left work behind. */
   childEnded(call: number, end: ChildEnd, name?: string): void {
     if (end === 'incomplete' && name !== undefined && !this.#byId.has(call) && !this.has(name))
-      this.#add({ id: call, name, state: MarkState.IDLE, isUnknown: true, failedUndo: 0 });
+      this.#add(newMark(call, name, true));
     const mark = this.#byId.get(call);
     if (mark === undefined || mark.state > MarkState.TRYING) return;
     if (end === 'succeeded') this.#succeed(mark);
@@ -141,7 +143,9 @@ export class Marks {
    * undone all that it could reach. `undoError` is that of the last undo that has failed.
    */
   left(hasTried: boolean, undoError = ''): string {
-    const unknown = [...this.#byId.values()].filter(({ state, isUnknown }) => isUnknown || state === MarkState.TRYING);
+    const unknown = [...this.#byId.values()].filter(
+      ({ state, isUnknown, lateTries }) => isUnknown || lateTries > 0 || state === MarkState.TRYING,
+    );
     const done = this.withState(MarkState.DONE);
     const cause = undoError && ` (${undoError})`;
     return [
@@ -164,6 +168,10 @@ export class Marks {
     this.#byId.delete(mark.id);
     this.#byId.set(mark.id, mark);
   }
+}
+
+function newMark(id: number, name: string, isUnknown: boolean): Mark {
+  return { id, name, state: MarkState.IDLE, isUnknown, lateTries: 0, failedUndo: 0 };
 }
 
 function named(marks: readonly Readonly<Mark>[], sentence: (names: string) => string): string {

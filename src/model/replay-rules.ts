@@ -78,8 +78,10 @@ export const replayRulesShares = 29;
 export const replayRulesCentre = 30;
 /** A run may name the oldest library that can execute it. The libraries of these rules restore the types of payloads. */
 export const replayRulesLibraries = 31;
+/** Only `force` skips undoing, a caller answers for its children, and a summary needs all parts. See core/stops/. */
+export const replayRulesStopping = 32;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
 export const replayRulesFloor: number = replayRulesCentre;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesLibraries;
+export const replayRulesNewest: number = replayRulesStopping;

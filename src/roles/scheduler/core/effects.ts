@@ -8,6 +8,7 @@ import { noBytes } from './hot-records.js';
 import { Flag, Trait } from './runs/run-table.js';
 import type { Tables } from './shard-state.js';
 import type { UntypedInput } from './steps/journal.js';
+import { keepsEarlierRules } from './stops/earlier-rules.js';
 
 /**
  * Side effects that the core requests. The driver performs them in the order in which they were requested. If an effect
@@ -181,7 +182,18 @@ export class EffectQueue {
 /** Returns the effect that sends a leased run to the session. */
 export function dispatchOf(
   state: Tables<
-    'runs' | 'queues' | 'jobs' | 'specs' | 'journals' | 'traces' | 'budgets' | 'relations' | 'ownership' | 'argumentsOf'
+    | 'runs'
+    | 'queues'
+    | 'jobs'
+    | 'specs'
+    | 'journals'
+    | 'traces'
+    | 'budgets'
+    | 'relations'
+    | 'ownership'
+    | 'argumentsOf'
+    | 'rules'
+    | 'stopFacts'
   >,
   row: number,
   session: Session,
@@ -207,7 +219,9 @@ export function dispatchOf(
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
-    journal: journal?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row)) ?? null,
+    journal:
+      journal?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row), keepsEarlierRules(state, row)) ??
+      null,
     untyped: knowsTypes ? journal?.untypedInput(runs.argumentsAt(row)) : undefined,
     timeoutMs,
     number: session.nextNumber,

@@ -17,6 +17,7 @@ import {
   replayRulesRequests,
   replayRulesResumptions,
   replayRulesSteps,
+  replayRulesStopping,
   replayRulesTasks,
   replayRulesTeam,
   replayRulesTiming,
@@ -43,6 +44,7 @@ import { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
 import { CallMachine } from './steps/call-machine.js';
 import { SignalMachine, type Submit } from './steps/signals.js';
+import { noteRunsUnderWay } from './stops/earlier-rules.js';
 import { applyWaiver } from './tasks/waivers.js';
 
 const { RecordType } = taskd;
@@ -679,6 +681,8 @@ export class Replayer {
     if (message.rules > this.#state.rules) {
       const wasFirst = this.#state.rules === replayRulesFirst;
       const getsTogether = this.#state.rules < replayRulesTogether && message.rules >= replayRulesTogether;
+      if (this.#state.rules < replayRulesStopping && message.rules >= replayRulesStopping)
+        yield* noteRunsUnderWay(this.#state);
       this.#state.rules = message.rules;
       if (getsTogether) this.#state.ancestorsFrom = offset;
       if (getsTogether) yield* this.#state.recencies.rulesChanged(yield* this.#state.runs.rowsById());

@@ -445,6 +445,7 @@ const fullPolicy: Filled<taskd.RunPolicy.$Properties> = {
   ...{ parts: 0, broadcast: false, map: false, summary: '', ordered: false, overlap: 0, uses: [] },
   finishWithinMs: 3_600_000,
   isTrial: true,
+  allowFailures: false,
 };
 const fullSettings = {
   ...{ appId, processor: 'p', arguments: bytes, argumentsArtifact: '', policy: fullPolicy },

@@ -22,6 +22,8 @@ export const StopFact = {
   UNDOES: 32,
   /** The run ends as CANCELLED, but its deadline or that of a caller has passed, so its steps get little time to end. */
   LATE: 64,
+  /** The run was under way when its shard got `replayRulesStopping`. See stops/earlier-rules.ts. */
+  EARLIER_RULES: 128,
 } as const;
 
 /** Why runs were stopped, and how their undoing has ended, by row. It is filled only from `replayRulesUndo` on. */

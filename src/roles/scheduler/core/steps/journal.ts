@@ -222,7 +222,7 @@ export class Journal {
     return this.memoryBytes > 64 * 1_024;
   }
 
-  head(isCancelled: boolean, argumentsAt: number): taskd.JournalHead.$Properties {
+  head(isCancelled: boolean, argumentsAt: number, keepsEarlierRules: boolean): taskd.JournalHead.$Properties {
     const { length, originRun, originMs, seenEntries, answeredEntries, busyMs } = this;
     const head: taskd.JournalHead.$Properties = { length, originRun, originMs, isCancelled };
     if (seenEntries !== null) head.seenEntries = seenEntries;
@@ -232,6 +232,7 @@ export class Journal {
     if (this.late !== undefined) head.lateFailures = this.late.count;
     if ((length > 0 || seenEntries !== null) && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
     if (this.stable !== undefined) Object.assign(head, { stableRun: this.stable.run, stableMs: this.stable.ms });
+    if (isCancelled && keepsEarlierRules) head.beginsStepsAfterCancel = true;
     if (isCancelled && this.marks !== undefined) {
       const { error, errorCopy } = this.undoing!;
       Object.assign(head, { isUndoing: true, error, errorCopy });
