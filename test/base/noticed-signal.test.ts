@@ -1,0 +1,69 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { Readable, Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { abortAndWatch, peekReason, wasNoticed } from '../../src/base/noticed-signal.js';
+import t from '../support/tap.js';
+
+const reason = new Error('stop');
+type Use = (signal: AbortSignal) => unknown;
+
+async function isNoticed(before: Use, after: Use = () => {}): Promise<boolean> {
+  const controller = new AbortController();
+  await before(controller.signal);
+  abortAndWatch(controller, reason);
+  await after(controller.signal);
+  return wasNoticed(controller.signal);
+}
+
+t.test('each way to look at a signal counts after the abort, and none before it', async (t) => {
+  const looks: Use[] = [
+    (signal) => signal.aborted,
+    (signal) => signal.reason,
+    (signal) =>
+      Promise.resolve()
+        .then(() => signal.throwIfAborted())
+        .catch(() => {}),
+    (signal) => sleep(1, undefined, { signal }).catch(() => {}),
+  ];
+  for (const look of looks) t.same([await isNoticed(look), await isNoticed(() => {}, look)], [false, true]);
+});
+
+t.test('a listener counts if it reads the signal, as that of an interrupted timer does', async (t) => {
+  t.equal(await isNoticed((signal) => signal.addEventListener('abort', () => signal.reason)), true);
+  t.equal(await isNoticed((signal) => void sleep(60_000, undefined, { signal }).catch(() => {})), true);
+  t.equal(await isNoticed((signal) => signal.addEventListener('abort', () => {})), false);
+});
+
+t.test('calls that have ended before the abort do not count, and fetch is still aborted', async (t) => {
+  const server = createServer((request, response) => request.url === '/hang' || response.end('ok'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const ended: Use = async (signal) => {
+    for (const given of [signal, signal, AbortSignal.any([signal])]) await (await fetch(url, { signal: given })).text();
+    await pipeline(Readable.from(['a']), new Writable({ write: (_, __, done) => done() }), { signal });
+  };
+  t.equal(await isNoticed(ended), false);
+  t.equal(await isNoticed(ended, (signal) => signal.reason), true);
+
+  const controller = new AbortController();
+  const derived = AbortSignal.any([controller.signal]);
+  const hanging = fetch(`${url}/hang`, { signal: controller.signal });
+  await once(server, 'request');
+  abortAndWatch(controller, reason);
+  await t.rejects(hanging, reason);
+  t.equal(derived.reason, reason);
+});
+
+t.test("taskd's own reads and a second abort do not count", async (t) => {
+  const controller = new AbortController();
+  t.equal(peekReason(controller.signal), undefined);
+  abortAndWatch(controller, reason);
+  abortAndWatch(controller, new Error('again'));
+  t.equal(peekReason(controller.signal), reason);
+  t.equal(wasNoticed(controller.signal), false);
+  t.equal(controller.signal.reason, reason);
+});
