@@ -28,7 +28,7 @@ export const orderMutants: MutantList = {
       name: 'a checkpoint restores the lines',
       edits: [[runLines, 'runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)', 'false']],
     },
-    { name: 'cancel-previous cancels', edits: [[rivals, 'machine.cancelled(run, offset, appendMs);', '']] },
+    { name: 'cancel-previous cancels', edits: [[rivals, 'machine.stops.cancelled(run, offset, appendMs);', '']] },
     {
       name: 'a new run waits until those that it has cancelled have stopped',
       edits: [[runLines, 'policy.overlap !== 0 && this.#rivals.previous(row) !== 0', 'false']],

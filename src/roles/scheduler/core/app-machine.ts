@@ -163,9 +163,9 @@ export class AppMachine {
     const app = queues.app(appId);
     yield* eachOf(jobs.ofApp(appId), ({ name }) => this.#jobs.deleted(appId, name, offset, appendMs));
     const live = yield* newestFirst(runs, (row) => runs.isLive(row) && queues.of(row).app === app);
-    yield* live.each((id) => this.#runs.cancelFinally(id, offset, appendMs));
+    yield* live.each((id) => this.#runs.stops.forced(id, offset, appendMs));
     for (let i = 0; app.dead.head !== 0; i++) {
-      this.#runs.discarded(runs.id.get(app.dead.head), offset, appendMs);
+      this.#runs.ends.discarded(runs.id.get(app.dead.head), offset, appendMs);
       if (isBreak(i)) yield;
     }
     // A part can still succeed while it is being cancelled. That must not repeat a summary.

@@ -5,7 +5,7 @@ import type { LeaseNote } from './dispatch/lease-notes.js';
 import { isSuspect } from './dispatch/ready-queue.js';
 import type { Session } from './dispatch/session.js';
 import { noBytes } from './hot-records.js';
-import { Flag, Trait } from './runs/run-table.js';
+import { Flag } from './runs/run-table.js';
 import type { Tables } from './shard-state.js';
 import type { UntypedInput } from './steps/journal.js';
 import { keepsEarlierRules } from './stops/earlier-rules.js';
@@ -219,9 +219,7 @@ export function dispatchOf(
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
-    journal:
-      journal?.head(runs.hasTrait(row, Trait.COMPENSATES), runs.argumentsAt(row), keepsEarlierRules(state, row)) ??
-      null,
+    journal: journal?.head(runs.compensates(row), runs.argumentsAt(row), keepsEarlierRules(state, row)) ?? null,
     untyped: knowsTypes ? journal?.untypedInput(runs.argumentsAt(row)) : undefined,
     timeoutMs,
     number: session.nextNumber,

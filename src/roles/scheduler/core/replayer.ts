@@ -285,10 +285,10 @@ export class Replayer {
 
   #leased(record: StoredRecord, appendMs: number): boolean {
     const value = record.value ?? noBytes;
-    const fields = this.runs.readLeased(value);
+    const fields = this.runs.leases.readLeased(value);
     if (fields === undefined || fields.epoch !== this.#state.ownership.epoch) return false;
     this.target.decidedRun = fields.run;
-    return this.runs.leased(value, fields, record.offset, appendMs);
+    return this.runs.leases.leased(value, fields, record.offset, appendMs);
   }
 
   #applyRare(record: StoredRecord, value: Uint8Array, appendMs: number): boolean {
@@ -329,7 +329,7 @@ export class Replayer {
       }
       case RecordType.COMPENSATION_EXPIRED: {
         const message = this.#decision(taskd.CompensationExpired, value);
-        return message !== undefined && this.runs.compensationExpired(message.run, offset, appendMs);
+        return message !== undefined && this.runs.stops.compensationExpired(message.run, offset, appendMs);
       }
       case RecordType.RUN_SIGNAL: {
         const signal = this.#command(taskd.RunSignal, value, offset);
@@ -339,11 +339,11 @@ export class Replayer {
       // Runs.
       case RecordType.RUN_CANCEL: {
         const message = tryDecode(taskd.RunCancel, value);
-        return message !== undefined && this.runs.cancelledByClient(message, offset, appendMs);
+        return message !== undefined && this.runs.stops.cancelledByClient(message, offset, appendMs);
       }
       case RecordType.RUN_OVERDUE: {
         const message = this.#decision(taskd.RunOverdue, value);
-        return message !== undefined && this.runs.overdue(message, offset, appendMs);
+        return message !== undefined && this.runs.stops.overdue(message, offset, appendMs);
       }
       case RecordType.RUN_OUTPUT: {
         const message = tryDecode(taskd.RunOutput, value);
@@ -362,7 +362,7 @@ export class Replayer {
       }
       case RecordType.RUN_DISCARD: {
         const message = tryDecode(taskd.RunDiscard, value);
-        if (message !== undefined && this.runs.discarded(message.run, offset, appendMs)) return true;
+        if (message !== undefined && this.runs.ends.discarded(message.run, offset, appendMs)) return true;
         return state.refuse(offset, ErrorCode.CONFLICT, 'the run has already been replayed or purged');
       }
       case RecordType.RUN_REPLAY: {
@@ -606,7 +606,7 @@ export class Replayer {
       }
       case RecordType.RUNS_FORGOTTEN: {
         const message = this.#decision(taskd.RunsForgotten, value);
-        if (message !== undefined) yield* this.runs.forgotten(message);
+        if (message !== undefined) yield* this.runs.memory.forgotten(message);
         return message !== undefined;
       }
     }
@@ -619,10 +619,16 @@ export class Replayer {
     if (message === undefined) return false;
     const { run, token } = message;
     if (type === RecordType.LEASE_RETURNED)
-      return this.runs.returned(run, token, offset, appendMs, tryDecode(taskd.LeaseReturned, value)?.libraryRules);
-    if (type === RecordType.LEASE_LOST) return this.runs.lost(run, token, offset, appendMs);
-    if (type === RecordType.LEASE_BEGUN) return this.runs.begun(message, appendMs);
-    return type === RecordType.ATTEMPT_TIMED_OUT && this.runs.timedOut(run, token);
+      return this.runs.attempts.returned(
+        run,
+        token,
+        offset,
+        appendMs,
+        tryDecode(taskd.LeaseReturned, value)?.libraryRules,
+      );
+    if (type === RecordType.LEASE_LOST) return this.runs.attempts.lost(run, token, offset, appendMs);
+    if (type === RecordType.LEASE_BEGUN) return this.runs.leases.begun(message, appendMs);
+    return type === RecordType.ATTEMPT_TIMED_OUT && this.runs.leases.timedOut(run, token);
   }
 
   /** Decodes a decision of the owner. Returns undefined if it is malformed or of an earlier epoch: it has no effect. */

@@ -677,7 +677,7 @@ export class ShardCore {
 
   /** See `RunMachine.evictDropped`. `decide` does this too. */
   evictDropped(): boolean {
-    return this.#replayer.runs.evictDropped();
+    return this.#replayer.runs.memory.evictDropped();
   }
 
   /** Converts a monotonic time of the process to one of the core. They differ only on a test server. */

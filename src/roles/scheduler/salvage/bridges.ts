@@ -186,7 +186,7 @@ export class Bridges {
 
   /** Ends the run's lease, if it has one, and counts no attempt. */
   #endLease(row: number, offset: number): void {
-    if (this.#state.runs.isLeased(row)) this.#replayer.runs.takeBack(row, offset, this.#state.appendMs);
+    if (this.#state.runs.isLeased(row)) this.#replayer.runs.attempts.takeBack(row, offset, this.#state.appendMs);
   }
 
   #planned({ appId, name, version, nextFireMs }: taskd.JobPlanned): void {

@@ -413,7 +413,7 @@ export class ShardSalvage {
       this.#damagedJournals.set(id, effects.unsureSteps);
       if (!runs.isLeased(row) || this.#state.detached.has(row)) continue;
       if (specs.at(runs.spec.get(row)).attemptsMax > 1)
-        this.#replayer.runs.takeBack(row, runs.lease.get(row), appendMs);
+        this.#replayer.runs.attempts.takeBack(row, runs.lease.get(row), appendMs);
       else {
         this.#makeDead(row, singleProblem);
         this.#singles.push(id);

@@ -6,8 +6,9 @@ import { HotWriter } from '../hot-records.js';
 import type { Owner } from '../owner.js';
 import { RowSet } from '../runs/columns.js';
 import type { RunList } from '../runs/run-list.js';
-import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
+import { isLate } from '../stops/run-stop.js';
+import { stopOf } from '../stops/stored-stop.js';
 import { remainingMs } from '../timers/log-clock.js';
 import type { IndexedTimers } from '../timers/timer-sets.js';
 import { Follows } from '../timers/timers.js';
@@ -80,7 +81,7 @@ export class LeaseEnds {
   }
 
   #isOverdue(row: number): boolean {
-    return this.#state.stopFacts.has(row, StopFact.OVERDUE | StopFact.LATE) && this.#state.runs.isFirstCancel(row);
+    return this.#state.runs.isFirstCancel(row) && isLate(stopOf(this.#state, row));
   }
 
   #hurry(row: number): void {

@@ -17,7 +17,7 @@ import { MemoryLevel } from '../../../../model/state-growth.js';
 import { beginsWait } from '../../../../model/step-kinds.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
-import { Place, Trait } from '../runs/run-table.js';
+import { Place } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 
@@ -98,14 +98,14 @@ export class LowMemory {
   holdForApp(row: number): void {
     const { runs } = this.#state;
     this.#refused.add(row);
-    if (!runs.hasTrait(row, Trait.COMPENSATES)) this.#awaitingApp.add(runs.id.get(row));
+    if (!runs.compensates(row)) this.#awaitingApp.add(runs.id.get(row));
   }
 
   /** Releases all runs that wait for an app if apps can be created, and otherwise those that are cancelled or over. */
   releaseForApps(canCreate: boolean): void {
     for (const run of this.#awaitingApp) {
       const row = this.#liveRow(run);
-      if (!canCreate && row !== 0 && !this.#state.runs.hasTrait(row, Trait.COMPENSATES)) continue;
+      if (!canCreate && row !== 0 && !this.#state.runs.compensates(row)) continue;
       this.#awaitingApp.delete(run);
       this.#requeue(row);
     }
@@ -226,7 +226,7 @@ export class LowMemory {
     const { held, leaders } = this.#of(row);
     const run = runs.id.get(row);
     const depthOf = (id: number): number => relations.callers.get(runs.find(id))?.depth ?? 0;
-    const isFree = this.#level < from || runs.hasTrait(row, Trait.COMPENSATES);
+    const isFree = this.#level < from || runs.compensates(row);
     if (this.#level > from && leaders.includes(run)) leaders.splice(leaders.indexOf(run), 1);
     const mayLead = leaders.length === 0 || depthOf(run) > depthOf(leaders.at(-1)!);
     if (!isFree && this.#level === from && mayLead) leaders.push(run);

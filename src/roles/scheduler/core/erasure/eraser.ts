@@ -124,7 +124,9 @@ export class Eraser {
     // A replay of their parent may have begun since the owner chose the runs.
     for (const group of yield* this.#groupsOf(app))
       if (!this.#isOpen(group)) yield* this.#dropParts(group, entry, isChosen);
-    yield* this.#runs.forget((row) => runs.isErased(row) && ids.has(runs.id.get(row)) && queues.of(row).app === app);
+    yield* this.#runs.memory.forget(
+      (row) => runs.isErased(row) && ids.has(runs.id.get(row)) && queues.of(row).app === app,
+    );
   }
 
   /** AppRetention. The owner of each of the app's shards reads it from the home shard. */
@@ -211,11 +213,11 @@ export class Eraser {
       erasures.unfinished.add(run);
       runs.terms.setLabels(row, []);
       runs.terms.setKey(row, '');
-      this.#runs.cancelFinally(run, cause, appendMs);
+      this.#runs.stops.forced(run, cause, appendMs);
       return;
     }
-    this.#runs.strip(row, cause, appendMs);
-    this.#runs.discarded(run, cause, appendMs);
+    this.#runs.ends.strip(row, cause, appendMs);
+    this.#runs.ends.discarded(run, cause, appendMs);
   }
 
   /** Clears the app's state that outlasts the rows of runs. */

@@ -68,7 +68,7 @@ export function endsByItself(state: Tables<'runs' | 'jobs' | 'deadlines' | 'fini
   if (finishDeadlines.has(row) && !runs.isCancelled(row)) return true;
   if (runs.hasFlag(row, Flag.INVALID) || (!runs.isLeased(row) && deadlines.binds(row))) return true;
   if (runs.job.get(row) === 0 || runs.hasFlag(row, Flag.IS_REPLAY)) return false;
-  if (runs.hasTrait(row, Trait.BACKFILL | Trait.COMPENSATES)) return false;
+  if (runs.hasTrait(row, Trait.BACKFILL) || runs.compensates(row)) return false;
   const { policy, put, paused } = jobs.at(runs.job.get(row));
   const fires = put !== undefined && !paused && policy.endMs === 0 && (policy.everyMs > 0 || put.cron !== '');
   return fires && policy.overlap === taskd.Overlap.OVERLAP_CANCEL_PREVIOUS;

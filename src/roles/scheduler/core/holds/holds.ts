@@ -4,7 +4,7 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Owner } from '../owner.js';
-import { Place, Trait } from '../runs/run-table.js';
+import { Place } from '../runs/run-table.js';
 import type { ShardState, Tables } from '../shard-state.js';
 import { type Blockers, endsByItself, type Search } from './blockers.js';
 import { batchPaymentHold, budgetHold, misfitHold, paymentHold } from './budget-holds.js';
@@ -118,7 +118,7 @@ export function waitReason(state: ShardState, owner: Owner, row: number): OwnRea
     return undefined;
   };
   const first = later();
-  if (!state.runs.hasTrait(row, Trait.COMPENSATES) || state.runs.isCancelledByCaller(row)) return first;
+  if (!state.runs.compensates(row) || state.runs.isCancelledByCaller(row)) return first;
   return { code: state.journals.hasMarks(row) ? 'undoing' : 'compensation', first };
 }
 

@@ -105,9 +105,7 @@ export function windDownReason(windDowns: WindDowns, windDown: WindDown): OwnRea
 export const childrenHold: Hold = {
   stages: Stage.EARLY,
   keeps: ({ runs, journals, rules }, row) =>
-    runs.hasTrait(row, Trait.COMPENSATES) && journals.hasStoppingChildren(row) && rules >= replayRulesUndo
-      ? 'held'
-      : undefined,
+    runs.compensates(row) && journals.hasStoppingChildren(row) && rules >= replayRulesUndo ? 'held' : undefined,
   reason: ({ journals }, _owner, row) => (journals.hasStoppingChildren(row) ? { code: 'childrenStop' } : undefined),
 };
 

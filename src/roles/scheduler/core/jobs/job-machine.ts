@@ -115,7 +115,7 @@ export class JobMachine {
     const wasInForce = job.isInForce;
     // Cancel the newest run first. In the opposite order, each cancellation would needlessly make the job's next run
     // READY.
-    for (const id of job.liveRuns()) this.#runs.cancelWaiting(id, offset, appendMs);
+    for (const id of job.liveRuns()) this.#runs.stops.cancelWaiting(id, offset, appendMs);
     if (wasInForce) this.#release(job);
     jobs.delete(job);
     if (wasInForce) this.#state.accept(offset);

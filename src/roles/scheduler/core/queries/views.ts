@@ -23,14 +23,16 @@ import type { Owner } from '../owner.js';
 import type { PartGroup } from '../runs/part-group.js';
 import type { JobStats } from '../runs/run-stats.js';
 import { Flag, Trait } from '../runs/run-table.js';
-import { StopFact } from '../runs/stop-facts.js';
 import type { Refusal } from '../runs/submit-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { type Work, workOf } from '../steps/dead-letter-waits.js';
+import { isHalfUndone } from '../steps/handover.js';
 import { type JournalView, journalView } from '../steps/journal-view.js';
 import type { Receipt } from '../steps/receipts.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
-import { isCutOffByErasure, isHalfUndone } from '../steps/undoing.js';
+import { isCutOffByErasure } from '../stops/left-work.js';
+import { StopFact } from '../stops/stop-facts.js';
+import { stopOf } from '../stops/stored-stop.js';
 import { appliedPolicy, declaredPolicy, isLimiting } from '../tasks/applied-limits.js';
 import { nextSpec } from '../tasks/attempt-settings.js';
 import { computedBits } from '../tasks/fixed-settings.js';
@@ -629,7 +631,7 @@ export class Views {
     eachDue(this.#state, this.#owner, appId, (row) => {
       const activity = activityOf(queues.of(row).app.id);
       activity.dueMs = Math.min(activity.dueMs, queues.of(row).waitingSinceMs(runs.due.get(row)));
-      if (runs.isLeased(row) && !runs.hasTrait(row, Trait.COMPENSATES)) activity.waiting++;
+      if (runs.isLeased(row) && !runs.compensates(row)) activity.waiting++;
     });
     return found;
   }
@@ -686,7 +688,7 @@ export class Views {
    */
   #stateOf(row: number): taskd.RunState {
     const { runs } = this.#state;
-    if (runs.hasTrait(row, Trait.COMPENSATES) && runs.isLive(row)) return RunState.CANCELLING;
+    if (runs.compensates(row) && runs.isLive(row)) return RunState.CANCELLING;
     const state = runs.state.get(row);
     return state === RunState.RUNNING && this.#owner.starts.isWaiting(row) ? RunState.READY : state;
   }
@@ -725,7 +727,7 @@ export class Views {
       isReplay: runs.hasFlag(row, Flag.IS_REPLAY),
       isReplaced: runs.hasTrait(row, Trait.REPLACED),
       isOverlapped: runs.hasTrait(row, Trait.OVERLAPPED),
-      isOverdue: this.#state.stopFacts.has(row, StopFact.OVERDUE),
+      isOverdue: stopOf(this.#state, row).cause === 'deadline',
       undoLeft: isErased && isCutOffByErasure(this.#state, row) ? '' : this.#state.stopFacts.left(row),
       hasMarks: isLive && this.#state.journals.hasMarks(row),
       isErased,

@@ -29,7 +29,7 @@ import type { Journals } from '../steps/journals.js';
 import type { Debounces } from './debounces.js';
 import type { RunRelations } from './part-group.js';
 import type { RunLines } from './run-lines.js';
-import { Flag, type RunTable, Trait } from './run-table.js';
+import { Flag, type RunTable } from './run-table.js';
 
 const { Overlap, RunState, StepKind } = taskd;
 const { RECENCY_DEBOUNCE, RECENCY_CANCEL_PREVIOUS, RECENCY_RIVAL } = taskd.RecencyKind;
@@ -255,7 +255,7 @@ export class Recencies {
   #isStray(row: number, recency: Recency): boolean {
     const { runs, journals } = this.#state;
     if (runs.isLive(row)) return runs.hasFlag(row, Flag.IS_REPLAY) && recency.run !== runs.id.get(row);
-    if (!runs.isDeadLetter(row) || runs.hasTrait(row, Trait.COMPENSATES)) return false;
+    if (!runs.isDeadLetter(row) || runs.compensates(row)) return false;
     for (const { kind } of journals.of(row)?.waits?.values() ?? []) if (kind === StepKind.STEP_KIND_CALL) return true;
     return false;
   }

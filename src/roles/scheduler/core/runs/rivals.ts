@@ -129,7 +129,7 @@ function cancelAll(
     if (rival === 0 || !runs.isLive(rival) || isCancelled(state, rival)) continue;
     // In a checkpoint, this trait shares its bit with one that only the runs of jobs have.
     if (runs.job.get(rival) === 0) runs.setTrait(rival, Trait.OVERLAPPED);
-    machine.cancelled(run, offset, appendMs);
+    machine.stops.cancelled(run, offset, appendMs);
   }
 }
 

@@ -26,9 +26,10 @@ import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
 import { latestInputs } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
-import { handOver, undoConflict } from '../steps/handover.js';
+import { handOver, isHalfUndone, undoConflict } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
-import { isHalfUndone, stoppedState } from '../steps/undoing.js';
+import { endState } from '../stops/run-stop.js';
+import { stopOf } from '../stops/stored-stop.js';
 import { removedBits } from '../tasks/attempt-settings.js';
 import { noPolicy, taskOf, usesOfReplay } from '../tasks/fixed-settings.js';
 import { RunPreparer } from '../tasks/run-preparer.js';
@@ -310,7 +311,7 @@ export class RunCreator {
     if (hasArguments) this.preparer.argumentsChanged(row);
     runs.due.set(row, appendMs);
     if (problem !== '') {
-      this.#machine.end(row, RunState.REFUSED, id, appendMs);
+      this.#machine.ends.end(row, RunState.REFUSED, id, appendMs);
       return true;
     }
     if (fireMs != null) this.#makeBackfill(job, row, fireMs);
@@ -540,7 +541,7 @@ export class RunCreator {
     const mayShare = isPassedOn || relations.isPartReplayed(runs, row);
     if (group.workers.includes(replacement) && !mayShare) return false;
     this.#waiting.stopWaiting(row);
-    if (replacement === '') this.#machine.end(row, RunState.DEAD, offset, appendMs);
+    if (replacement === '') this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);
     else {
       group.workers[index] = replacement;
       this.#route(row, queues.of(row).processor, replacement);
@@ -559,7 +560,7 @@ export class RunCreator {
     if (group.isCancelled || summary === '') {
       const state = group.failed === 0 ? RunState.SUCCEEDED : RunState.DEAD;
       this.#waiting.stopWaiting(row);
-      this.#machine.end(row, group.isCancelled ? stoppedState(this.#state, row) : state, offset, appendMs);
+      this.#machine.ends.end(row, group.isCancelled ? endState(stopOf(this.#state, row)) : state, offset, appendMs);
       return true;
     }
     this.#waiting.proceed(row);
@@ -747,7 +748,8 @@ export class RunCreator {
     const { runs } = this.#state;
     const rows = replacePrevious(this.#state, job, row);
     const wasActive = rows.some((each) => runs.hasFlag(each, Flag.OCCUPIES));
-    for (const id of rows.map((each) => runs.id.get(each))) this.#machine.cancelled(id, runs.id.get(row), appendMs);
+    for (const id of rows.map((each) => runs.id.get(each)))
+      this.#machine.stops.cancelled(id, runs.id.get(row), appendMs);
     cancelSubmittedRivals(this.#state, this.#machine, row, runs.id.get(row), appendMs);
     return wasActive;
   }
@@ -865,7 +867,7 @@ export class RunCreator {
 
   #unlistReplayed(dead: number): void {
     this.#state.deadLetters.unlink(dead);
-    this.#machine.unlist(dead, 'replayed');
+    this.#machine.ends.unlist(dead, 'replayed');
     this.#state.deadLetters.removed();
   }
 

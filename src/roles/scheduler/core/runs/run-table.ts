@@ -51,9 +51,8 @@ export const Trait = {
   DETACHED: 16,
   /** A backfill or a replay has held up the run, so the next fire doesn't cancel it. See cancel-previous.ts. */
   DELAYED: 32,
-  /** The run was cancelled, and is executed again to undo its steps. See steps/compensations.ts. */
+  /** With FINAL_CANCEL, a part of the run's stop. See stops/stored-stop.ts. */
   COMPENSATES: 64,
-  /** The run has had a final cancel, so it doesn't compensate when its lease has ended. */
   FINAL_CANCEL: 128,
   /** A submission with `overlap` has cancelled the run. See rivals.ts. */
   OVERLAPPED: 256,
@@ -273,9 +272,14 @@ export class RunTable {
     return this.isCancelledByCaller(row) && !this.hasTrait(row, Trait.COMPENSATES | Trait.FINAL_CANCEL);
   }
 
+  /** True if the run is executed again to undo its work, or was before it ended. See stops/run-stop.ts. */
+  compensates(row: number): boolean {
+    return (this.traits.get(row) & Trait.COMPENSATES) !== 0;
+  }
+
   /** True if an unfinished run was cancelled: its attempt is being stopped, or it compensates. */
   isCancelled(row: number): boolean {
-    return this.isCancelledByCaller(row) || this.hasTrait(row, Trait.COMPENSATES);
+    return this.isCancelledByCaller(row) || this.compensates(row);
   }
 
   /** Returns the offset of the log record that contains the run's arguments. */

@@ -203,7 +203,7 @@ function link(state: LinkedTables, row: number): void {
   runs.zones.add(runs.id.get(row), runs.created.get(row));
   if (runs.job.get(row) !== 0) linkJob(state, row, jobs.at(runs.job.get(row)));
   if (!runs.hasFlag(row, Flag.UNLISTED)) queues.of(row).count(runs.state.get(row), 1);
-  if (runs.hasTrait(row, Trait.COMPENSATES) && runs.isLive(row)) state.compensations.add(row);
+  if (runs.compensates(row) && runs.isLive(row)) state.compensations.add(row);
   if (runs.isErased(row) && runs.isLive(row)) state.erasures.unfinished.add(runs.id.get(row));
   if (!runs.isLeased(row)) return;
   if (state.detached.has(row)) {

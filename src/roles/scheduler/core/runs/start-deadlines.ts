@@ -14,7 +14,7 @@ import type { Observer } from '../observer.js';
 import type { Journals } from '../steps/journals.js';
 import { DeadlineTable } from './deadline-table.js';
 import type { RunRelations } from './part-group.js';
-import { type RunTable, Trait } from './run-table.js';
+import type { RunTable } from './run-table.js';
 
 /** How much of the last attempt's error is kept for the RunExpired. */
 const errorBytesMax = 1_024;
@@ -74,7 +74,7 @@ export class StartDeadlines extends DeadlineTable {
   binds(row: number): boolean {
     if (!this.has(row)) return false;
     const { runs, journals, relations } = this.#state;
-    return !journals.isResumed(row) && !runs.hasTrait(row, Trait.COMPENSATES) && !relations.groups.has(row);
+    return !journals.isResumed(row) && !runs.compensates(row) && !relations.groups.has(row);
   }
 
   /** The fields of the run's RunExpired that explain it. */

@@ -175,7 +175,7 @@ export class CallMachine {
   dropped({ call, windsDown }: taskd.CallDropped, offset: number, appendMs: number): boolean {
     if (windsDown && call != null) return this.#cancelGuest(call as CallId, offset, appendMs);
     const guest = call == null ? undefined : this.#state.calls.removeGuest(call as CallId);
-    if (guest?.state === 0) this.#runs.cancelled(guest.child, offset, appendMs);
+    if (guest?.state === 0) this.#runs.stops.cancelled(guest.child, offset, appendMs);
     return guest !== undefined;
   }
 
@@ -188,7 +188,7 @@ export class CallMachine {
     else if (guest.state !== 0) return false;
     else {
       calls.endGuest(guest, state, 0, 'unknown');
-      this.#runs.cancelled(guest.child, offset, appendMs);
+      this.#runs.stops.cancelled(guest.child, offset, appendMs);
     }
     return true;
   }

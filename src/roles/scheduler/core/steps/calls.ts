@@ -17,7 +17,7 @@ import { ancestorsOfChild, type CallerPlace } from '../erasure/ancestors.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { Recencies } from '../runs/recencies.js';
 import type { RunLines } from '../runs/run-lines.js';
-import { Flag, type RunTable, Trait } from '../runs/run-table.js';
+import { Flag, type RunTable } from '../runs/run-table.js';
 import { isLimiting, type LimitState, limitKeyOf, limitsOf } from '../tasks/applied-limits.js';
 import { heldKeyForms } from './held-keys.js';
 import type { Journals, Loan } from './journals.js';
@@ -224,7 +224,7 @@ export class Calls {
     const run = runs.id.get(row);
     if (runs.hasFlag(row, Flag.DROPPED)) {
       // A new child would repeat the undone steps with their old keys.
-      if (runs.hasTrait(row, Trait.COMPENSATES) && this.#state.rules >= replayRulesUndo)
+      if (runs.compensates(row) && this.#state.rules >= replayRulesUndo)
         return { run, state: taskd.RunState.CANCELLED, cause: runs.cause.get(row) };
       // A new child would cancel or overwrite the newer run.
       return this.#state.recencies.isSuperseded(row) ? { run, isSuperseded: true } : undefined;

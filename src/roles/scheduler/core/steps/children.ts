@@ -3,19 +3,29 @@ import { replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
-import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
+import { isLate } from '../stops/run-stop.js';
+import { stopOf, storeStop } from '../stops/stored-stop.js';
 import type { Call } from './calls.js';
 import type { ReadonlyJournal } from './journal.js';
 import type { StepMachine } from './step-machine.js';
 import type { WindDownMachine } from './wind-down-machine.js';
 import type { Holder, WindDown } from './wind-downs.js';
 
-/** Cancels the run with this id, as `RunMachine.cancelled` does. */
+/** Cancels the run with this id, as `StopMachine.cancelled` does. */
 type CancelRun = (run: number, offset: number, appendMs: number) => void;
 
 type State = Tables<
-  'runs' | 'journals' | 'recencies' | 'calls' | 'windDowns' | 'stopFacts' | 'hasResumptions' | 'rules' | 'appendMs'
+  | 'runs'
+  | 'journals'
+  | 'recencies'
+  | 'calls'
+  | 'windDowns'
+  | 'stopFacts'
+  | 'compensations'
+  | 'hasResumptions'
+  | 'rules'
+  | 'appendMs'
 >;
 
 /**
@@ -134,8 +144,9 @@ export class Children {
   }
 
   #passLateness(caller: number, child: number): void {
-    const { stopFacts } = this.#state;
-    if (child !== 0 && stopFacts.has(caller, StopFact.OVERDUE | StopFact.LATE)) stopFacts.add(child, StopFact.LATE);
+    const state = this.#state;
+    if (child !== 0 && isLate(stopOf(state, caller)))
+      storeStop(state, child, { ...stopOf(state, child), isHurried: true });
   }
 
   /** Returns the wind-down of a call that is being cancelled, if its caller must wait for that. */

@@ -1,12 +1,3 @@
-/**
- * A cancelled run that has stored steps or has restarted *compensates*: it is executed again, so that it can undo its work.
- * It has the trait COMPENSATES, and waits, suspends and retries like any other run. Users see CANCELLING all the time.
- *
- * It ends when its processor has dealt with the cancel. A *final* cancel ends it sooner: one with `force`, a client's
- * second cancel, an erasure, or the deletion of its app. At the time limit it becomes a dead letter, whose replay goes on compensating.
- * The owner keeps that limit: see undo-limits.ts. For runs with marks, see undoing.ts.
- */
-
 import { SetMap } from '../../../../base/set-map.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import type { Observer } from '../observer.js';
@@ -21,7 +12,7 @@ interface CompensationState {
   readonly journals: Journals;
 }
 
-/** The unfinished runs of a shard that compensate. */
+/** The unfinished runs of a shard that compensate: see stops/run-stop.ts. undo-limits.ts limits their time. */
 export class Compensations {
   readonly #state: CompensationState;
   /** Their rows, by the app's id. */

@@ -1,12 +1,12 @@
 import { MarkState } from '../../../../model/marks.js';
 import { replayRulesUndo } from '../../../../model/replay-rules.js';
-import { Trait } from '../runs/run-table.js';
-import { StopFact } from '../runs/stop-facts.js';
 import type { Tables } from '../shard-state.js';
+import { isUndoing, notStopped } from '../stops/run-stop.js';
+import { stopOf, storeStop } from '../stops/stored-stop.js';
 import type { Children } from './children.js';
 import type { Journal, ReadonlyJournal } from './journal.js';
 import { dropSteps, stepsToRedo, stepsWith } from './rewind.js';
-import { isHalfUndone, openCalls } from './undoing.js';
+import { openCalls } from './undoing.js';
 
 type State = Tables<'runs' | 'journals' | 'compensations' | 'calls' | 'stopFacts' | 'observer' | 'appendMs' | 'rules'>;
 
@@ -21,11 +21,16 @@ interface Rewind {
   readonly renewed?: readonly string[];
 }
 
+/** True for a dead letter whose replay only goes on undoing its marked steps. */
+export function isHalfUndone(state: Tables<'runs' | 'journals' | 'stopFacts'>, dead: number): boolean {
+  return stopOf(state, dead).stage === 'undoing' && state.journals.hasMarks(dead);
+}
+
 /** Returns why the dead letter's undoing forbids this replay, or ''. */
 export function undoConflict(state: Tables<'runs' | 'journals' | 'stopFacts'>, dead: number, hasStep: boolean): string {
   if (hasStep && isHalfUndone(state, dead))
     return "the dead letter's steps are only partly undone: first replay it without fromStep, which goes on undoing";
-  if (hasStep || !state.stopFacts.has(dead, StopFact.UNDONE) || knowsWhereToBegin(state.journals.of(dead)!)) return '';
+  if (hasStep || stopOf(state, dead).stage !== 'undone' || knowsWhereToBegin(state.journals.of(dead)!)) return '';
   return 'the dead letter did further steps after its finishWithinMs, which may have undone work: replay it with fromStep set to the first step to do again';
 }
 
@@ -41,14 +46,15 @@ const knowsWhereToBegin = ({ marks, undoing }: Pick<ReadonlyJournal, 'marks' | '
  * `fromStep` is the id of a step (see rewind.ts). The replay then does that step and the later ones again, and is the origin.
  */
 export function handOver(state: State, children: Children, dead: number, row: number, fromStep?: number): void {
-  const { runs, journals, calls, stopFacts, observer, compensations, appendMs } = state;
+  const { runs, journals, calls, observer, appendMs } = state;
+  const stop = stopOf(state, dead);
   const goesOnUndoing = isHalfUndone(state, dead);
   const journal = journals.move(dead, row);
   for (const id of journal.waits?.keys() ?? []) {
     const call = calls.open.get(id);
     if (call !== undefined) call.run = journal.run;
   }
-  const beginsAgain = stopFacts.has(dead, StopFact.UNDONE) && (fromStep !== undefined || knowsWhereToBegin(journal));
+  const beginsAgain = stop.stage === 'undone' && (fromStep !== undefined || knowsWhereToBegin(journal));
   const rewind = goesOnUndoing ? failedUndos(journal) : (beginsAgain ? afterUndoing : afterFailure)(journal, fromStep);
   const waits = dropSteps(journal, rewind.isDropped);
   // These children are the dead letter's, so the replay waits for them like any later run of its key.
@@ -65,9 +71,8 @@ export function handOver(state: State, children: Children, dead: number, row: nu
   journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
   if (beginsAgain) journal.undoing = undefined;
-  else if (runs.hasTrait(dead, Trait.COMPENSATES)) {
-    compensations.add(row);
-    for (const fact of [StopFact.OVERDUE, StopFact.BY_OTHERS]) if (stopFacts.has(dead, fact)) stopFacts.add(row, fact);
+  else if (isUndoing(stop)) {
+    storeStop(state, row, { ...notStopped, cause: stop.cause, stage: 'undoing', isByOthers: stop.isByOthers });
     journal.undoing &&= { ...journal.undoing, endsAttempt: false, undoError: '', failures: 0 };
   }
   observer?.waitTimers.armAll(row);

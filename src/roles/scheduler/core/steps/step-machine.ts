@@ -10,7 +10,6 @@ import {
 import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
-import { Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
 import type { Entry, Journal, Signal, Wait } from './journal.js';
@@ -219,7 +218,7 @@ export class StepMachine {
    */
   waitsGetCancel(row: number): boolean {
     const { runs, rules } = this.#state;
-    return runs.hasTrait(row, Trait.COMPENSATES) && rules >= replayRulesTogether;
+    return runs.compensates(row) && rules >= replayRulesTogether;
   }
 
   /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */

@@ -1,8 +1,10 @@
 /** A run that was under way before `replayRulesStopping` keeps the rules that its code was written for, until it restarts. */
 import type { Sliced } from '../../../../base/sliced.js';
-import { replayRulesStopping } from '../../../../model/replay-rules.js';
-import { StopFact } from '../runs/stop-facts.js';
+import { replayRulesStopping, replayRulesUndo } from '../../../../model/replay-rules.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
+import { StopFact } from './stop-facts.js';
+import { stopOf } from './stored-stop.js';
 
 export function keepsEarlierRules({ rules, stopFacts }: Tables<'rules' | 'stopFacts'>, row: number): boolean {
   return rules < replayRulesStopping || stopFacts.has(row, StopFact.EARLIER_RULES);
@@ -16,4 +18,16 @@ export function* noteRunsUnderWay(state: Tables<'runs' | 'journals' | 'relations
     if (runs.isLeased(row) || journals.hasEntries(row) || relations.groups.has(row))
       stopFacts.add(row, StopFact.EARLIER_RULES);
   });
+}
+
+/** True if the cancel skips the run's undoing. A client's second cancel once did so, unless the run had marks. */
+export function isForcedCancel(
+  state: Tables<'runs' | 'journals' | 'stopFacts' | 'rules' | 'hasSteps'>,
+  row: number,
+  { isSecond, force }: taskd.RunCancel,
+): boolean {
+  if (force != null && state.rules >= replayRulesUndo) return force;
+  if (!isSecond || !state.hasSteps) return false;
+  const { stage, isByOthers } = stopOf(state, row);
+  return stage !== 'none' && !isByOthers && !state.journals.hasMarks(row);
 }

@@ -95,13 +95,13 @@ function countsInJob({ current }: TaskEntry, { inherited }: RunSpec, own: taskd.
 }
 
 function isBetweenAttempts({ runs, journals }: FixedState, row: number): boolean {
-  return runs.isWaiting(row) && !runs.hasTrait(row, Trait.COMPENSATES | Trait.PARENT) && !journals.isResumed(row);
+  return runs.isWaiting(row) && !runs.compensates(row) && !runs.hasTrait(row, Trait.PARENT) && !journals.isResumed(row);
 }
 
 /** A parent with parts has begun, but its summary begins anew. */
 function hasBegun({ runs, journals, relations }: FixedState, row: number): boolean {
   if (!runs.isWaiting(row) || runs.lease.get(row) >= 0 || runs.attempts.get(row) + runs.lost.get(row) > 0) return true;
-  if (runs.hasTrait(row, Trait.COMPENSATES) || journals.isResumed(row)) return true;
+  if (runs.compensates(row) || journals.isResumed(row)) return true;
   return runs.hasTrait(row, Trait.PARENT) && relations.groups.has(row);
 }
 

@@ -90,7 +90,7 @@ export class RunPreparer {
     }
     if (message.error !== '') {
       waiting.stopWaiting(row);
-      this.#machine.end(row, RunState.DEAD, offset, appendMs);
+      this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);
       return true;
     }
     const before = runs.policyOf(row) ?? noPolicy;

@@ -16,7 +16,9 @@ const writers = {
   'ready-queue.ts': 'ASIDE BEHIND_KEY BEHIND_VALUE TAKEN',
   'rivals.ts': 'OVERLAPPED',
   'run-creator.ts': 'BACKFILL INVALID IS_REPLAY PART',
-  'run-machine.ts': 'DROPPED FINAL_CANCEL REPLAYED TIMED_OUT UNBEGUN',
+  'run-ends.ts': 'DROPPED REPLAYED',
+  'run-leases.ts': 'TIMED_OUT UNBEGUN',
+  'stored-stop.ts': 'FINAL_CANCEL',
   'run-waiting.ts': 'HELD',
 };
 

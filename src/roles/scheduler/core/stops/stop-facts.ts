@@ -3,14 +3,14 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Freeze } from '../checkpoints/freeze.js';
 import { entryForEachRun, type FrozenSection } from '../checkpoints/frozen-section.js';
 import type { FrozenContent } from '../checkpoints/section.js';
-import { OptionalColumn } from './columns.js';
-import type { FrozenRuns, RunTable } from './run-table.js';
+import { OptionalColumn } from '../runs/columns.js';
+import type { FrozenRuns, RunTable } from '../runs/run-table.js';
 
 /** Checkpoints have these bits. */
 export const StopFact = {
-  /** Its caller, a newer run or its deadline has cancelled the run, and no client has done so yet. */
+  /** `RunStop.isByOthers`. */
   BY_OTHERS: 1,
-  /** Its deadline to finish has stopped the run, so it ends as TIMED_OUT instead of CANCELLED. */
+  /** `RunStop.cause` is the deadline. */
   OVERDUE: 2,
   /** See `RunView.is_undo_incomplete`. */
   UNDO_INCOMPLETE: 4,
@@ -20,9 +20,9 @@ export const StopFact = {
   HAD_TIMEOUT: 16,
   /** The run has marks, and has begun its `Undoing`. Its replay gets new children, so its dead ones must not be replayed. */
   UNDOES: 32,
-  /** The run ends as CANCELLED, but its deadline or that of a caller has passed, so its steps get little time to end. */
+  /** `RunStop.isHurried`. */
   LATE: 64,
-  /** The run was under way when its shard got `replayRulesStopping`. See stops/earlier-rules.ts. */
+  /** The run was under way when its shard got `replayRulesStopping`. See earlier-rules.ts. */
   EARLIER_RULES: 128,
 } as const;
 
@@ -39,6 +39,10 @@ export class StopFacts implements FrozenSection<taskd.SavedStopFacts.$Properties
 
   has(row: number, fact: number): boolean {
     return ((this.#bits.get(row) ?? 0) & fact) !== 0;
+  }
+
+  hasAny(row: number): boolean {
+    return this.#size > 0 && this.#bits.get(row) !== undefined;
   }
 
   add(row: number, fact: number): void {

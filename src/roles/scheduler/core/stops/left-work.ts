@@ -1,0 +1,104 @@
+/** The work that a run leaves behind when it ends without success. */
+import type { ChildEnd } from '../../../../model/marks.js';
+import { replayRulesUndo } from '../../../../model/replay-rules.js';
+import type { ReportFields } from '../hot-records.js';
+import { IncompleteUndos } from '../runs/incomplete-undos.js';
+import type { ShardState, Tables } from '../shard-state.js';
+import { childrenOf } from '../steps/dead-letter-waits.js';
+import type { Journal } from '../steps/journal.js';
+import { isUndoing, type RunStop } from './run-stop.js';
+import { StopFact } from './stop-facts.js';
+import { stopOf } from './stored-stop.js';
+
+/** What only the code that ends a run knows. */
+export interface Ending {
+  readonly isExpired?: boolean;
+  /** The report with which the run has succeeded. */
+  readonly success?: ReportFields;
+  /** An execution has reported that it has compensated. */
+  readonly hasCompensated?: boolean;
+  /** A cancel has stopped an attempt that had started. */
+  readonly isInterrupted?: boolean;
+}
+
+/** Call this when a run with a journal has ended without success. Returns what its caller must know. */
+export function settleWork(
+  state: ShardState,
+  row: number,
+  journal: Journal,
+  cause: number,
+  how: Ending | undefined,
+): ChildEnd {
+  const { runs, relations, stopFacts, rules } = state;
+  if (rules < replayRulesUndo) return 'failed';
+  if (!runs.isDeadLetter(row)) stopFacts.remove(row, StopFact.BY_OTHERS);
+  settleUndoing(state, row, journal, stopOf(state, row), how);
+  if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) noteIncompleteUndo(state, row, cause);
+  if (runs.isDeadLetter(row) && runs.policyOf(row)?.ordered && childrenOf(state, row).length > 0)
+    state.windDowns.beginOfDeadLetter(cause, row);
+  if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return 'incomplete';
+  return relations.callers.has(row) && hasUnknownOutcome(state, row, how) ? 'unknown' : 'failed';
+}
+
+/** Call this when an attempt has failed by its timeout. */
+export function noteTimeout(
+  { relations, stopFacts, rules }: Tables<'relations' | 'stopFacts' | 'rules'>,
+  row: number,
+): void {
+  if (rules >= replayRulesUndo && relations.callers.has(row)) stopFacts.add(row, StopFact.HAD_TIMEOUT);
+}
+
+function settleUndoing(
+  { runs, journals, stopFacts }: Tables<'runs' | 'journals' | 'stopFacts'>,
+  row: number,
+  journal: Journal,
+  stop: RunStop,
+  { hasCompensated = false }: Ending = {},
+): void {
+  const { marks, undoing } = journal;
+  if (undoing?.endsAttempt) runs.attempts.set(row, runs.attempts.get(row) + 1);
+  if (undoing !== undefined && hasCompensated && !marks?.hasWork) stopFacts.add(row, StopFact.UNDONE);
+  if (marks === undefined) {
+    const isCutOff = (stop.isForced || isUndoing(stop)) && !hasCompensated;
+    if (isCutOff && journal.length + journals.facts.restarts(row) > 0) stopFacts.setIncomplete(row, '');
+    return;
+  }
+  const left = marks.left(hasCompensated, undoing?.undoError);
+  if (left === '') return;
+  const goesOn = undoing !== undefined && marks.hasWork && runs.isDeadLetter(row);
+  stopFacts.setIncomplete(row, goesOn ? `${left}; a replay goes on undoing` : left);
+}
+
+/** Counts a run whose undoing is incomplete in its app. `causeAt` is the record that has ended it. */
+function noteIncompleteUndo(
+  { runs, queues, jobs, appendMs }: Tables<'runs' | 'queues' | 'jobs' | 'appendMs'>,
+  row: number,
+  causeAt: number,
+): void {
+  const { app, processor } = queues.of(row);
+  const job = jobs.nameAt(runs.job.get(row));
+  (app.incompleteUndos ??= new IncompleteUndos()).add({ run: runs.id.get(row), job, processor, causeAt, appendMs });
+}
+
+/** True if an erased run that still stops its attempt leaves work behind. It can store no further step. */
+export function isCutOffByErasure({ runs, journals }: Tables<'runs' | 'journals'>, row: number): boolean {
+  if (!runs.isErased(row) || !runs.isLive(row)) return false;
+  if (journals.hasMarks(row)) return journals.of(row)!.marks!.left(false) !== '';
+  return journals.hasEntries(row) || journals.facts.restarts(row) > 0;
+}
+
+/**
+ * True if a child that has just ended without success may have had an effect that nothing undoes. A child with marks
+ * knows that. Any other is judged like a step: it has had no effect if it failed by itself.
+ */
+function hasUnknownOutcome(
+  { runs, journals, stopFacts, relations }: Tables<'runs' | 'journals' | 'stopFacts' | 'relations'>,
+  row: number,
+  { isInterrupted = false }: Ending = {},
+): boolean {
+  // A part that has succeeded keeps its work.
+  if ((relations.groups.get(row)?.created ?? 0) > 0) return true;
+  if (journals.hasMarks(row)) return false;
+  if (isInterrupted || runs.compensates(row)) return true;
+  return stopFacts.has(row, StopFact.HAD_TIMEOUT) || runs.lost.get(row) + runs.stops.get(row) > 0;
+}
