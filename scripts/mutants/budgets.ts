@@ -4,7 +4,7 @@ const core = 'roles/scheduler/core';
 const budget = `${core}/budgets/budget.js`;
 const checkpoints = `${core}/checkpoints/checkpoints.js`;
 const runLines = `${core}/runs/run-lines.js`;
-const machine = `${core}/runs/run-machine.js`;
+const leasing = `${core}/runs/run-leases.js`;
 const outputs = 'model/output-ledger.js';
 const readyQueue = `${core}/dispatch/ready-queue.js`;
 const rivals = `${core}/runs/rivals.js`;
@@ -23,7 +23,7 @@ export const orderMutants: MutantList = {
       name: 'an ordered run waits for the earlier ones',
       edits: [[runLines, 'policy.ordered && this.#ordered.previous(row) !== 0', 'false']],
     },
-    { name: 'an end frees the key', edits: [[machine, 'this.waiting.leaveLines(row);', ';']] },
+    { name: 'an end frees the key', edits: [[`${core}/runs/run-ends.js`, 'this.#waiting.leaveLines(row);', ';']] },
     {
       name: 'a checkpoint restores the lines',
       edits: [[runLines, 'runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)', 'false']],
@@ -56,7 +56,7 @@ export const budgetMutants: MutantList = {
     },
     {
       name: 'an ended lease gives its cost back',
-      edits: [[machine, 'this.#state.budgets.leaseEnded(row, isUnstarted);', '']],
+      edits: [[leasing, 'this.#state.budgets.leaseEnded(row, isUnstarted);', '']],
     },
     {
       name: 'a new owner knows what is spent',
@@ -114,7 +114,7 @@ export const throttleMutants: MutantList = {
   mutants: [
     {
       name: 'a throttle uses no attempt',
-      edits: [[machine, 'isThrottled && fields.outcome ===', 'false && fields.outcome ===']],
+      edits: [[`${core}/runs/run-machine.js`, 'return isThrottled &&', 'return false &&']],
     },
     { name: 'a budget is held', edits: [[stops, 'throttles.budget.has(name)', 'false'], unchecked] },
     {
@@ -192,7 +192,7 @@ export const outputMutants: MutantList = {
       edits: [['worker/steps/session-steps.js', 'lease.attempt.output &&', 'undefined &&']],
     },
     { name: 'a resumption repeats none', edits: [[outputs, 'record.leaseOutside < this.#outside', 'false']] },
-    { name: 'a new lease discards what is open', edits: [[machine, 'this.#state.outputs.leased(row);', '']] },
+    { name: 'a new lease discards what is open', edits: [[leasing, 'this.#state.outputs.leased(row);', '']] },
     {
       name: 'a failed try of a step is discarded',
       edits: [[outputs, 'this.#discard(ended.passage);', ';']],

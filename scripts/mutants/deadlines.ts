@@ -33,7 +33,7 @@ export const rareDeadlineMutants: MutantList = {
   mutants: [
     {
       name: 'a run expires if its attempt fails after the deadline',
-      edits: [[`${core}/runs/run-machine.js`, 'this.#state.observer?.lateStarts.leaseEnded(row);', ';']],
+      edits: [[`${core}/runs/run-leases.js`, 'this.#state.observer?.lateStarts.leaseEnded(row);', ';']],
     },
     {
       name: 'a submit that is read late gets no extra time',

@@ -26,7 +26,7 @@ export const debounceMutants: MutantList = {
     },
     {
       name: 'the end of a run releases its successor',
-      edits: [['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.ended(', 'this.#state.debounces.ended(']],
+      edits: [['roles/scheduler/core/runs/run-ends.js', 'this.#debouncer.ended(', 'this.#state.debounces.ended(']],
     },
     {
       name: 'a new successor replaces a run that waits for a retry',
@@ -35,7 +35,7 @@ export const debounceMutants: MutantList = {
     {
       name: 'a run that fails is replaced by its successor',
       edits: [
-        ['roles/scheduler/core/runs/run-machine.js', 'this.debouncer.replaceOutdated(row, this.', 'void (row, this.'],
+        ['roles/scheduler/core/runs/attempt-ends.js', 'this.#debouncer.replaceOutdated(row, this.', 'void (row, this.'],
       ],
     },
     {

@@ -1,6 +1,5 @@
 import type { MutantList } from './mutant.js';
 
-const machine = 'roles/scheduler/core/runs/run-machine.js';
 const ends = 'roles/scheduler/core/dispatch/lease-ends.js';
 
 /** The rules of leases whose attempts continue outside any worker. */
@@ -13,7 +12,7 @@ export const detachedMutants: MutantList = {
       name: 'a late LeaseLost ends a detached lease',
       edits: [
         [
-          machine,
+          'roles/scheduler/core/runs/attempt-ends.js',
           `row === 0 || this.#state.detached.has(row))
             return false;
         this.#lose(`,
@@ -25,7 +24,7 @@ export const detachedMutants: MutantList = {
     },
     {
       name: 'a lease is detached twice',
-      edits: [[machine, 'if (this.#state.detached.has(row))', 'if (false)']],
+      edits: [['roles/scheduler/core/runs/run-leases.js', 'if (this.#state.detached.has(row))', 'if (false)']],
     },
     {
       name: 'a repeated report blocks the timeout',

@@ -20,7 +20,7 @@ const rules: Record<string, Edit[]> = {
     ';\nruns.setPlace(row, Place.PERMIT);',
   ),
   'an ended run frees its permit': edit(
-    'runs/run-machine',
+    'runs/run-ends',
     'this.#state.gates.release(row);\n        if (runs.policy',
     'if (runs.policy',
   ),
@@ -104,7 +104,7 @@ const rules: Record<string, Edit[]> = {
 
   'a success is used once': edit('jobs/job-machine', 'job.inputs = [...others, ...inputs];', ''),
   'a fire after one job forgets no other': edit('jobs/job-machine', '[...others, ...inputs]', 'inputs'),
-  'only successes count': edit('runs/run-machine', 'if (state !== RunState.SUCCEEDED)\n                return;', ''),
+  'only successes count': edit('runs/related-runs', 'if (state !== RunState.SUCCEEDED)\n                return;', ''),
   'a newer run makes a success stale': edit('jobs/dependencies', 'hasRunAfter(upstream.job, success.cause);', 'false;'),
   "successes during a pause don't count": edit('jobs/dependencies', ' && !isFromPause', ''),
   'a later job learns the fire': edit('jobs/successes', 'fireMs: relations.fireMs.get(row) ?? null', 'fireMs: null'),
@@ -121,7 +121,7 @@ const rules: Record<string, Edit[]> = {
   'a job after a missing job has a problem': edit('jobs/dependencies', 'after.length === 0 || job.paused', 'true'),
   'a job that keeps losing rounds has a problem': edit('jobs/dependencies', 'lostRounds < lostRoundsMax', 'true'),
   'a paused job ignores successes': edit('jobs/job-decider', 'job.paused ? undefined', 'false ? undefined'),
-  'a success wakes the jobs after it': edit('runs/run-machine', 'jobs.succeeded.add(job);', ';'),
+  'a success wakes the jobs after it': edit('runs/related-runs', 'jobs.succeeded.add(job);', ';'),
   'a job stays woken while an upstream shard is read': edit(
     'jobs/job-decider',
     "if (trigger === 'unknown')\n                continue;\n            woken.delete(job);",
@@ -130,7 +130,7 @@ const rules: Record<string, Edit[]> = {
 
   'an item is stored once': edit('runs/run-creator', 'group.parts[fields.part] !== undefined', 'false'),
   'RunJoined needs all parts to have ended': edit('runs/run-creator', '!group?.isComplete', 'group === undefined'),
-  "a parent's last part wakes it": edit('runs/run-machine', 'if (!isJoined || ', 'if ('),
+  "a parent's last part wakes it": edit('runs/related-runs', 'if (!isJoined || ', 'if ('),
   'a parent fails if a part has failed': edit('runs/run-creator', 'group.failed === 0', 'true'),
   'a summary has its own processor': edit('runs/run-creator', 'this.#route(row, summary);', ''),
   'a replay leaves out parts that have succeeded': edit(
@@ -144,7 +144,11 @@ const rules: Record<string, Edit[]> = {
     'dead !== 0 && runs.isDeadLetter(dead)',
     'false',
   ),
-  'cancelling a parent cancels its parts': edit('runs/run-machine', 'this.cancelled(part, offset, appendMs);', ';'),
+  'cancelling a parent cancels its parts': edit(
+    'stops/stop-machine',
+    'this.#apply(runs.find(part), event, offset, appendMs);',
+    ';',
+  ),
   'each part of a broadcast has its worker': edit('runs/run-creator', ', group.workers[index])', ')'),
   'a part of a broadcast ends if its worker is gone': edit('runs/splitter', 'this.#orphans.decide(monoMs);', ';'),
   'an orphan is a dead letter': edit('runs/run-creator', 'end(row, RunState.DEAD,', 'end(row, RunState.REFUSED,'),
@@ -155,7 +159,7 @@ const rules: Record<string, Edit[]> = {
   ],
 
   'a cancelled part stays cancelled': edit('runs/run-creator', 'part.state === RunState.CANCELLED', 'false'),
-  'a purged part stays purged': edit('runs/run-machine', 'part.isPurged = true;', ';'),
+  'a purged part stays purged': edit('runs/run-ends', 'part.isPurged = true;', ';'),
   'a replay respects an unfinished run with its key': edit('runs/run-creator', 'this.#takenKey(dead)', 'undefined'),
   "a parent's replay after a repair respects its key": edit('runs/run-creator', 'this.#takenKey(row)', 'undefined'),
   "a part's replay respects its parent's key": edit('runs/run-creator', 'group?.idempotencyKey ?? ', ''),
@@ -164,12 +168,12 @@ const rules: Record<string, Edit[]> = {
     'app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax, this.#processorForKey(row));',
     '',
   ),
-  'a repair replays the parent': edit('runs/run-machine', 'group.repairedAt = cause;', ''),
-  'only the last dead part repairs its parent': edit('runs/run-machine', ' && group.isSettled', ''),
-  'no repair of a parent that would die again': edit('runs/run-machine', ' && canSucceed', ''),
+  'a repair replays the parent': edit('runs/related-runs', 'group.repairedAt = cause;', ''),
+  'only the last dead part repairs its parent': edit('runs/related-runs', ' && group.isSettled', ''),
+  'no repair of a parent that would die again': edit('runs/related-runs', ' && canSucceed', ''),
   'a summary that starts after the repair is not repeated': edit('runs/part-group', '<= runs.lease.get(row)', '< 0'),
   'a summary that runs during the repair is repeated': edit(
-    'runs/run-machine',
+    'runs/related-runs',
     'relations.awaitsReplay(runs, row)',
     'false',
   ),

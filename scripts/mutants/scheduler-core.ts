@@ -1,6 +1,6 @@
 import type { Edit, MutantList } from './mutant.js';
 
-const machine = 'roles/scheduler/core/runs/run-machine.js';
+const leasing = 'roles/scheduler/core/runs/run-leases.js';
 const replayer = 'roles/scheduler/core/replayer.js';
 const leases = 'roles/scheduler/core/dispatch/leases.js';
 const times = 'roles/scheduler/core/dispatch/lease-times.js';
@@ -11,15 +11,15 @@ const table = 'roles/scheduler/core/dispatch/session-table.js';
 const starts = 'roles/scheduler/core/dispatch/starts.js';
 
 const leasedWaits: Edit = [
-  machine,
+  leasing,
   `row === 0 ||
             !runs.isWaiting(row) ||`,
   `row === 0 ||
             runs.id.get(row) < 0 ||`,
 ];
-const leasedAttempt: Edit = [machine, 'runs.attempts.get(row) + 1 !== fields.attempt', 'false'];
-const leasedLost: Edit = [machine, 'runs.lost.get(row) !== fields.lost', 'false'];
-const leaseToken: Edit = [machine, 'runs.isLeased(row) && runs.lease.get(row) === token', 'runs.isLeased(row)'];
+const leasedAttempt: Edit = [leasing, 'runs.attempts.get(row) + 1 !== fields.attempt', 'false'];
+const leasedLost: Edit = [leasing, 'runs.lost.get(row) !== fields.lost', 'false'];
+const leaseToken: Edit = [leasing, 'runs.isLeased(row) && runs.lease.get(row) === token', 'runs.isLeased(row)'];
 const leasedEpoch: Edit = [replayer, 'fields.epoch !== this.#state.ownership.epoch', 'false'];
 const otherEpoch: Edit = [
   replayer,
@@ -62,7 +62,10 @@ export const schedulerCoreMutants: MutantList = {
     { name: 'other decisions name the epoch', edits: [otherEpoch] },
     { name: 'RunLeased names epoch, attempt and losses', edits: [leasedEpoch, leasedAttempt, leasedLost] },
     { name: 'all decisions name epoch and token', edits: [otherEpoch, leaseToken] },
-    { name: 'reports match by token', edits: [[machine, 'runs.lease.get(row) !== fields.token', 'false']] },
+    {
+      name: 'reports match by token',
+      edits: [['roles/scheduler/core/runs/run-machine.js', 'runs.lease.get(row) !== report.token', 'false']],
+    },
     {
       name: 'an Acquire has a higher generation',
       edits: [[replayer, 'message.generation !== ownership.generation + 1', 'false']],

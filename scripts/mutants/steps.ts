@@ -93,13 +93,7 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a cancelled run is executed again, so that it can compensate',
-      edits: [
-        [
-          'roles/scheduler/core/runs/run-machine.js',
-          'return (journals.hasEntries(row) || journals.facts.restarts(row) > 0) &&',
-          'return false &&',
-        ],
-      ],
+      edits: [['roles/scheduler/core/stops/run-stop.js', '=> hasSteps &&', '=> false &&']],
     },
     {
       name: 'a checkpoint has the open waits',

@@ -1,6 +1,6 @@
 import type { MutantList } from './mutant.js';
 
-const machine = 'roles/scheduler/core/runs/run-machine.js';
+const ends = 'roles/scheduler/core/runs/attempt-ends.js';
 
 /** The rules for workers that stop in order, and for failures that set their own delay. */
 export const stopsMutants: MutantList = {
@@ -8,18 +8,18 @@ export const stopsMutants: MutantList = {
   simulation: 'scheduler-stops',
   seeds: 300,
   mutants: [
-    { name: 'an orderly stop counts as a loss', edits: [[machine, 'fields.workerStops && ', 'false && ']] },
-    { name: 'every abandoned attempt is free', edits: [[machine, 'fields.workerStops && ', '']] },
-    { name: 'a stop is free under the old rules', edits: [[machine, 'rules < replayRulesStops || ', '']] },
+    { name: 'an orderly stop counts as a loss', edits: [[ends, 'this.#report.workerStops && ', 'false && ']] },
+    { name: 'every abandoned attempt is free', edits: [[ends, 'this.#report.workerStops && ', '']] },
+    { name: 'a stop is free under the old rules', edits: [[ends, 'rules < replayRulesStops || ', '']] },
     {
       name: 'a run with one attempt is handed back',
-      edits: [[machine, 'this.#mayStartAgain(row) && !runs', '!runs']],
+      edits: [[ends, 'this.#mayStartAgain(row) && !runs', '!runs']],
     },
     {
       name: 'an attempt that has timed out is handed back',
-      edits: [[machine, 'StartAgain(row) && !runs.hasFlag(row, Flag.TIMED_OUT)', 'StartAgain(row)']],
+      edits: [[ends, 'StartAgain(row) && !runs.hasFlag(row, Flag.TIMED_OUT)', 'StartAgain(row)']],
     },
-    { name: 'an own delay climbs the ladder', edits: [[machine, 'attempts - runs.ownDelays.get(row)', 'attempts']] },
-    { name: 'an own delay uses no level under the old rules', edits: [[machine, ' && rules >= replayRulesStops', '']] },
+    { name: 'an own delay climbs the ladder', edits: [[ends, 'attempts - runs.ownDelays.get(row)', 'attempts']] },
+    { name: 'an own delay uses no level under the old rules', edits: [[ends, ' && rules >= replayRulesStops', '']] },
   ],
 };

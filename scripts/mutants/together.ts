@@ -11,7 +11,7 @@ export function among(features: readonly Feature[], name: string, ...edits: Edit
 /** The rules that hold where features meet. */
 export const togetherMutants: readonly MutantList[] = [
   among(['tasks'], "a lease gives a run its task's settings", [
-    `${core}/runs/run-machine.js`,
+    `${core}/runs/run-leases.js`,
     'fields.retry.end > 0',
     'false',
   ]),

@@ -2,7 +2,6 @@ import type { MutantList } from './mutant.js';
 import { among } from './together.js';
 
 const core = 'roles/scheduler/core';
-const machine = `${core}/runs/run-machine.js`;
 
 /** The rules of declared undoing, and of deadlines to finish. */
 export const undoMutants: readonly MutantList[] = [
@@ -17,11 +16,15 @@ export const undoMutants: readonly MutantList[] = [
     mutants: [
       {
         name: "a success after a cancel doesn't count",
-        edits: [[machine, '!runs.isErased(row) && !this.#mustUndo(row)', '!runs.isErased(row)'] as const],
+        edits: [[`${core}/runs/report-table.js`, 'hasMarks && !isForced ?', 'false ?'] as const],
       },
     ],
   },
-  among(['undo'], 'a second cancel skips no declared undoing', [machine, ' && !journals.hasMarks(row);', ';']),
+  among(['undo'], 'a second cancel skips no declared undoing', [
+    `${core}/stops/earlier-rules.js`,
+    ' && !state.journals.hasMarks(row);',
+    ';',
+  ]),
   among(['undo'], 'a try that has timed out or was aborted is named', ['model/marks.js', 'step.isUnknown || ', '']),
   among(['undo', 'faults'], 'a try without an outcome is named', [
     'model/marks.js',
@@ -40,7 +43,7 @@ export const undoMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['undo'], 'a caller names a child that has left work behind', [
-    `${core}/runs/run-machine.js`,
+    `${core}/stops/left-work.js`,
     "return 'incomplete';",
     "return 'failed';",
   ]),
@@ -55,8 +58,8 @@ export const undoMutants: readonly MutantList[] = [
     'goesOnUndoing = false',
   ]),
   among(['undo'], 'a deadline to finish stops its run', [
-    machine,
-    'return this.#stopOverdue(run, offset, appendMs);',
+    `${core}/stops/stop-machine.js`,
+    "return this.#apply(row, 'deadline', offset, appendMs);",
     'return true;',
   ]),
 ].map((list) => ({ ...list, subject: 'undo' }));
