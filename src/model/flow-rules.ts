@@ -17,6 +17,11 @@ export interface OpenWork {
   readonly firstId: number;
 }
 
+/** True if no cancellable step or call may begin in this execution of a cancelled run. See `JournalHead`. */
+export function isStrict(head: { readonly isUndoing?: boolean; readonly beginsStepsAfterCancel?: boolean }): boolean {
+  return head.isUndoing === true || head.beginsStepsAfterCancel !== true;
+}
+
 /** True if the work goes on whatever the cancel refuses, so that the code gets the cancel only after its end. */
 export function isSpared({ kind, isCancellable, hasUndo, firstId }: OpenWork): boolean {
   if (isCancellable || kind === 'sleep' || kind === 'waitFor') return false;
@@ -27,7 +32,7 @@ export function isSpared({ kind, isCancellable, hasUndo, firstId }: OpenWork): b
 /**
  * True if the work gets the cancel instead of beginning or going on. A cancelled run may not wait for a time or a signal,
  * or go on with a child or the tries of a step from before. `cancelId` is the id of its first entry with the cancel, or
- * infinite. `isStrict`: the run has `strictCancel` or undoes its steps, so it may not begin cancellable work either.
+ * infinite. `isStrict`: it may not begin cancellable work either.
  */
 export function cancelRefuses(work: OpenWork, cancelId: number, isStrict: boolean): boolean {
   if (isSpared(work)) return false;

@@ -11,3 +11,8 @@ export function beginsWait({ kind }: taskd.Step.$Properties): boolean {
 export function isMarkEntry({ kind }: taskd.Step.$Properties): boolean {
   return kind === STEP_KIND_MARK || kind === STEP_KIND_UNMARK;
 }
+
+/** The entry for `Step.ends_late_try`. A scheduler that doesn't know that field must not conclude that a try had no effect. */
+export function lateTryEnd(name: string): taskd.Step.$Properties {
+  return { kind: taskd.StepKind.STEP_KIND_UNMARK, name, endsLateTry: true, isUnknown: true };
+}

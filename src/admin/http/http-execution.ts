@@ -8,6 +8,7 @@ import type { TaskContext } from '../../worker/processors/processor.js';
 import type { Step, Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpLinger } from './http-linger.js';
+import type { TryEnd } from './http-marks.js';
 import { HttpSteps, type MarkedTry, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
@@ -61,7 +62,8 @@ export class HttpExecution {
   readonly #linger: HttpLinger;
   #timer: Timer | undefined;
 
-  constructor(context: TaskContext, announces: boolean, isDraining: () => boolean, undoes = false) {
+  /** `isLenient`: see `StepUse.beginsStepsAfterCancel`. */
+  constructor(context: TaskContext, announces: boolean, isDraining: () => boolean, undoes = false, isLenient = false) {
     this.#attempt = AttemptContext.attemptOf(context);
     const { link: journalLink, start: journalStart, acceptance } = this.#attempt.flow;
     this.#clock = this.#attempt.stepHost!.clock;
@@ -77,8 +79,9 @@ export class HttpExecution {
       store: (steps: readonly Step[]) => acceptance.store(journalLink, steps),
       read: (from: number) => journalLink.read(from),
     };
+    const start = isLenient ? { ...journalStart, beginsStepsAfterCancel: true } : journalStart;
     // A draining HTTP worker finishes its runs.
-    this.steps = new HttpSteps(journal, journalStart, () => (this.permits.isHeld ||= !isDraining()));
+    this.steps = new HttpSteps(journal, start, () => (this.permits.isHeld ||= !isDraining()));
     this.#linger = new HttpLinger(this.#attempt, this);
     this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.adoption?.earlier);
   }
@@ -103,7 +106,7 @@ export class HttpExecution {
     const isNested = enclosing !== undefined;
     this.log.release();
     this.steps.asked(name);
-    if (this.steps.isRefused('step', name, { hasUndo, isSpared: isNested || start.isSpared === true }))
+    if (this.steps.refuses('step', name, { hasUndo, isSpared: isNested || start.isSpared === true }))
       return 'cancelled';
     const isDenied = this.permits.isHeld || this.permits.hasDenied || this.#attempt.stopCause !== undefined;
     if (cost !== undefined && (isNested || !isDenied)) {
@@ -117,7 +120,7 @@ export class HttpExecution {
     // The name of an undo passes `isRefused` in a cancelled run, and needs no mark.
     const answer = hasUndo && !this.#attempt.flow.start.isCancelled ? await this.#mark(name, isNested) : true;
     if (answer === false || cost === undefined || this.payments.begin(name)) return answer;
-    await this.steps.endTry(name, false);
+    await this.steps.endTry(name, 'no effect');
     this.permits.ended(name);
     return 'waiting';
   }
@@ -130,7 +133,7 @@ export class HttpExecution {
       throw error;
     });
     if (isNested || isRepeat || (await this.#permit(name))) return marked;
-    await this.endMarkedTry(name, false);
+    await this.endMarkedTry(name, 'no effect');
     return false;
   }
 
@@ -139,9 +142,11 @@ export class HttpExecution {
   }
 
   /** Like `endTry` and `HttpSteps.endTry`. The step counts as executing until its UNMARK is on disk. */
-  async endMarkedTry(name: string, isUnknown: boolean): Promise<number | undefined> {
+  async endMarkedTry(name: string, end: TryEnd): Promise<number | undefined> {
+    // The step's next try may be executing by now.
+    if (end === 'late try ended') return this.steps.endTry(name, end);
     this.payments.end(name);
-    const index = await this.steps.endTry(name, isUnknown);
+    const index = await this.steps.endTry(name, end);
     this.permits.ended(name);
     return index;
   }
@@ -231,6 +236,7 @@ export class HttpExecution {
 
   /** Call this before the attempt is reported. */
   end(): void {
+    this.#attempt.flow.refusedStep ??= this.steps.refusedStep;
     this.#timer?.cancel();
     this.#linger.end();
     this.payments.close();

@@ -7,6 +7,7 @@ import {
   checkNoRival,
   checkUnusedName,
   hasPassed,
+  isStrict,
   otherKind,
   placeOf,
   type Redo,
@@ -24,7 +25,7 @@ import type {
 } from '../../worker/steps/journal-link.js';
 import { isDueWithin } from '../../worker/steps/linger.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
-import { HttpMarks, type OpenUndo } from './http-marks.js';
+import { HttpMarks, type OpenUndo, type TryEnd } from './http-marks.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
 
 const { StepKind } = taskd;
@@ -128,6 +129,8 @@ export class HttpSteps {
   #isInherited = false;
   #isPastJournal = false;
   #lastBegun = '';
+  #firstRefused: string | undefined;
+  #hasSpared = false;
   readonly #mutex = new Mutex();
 
   /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
@@ -179,13 +182,29 @@ export class HttpSteps {
     return this.undos.some(({ name }) => !this.#toldUndos.has(name));
   }
 
+  get hasLateTries(): boolean {
+    return this.#marks.hasLateTry();
+  }
+
+  /** See `RunReport.refused_step`. It has only what `refuses` has seen. */
+  get refusedStep(): string | undefined {
+    return this.#hasSpared || this.#start.isUndoing ? undefined : this.#firstRefused;
+  }
+
+  /** Like `isRefused`, for a request of the code. */
+  refuses(kind: 'step' | 'call', name: string, manner: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
+    const isRefused = this.isRefused(kind, name, manner);
+    if (!isRefused) this.#hasSpared ||= manner.isSpared === true;
+    else if (!manner.hasUndo) this.#firstRefused ??= name;
+    return isRefused;
+  }
+
   /** True if the run's cancel keeps this step or call from beginning. */
   isRefused(kind: 'step' | 'call', name: string, { hasUndo, isSpared }: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
-    const { isCancelled, isUndoing = false } = this.#start;
-    if (!isCancelled) return false;
+    if (!this.#start.isCancelled) return false;
     const isUndo = this.#marks.undoneBy(name) !== undefined;
     const work = { kind, firstId: 0, hasUndo: hasUndo === true && !isUndo, isCancellable: !isSpared && !isUndo };
-    return cancelRefuses(work, this.#cancelId, isUndoing);
+    return cancelRefuses(work, this.#cancelId, isStrict(this.#start));
   }
 
   /** True if this execution has marked a try of the step, and has not ended it. */
@@ -210,11 +229,12 @@ export class HttpSteps {
   }
 
   /** Ends a try whose outcome is not stored now. Resolves with the index of its UNMARK, if it gets one. */
-  endTry(name: string, isUnknown: boolean): Promise<number | undefined> {
+  endTry(name: string, end: TryEnd): Promise<number | undefined> {
     return this.#mutex.run(async () => {
-      if (!this.#marks.tryEnds(name, isUnknown)) return undefined;
-      await this.#store({ kind: StepKind.STEP_KIND_UNMARK, name });
-      return this.#marks.of(name)!.lastIndex;
+      const unmark = this.#marks.tryEnds(name, end);
+      if (unmark === undefined) return undefined;
+      await this.#store(unmark);
+      return unmark.endsLateTry ? this.#marks.lateEndIndex : this.#marks.of(name)!.lastIndex;
     });
   }
 
@@ -292,7 +312,7 @@ export class HttpSteps {
     }
     if (stored !== undefined && !(kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue)))
       return [];
-    if (kind === 'call' && this.isRefused(kind, name, step)) return [];
+    if (kind === 'call' && this.refuses(kind, name, step)) return [];
     if (kind !== 'step') return [step];
     if (!this.#start.isUndoing && this.#marks.undoneBy(name) !== undefined) {
       throw invalid(`${shown(name)} is the name of an undo: store it only for a run with "isUndoing"`);
@@ -526,7 +546,7 @@ export class HttpSteps {
 
   #note({ id, step, childRun = '', appendMs = 0 }: JournalEntry): void {
     const last = this.#length++;
-    this.#marks.note(id, step, last);
+    this.#marks.note(id, step, last, last >= this.#start.length);
     if (isMarkEntry(step)) return;
     if (step.isCancel) this.#cancelId = Math.min(this.#cancelId, id);
     const name = step.closes == null ? step.name! : this.#names.get(step.closes)!;

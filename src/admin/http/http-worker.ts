@@ -91,6 +91,8 @@ export interface StepUse {
   readonly announcesSteps?: boolean;
   /** True if the worker marks and undoes steps. Otherwise it gets no run that has marks. */
   readonly undoesSteps?: boolean;
+  /** True if the worker can't say which steps are not cancellable, so that a cancel refuses none unless the run is undoing. */
+  readonly beginsStepsAfterCancel?: boolean;
 }
 
 interface HttpWorkerOptions extends StepUse {
@@ -166,6 +168,7 @@ export class HttpWorker {
   readonly #usesSteps: boolean;
   readonly #announcesSteps: boolean;
   readonly #undoesSteps: boolean;
+  readonly #isLenient: boolean;
   #poll: { readonly isExchange: boolean; end(): void } | undefined;
   #lostWhy: string | undefined;
   #stopsInOrder = false;
@@ -180,6 +183,7 @@ export class HttpWorker {
       steps = false,
       announcesSteps = false,
       undoesSteps = false,
+      beginsStepsAfterCancel = false,
       slots = Number.POSITIVE_INFINITY,
       heldStepBytesMax = Number.POSITIVE_INFINITY,
       batches,
@@ -190,6 +194,7 @@ export class HttpWorker {
     this.#usesSteps = steps;
     this.#announcesSteps = announcesSteps;
     this.#undoesSteps = undoesSteps;
+    this.#isLenient = beginsStepsAfterCancel;
     this.#slots = slots;
     this.#heldStepBytesMax = heldStepBytesMax;
     this.batches = batches ?? new Map();
@@ -412,6 +417,13 @@ export class HttpWorker {
     if (accepted !== undefined) this.#runs.get(token)?.execution?.accept(accepted);
   }
 
+  /** See `RunReport.refused_step`. Call this before the run's report. Ignores a run that isn't cancelled, or is undoing. */
+  noteRefusal(token: number, step: string | undefined): void {
+    const run = step === undefined ? undefined : this.#runs.get(token);
+    const flow = run && AttemptContext.attemptOf(run.context).flow;
+    if (flow?.start.isCancelled && !flow.start.isUndoing) flow.refusedStep = step;
+  }
+
   /** See `StepHost.wentOn`. The request may overtake that of the suspension. */
   wake(token: number, busyMs: number | undefined, warning?: string): void {
     const waker = this.#wakers.get(token) ?? wakerOf(this.#requireRun(token));
@@ -590,7 +602,7 @@ export class HttpWorker {
             this.#lose(token, run, 'the run was paused before a worker received it');
         },
         get isExecuting() {
-          return run.execution?.permits.isExecuting === true;
+          return run.execution !== undefined && (run.execution.permits.isExecuting || run.execution.steps.hasLateTries);
         },
       };
       if (attempt.isHeld) void attempt.flow.remote.hold();
@@ -608,7 +620,13 @@ export class HttpWorker {
   }
 
   async #load(run: HeldRun): Promise<void> {
-    run.execution = new HttpExecution(run.context, this.#announcesSteps, () => this.#isDraining, this.#undoesSteps);
+    run.execution = new HttpExecution(
+      run.context,
+      this.#announcesSteps,
+      () => this.#isDraining,
+      this.#undoesSteps,
+      this.#isLenient,
+    );
     run.execution.steps.heldBytesMax = this.#heldStepBytesMax;
     try {
       if (run.isGiven) {

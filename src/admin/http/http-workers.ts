@@ -119,6 +119,8 @@ export class HttpWorkers {
       : undefined;
     const worker = new HttpWorker(workerId, (created) => this.#create(token, created, profile), {
       ...profile,
+      // The Python library of 0.5.0 logs in like this. It marks a step as not cancellable only while its run is undoing.
+      beginsStepsAfterCancel: isResumable && !profile.software,
       heldStepBytesMax: isAmple(this.#server) ? undefined : runArgumentsBytesMax,
       batches,
       resumption,

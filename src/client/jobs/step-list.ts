@@ -38,6 +38,7 @@ export function stepList(entries: readonly taskd.StepEntry[], isOver: boolean, i
     tries.note(listed.step, stored, stored.undoes == null ? undefined : byId.get(stored.undoes)?.step);
   }
   if (isIdle) tries.lose();
+  tries.end();
   const list = [...byName.values()].filter(({ step }) => tries.isListed(step));
   for (const { step } of list) {
     if (isOver && step.state === 'waiting') step.state = 'cancelled';
@@ -50,6 +51,8 @@ export function stepList(entries: readonly taskd.StepEntry[], isOver: boolean, i
 class MarkedTries {
   /** The steps whose latest try has a mark and no outcome. */
   readonly #open = new Set<Draft>();
+  /** A step is here once for each try whose function is not known to have ended. See `Step.is_late`. */
+  readonly #late: Draft[] = [];
 
   /** `undone` is the step that the entry is an undo of. */
   note(step: Draft, stored: taskd.Step, undone: Draft | undefined): void {
@@ -61,7 +64,9 @@ class MarkedTries {
       this.lose();
     }
     if (isMarking(stored)) step.hasUndo = true;
-    if (!step.hasUndo || stored.isCancel || stored.kind === StepKind.STEP_KIND_DUE) return;
+    if (step.hasUndo && stored.isLate) this.#late.push(step);
+    if (stored.endsLateTry && this.#late.includes(step)) this.#late.splice(this.#late.indexOf(step), 1);
+    if (!step.hasUndo || stored.isCancel || stored.endsLateTry || stored.kind === StepKind.STEP_KIND_DUE) return;
     const wasOpen = this.#open.delete(step);
     const isMark = stored.kind === StepKind.STEP_KIND_MARK;
     if (isMark) this.#open.add(step);
@@ -73,6 +78,11 @@ class MarkedTries {
   lose(): void {
     for (const step of this.#open) step.isUnknown = true;
     this.#open.clear();
+  }
+
+  /** Call this after the last entry. */
+  end(): void {
+    for (const step of this.#late) step.isUnknown = true;
   }
 
   /** False for a step that has only marks, and whose tries still execute or have had no effect. */

@@ -48,6 +48,8 @@ export class AttemptFlow {
   signalsRead: SignalsRead | undefined;
   /** The digests of the artifacts of the arguments and the journal, as far as a restart reports them. */
   artifacts: Set<string> | undefined;
+  /** See `RunReport.refused_step`. */
+  refusedStep: string | undefined;
   /** The latest call of `restart`. */
   #restart: { readonly promise: StepPromise; hasFailed: boolean } | undefined;
   /** The processor's promise never settles after a suspension, so code around it must listen here. */
@@ -69,6 +71,7 @@ export class AttemptFlow {
       originMs: head ? (head.originMs ?? 0) : attempt.createdMs,
       isCancelled: head?.isCancelled ?? false,
       isUndoing: head?.isUndoing ?? false,
+      beginsStepsAfterCancel: head?.beginsStepsAfterCancel ?? false,
       error: head?.error ?? '',
       errorCopy: head?.errorCopy ?? '',
       stableRun: head?.stableRun ?? undefined,

@@ -207,8 +207,9 @@ export class AttemptRunner {
     report.run = attempt.run;
     report.token = attempt.token;
     if (wasRunning) report.ranMs = Math.round(now - attempt.startedMs);
-    const { accepted } = attempt;
+    const { accepted, refusedStep } = attempt;
     if (accepted !== undefined) report.accepted = accepted;
+    if (refusedStep !== undefined) report.refusedStep = refusedStep;
     attempt.report = report;
     this.#signals()?.ended(attempt.token);
     this.artifacts.ended(attempt);

@@ -158,6 +158,11 @@ export class Attempt extends DispatchedLease {
     return this.#flow?.start;
   }
 
+  /** See `RunReport.refused_step`. */
+  get refusedStep(): string | undefined {
+    return this.#flow?.refusedStep;
+  }
+
   /** See `RunReport.accepted`. */
   get accepted(): Accepted | undefined {
     return this.#flow?.acceptance.unstored;

@@ -224,7 +224,7 @@ function reportBytes(report: Report): number {
   return (
     64 +
     (report.result?.length ?? 0) +
-    3 * (texts + (report.throttle?.length ?? 0)) +
+    3 * (texts + (report.throttle?.length ?? 0) + (report.refusedStep?.length ?? 0)) +
     10 *
       ((report.redoSteps?.length ?? 0) +
         (report.redoIfFailed?.length ?? 0) +

@@ -30,6 +30,7 @@ export interface JournalStart {
   readonly originMs: number;
   readonly isCancelled: boolean;
   readonly isUndoing?: boolean;
+  readonly beginsStepsAfterCancel?: boolean;
   readonly error?: string;
   readonly errorCopy?: string;
   readonly stableRun?: number | undefined;

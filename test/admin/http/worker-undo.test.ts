@@ -10,10 +10,12 @@ t.teardown(() => client.close());
 
 const refused = (message: RegExp) => ({ body: { error: { message } } });
 const undoing = { steps: true, announcesSteps: true, undoesSteps: true };
+const resumable = { ...undoing, resumable: true };
 
 /** Logs a worker in. The result takes a run, with functions that send requests about it. */
-async function login(t: Test, app: string, profile: object = undoing) {
-  const worker = (await ask('POST', `/apps/${app}/workers`, { body: { processors: ['p'], ...profile } })).body.id;
+async function login(t: Test, app: string, profile: object = undoing, headers: Record<string, string> = {}) {
+  const body = { processors: ['p'], ...profile };
+  const worker = (await ask('POST', `/apps/${app}/workers`, { body, headers })).body.id;
   t.teardown(() => ask('DELETE', `/workers/${worker}`));
   return async (): Promise<Values> => {
     const [run] = (await ask('POST', `/workers/${worker}/take`, { body: { waitMs: 30_000 } })).body.runs;
@@ -132,6 +134,60 @@ t.test('a failed run keeps its error, and names only the tries that may have had
     unknown.map(({ name }) => name),
     ['slow', 'cut', 'silent'],
   );
+});
+
+t.test('a late try stays unknown after a later success, until its function has ended', async (t) => {
+  const { id, take } = await flow(t, 'late');
+  const { post, mark, book } = await take();
+  for (const name of ['given up', 'ended']) {
+    await mark(name);
+    const { index, isDue } = (await post('steps', { name, error: 'timeout', retryAfterMs: 0, isLate: true })).body;
+    if (!isDue) await poll(async () => (await post('changes', { knownEntries: index + 1 })).body.steps.length > 0);
+    await book(name);
+  }
+  t.same((await post('try-ends', { name: 'ended', endsLateTry: true })).body, { index: 10 });
+  t.same((await post('try-ends', { name: 'ended', endsLateTry: true })).body, {}, 'a repeat stores nothing');
+  await mark('unstored');
+  t.same((await post('try-ends', { name: 'unstored', isLate: true })).body, { index: 12 });
+  t.match(await post('steps', { name: 'other', isLate: true }), refused(/isLate needs an error/));
+  t.match(await post('try-ends', { name: 'ended', isLate: true, endsLateTry: true }), refused(/in a later request/));
+  await post('reports', { error: 'no seats' });
+  await undoAll(await take(), () => ({}));
+  const error = /outcome of "given up", "unstored" is unknown/;
+  t.match(await client.runs.result(id), { state: 'DEAD', isUndoIncomplete: true, error });
+  t.same(
+    (await client.runs.steps(id)).filter(({ isUnknown }) => isUnknown).map(({ name }) => name),
+    ['given up', 'unstored'],
+  );
+});
+
+/** Returns the execution of a run without undos that was cancelled while it waited. */
+async function cancelled(t: Test, app: string, profile: object, headers?: Record<string, string>): Promise<Values> {
+  const { id } = await client.runs.submit(app, { processor: 'p' });
+  const take = await login(t, app, profile, headers);
+  const { post } = await take();
+  await post('waits', { name: 'go' });
+  await post('suspensions');
+  await client.runs.cancel(id);
+  return take();
+}
+
+t.test('after a cancel, only the steps and calls that are not cancellable begin', async (t) => {
+  const { id, post, beginsStepsAfterCancel } = await cancelled(t, 'strict', resumable, { 'user-agent': 'mine' });
+  t.equal(beginsStepsAfterCancel, undefined);
+  t.same((await post('starts', { name: 'mail' })).body, { mayBegin: false, isCancelled: true });
+  t.match((await post('calls', { name: 'bus', run: { processor: 'child' } })).body, { state: 'cancelled' });
+  t.same((await post('starts', { name: 'refund', cancellable: false })).body, { mayBegin: true });
+  await post('steps', { name: 'refund' });
+  const both = { name: 'car', run: { processor: 'child' }, hasUndo: true, keep: true };
+  t.match(await post('calls', both), refused(/keep or hasUndo/));
+  await post('reports');
+  t.match(await client.runs.result(id), { state: 'CANCELLED', isUndoIncomplete: undefined });
+});
+
+t.test('the refund of a Python worker of 0.5.0 begins, although it lacks "cancellable"', async (t) => {
+  const { post } = await cancelled(t, 'lenient', resumable);
+  t.same((await post('starts', { name: 'refund' })).body, { mayBegin: true });
 });
 
 t.test('an undo that has failed for good is listed again in a replay, with its key', async (t) => {

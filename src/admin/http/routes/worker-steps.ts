@@ -65,6 +65,12 @@ export const trail: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>> = z
   .describe(
     'The names of steps, in the order of events in this execution: once when the code has asked for the step, and again when it has got the outcome',
   );
+const isLate = z
+  .boolean()
+  .optional()
+  .describe(
+    'The marked try has timed out, and its function still executes. Its outcome is unknown, even if a later try succeeds, until you send "endsLateTry"',
+  );
 const duration = z.int().min(0).max(waitMsMax);
 
 export interface StoredStepJson {
@@ -309,7 +315,7 @@ export const workerStepRoutes: readonly Route[] = [
       cancellable: z
         .boolean()
         .default(true)
-        .describe('If false, a step or call without an undo also begins in a run with "isUndoing"'),
+        .describe('If false, a step or call without an undo also begins in a run with "isCancelled"'),
     }),
     status: 200,
     answer: namedObject('StartAnswer', {
@@ -348,15 +354,22 @@ export const workerStepRoutes: readonly Route[] = [
     body: namedObject('TryEnd', {
       ...named,
       isUnknown: z.boolean().default(false).describe('The try may have had its effect. If false, it has had none'),
+      isLate,
+      endsLateTry: z
+        .boolean()
+        .optional()
+        .describe('Instead of the other flags: the function of a try that had "isLate" in this execution has ended'),
     }),
     status: 200,
     answer: namedObject('EndedTry', {
       index: z.int().optional().describe("The index in the run's journal of the entry that was stored, if any"),
     }),
     handle: async (call) => {
-      const { name, isUnknown } = call.body;
+      const { name, isUnknown, isLate, endsLateTry } = call.body;
+      if (endsLateTry && isLate) throw invalidBody('send isLate at the timeout, and endsLateTry in a later request');
+      const end = endsLateTry ? 'late try ended' : isLate ? 'late' : isUnknown ? 'unknown' : 'no effect';
       return definedFields({
-        index: await withExecution(call, (execution) => execution.endMarkedTry(name, isUnknown)),
+        index: await withExecution(call, (execution) => execution.endMarkedTry(name, end)),
       });
     },
   }),
@@ -410,15 +423,17 @@ export const workerStepRoutes: readonly Route[] = [
         .boolean()
         .optional()
         .describe('Only with "error". The marked try may have had its effect all the same, as after a timeout'),
+      isLate,
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
-      const { result, error, errorFields, retryAfterMs, afterEntries, isUnknown } = call.body;
+      const { result, error, errorFields, retryAfterMs, afterEntries, isUnknown, isLate } = call.body;
       if (error == null) {
         if ((errorFields ?? retryAfterMs) !== undefined)
           throw invalidBody('errorFields and retryAfterMs need an error');
         if (isUnknown) throw invalidBody('isUnknown needs an error');
+        if (isLate) throw invalidBody('isLate needs an error');
         return add(call, 'step', resultOf('result', result));
       }
       if (result != null) throw invalidBody('send either a result or an error');
@@ -430,6 +445,7 @@ export const workerStepRoutes: readonly Route[] = [
           error: text,
           delayMs,
           ...(isUnknown && { isUnknown }),
+          ...(isLate && { isLate }),
         });
       }
       return add(call, 'step', {
@@ -438,6 +454,7 @@ export const workerStepRoutes: readonly Route[] = [
         errorCopy: errorCopyOf(errorFields),
         ...definedFields({ afterEntries }),
         ...(isUnknown && { isUnknown }),
+        ...(isLate && { isLate }),
       });
     },
   }),
@@ -535,11 +552,13 @@ export const workerStepRoutes: readonly Route[] = [
         .default(true)
         .describe('If false, a cancel of the run leaves the child and this call alone'),
       hasUndo: z.boolean().default(false).describe('The call declares an undo. For workers with "undoesSteps"'),
+      keep: z.boolean().default(false).describe("Instead of an undo: the child's work stays if the run is undone"),
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
       const { app, processor, runAt, ...settings } = call.body.run;
+      if (call.body.keep && call.body.hasUndo) throw invalidBody('send keep or hasUndo, but not both');
       if (app !== undefined) checkName(app, "the child's app");
       const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
       const traceparent = call.body.traceparent ?? call.traceparent;
@@ -550,6 +569,7 @@ export const workerStepRoutes: readonly Route[] = [
         ...definedFields({ app }),
         ...(!call.body.cancellable && { isSpared: true }),
         ...(call.body.hasUndo && { hasUndo: true }),
+        ...(call.body.keep && { keepsWork: true }),
       });
     },
   }),

@@ -3,9 +3,10 @@ import { withoutUrlLogins } from '../../../base/credentials.js';
 import { invalid } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import { runLinks } from '../../../model/answers/runs.js';
+import { isStrict } from '../../../model/flow-rules.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { scheduleWarnings } from '../../../model/schedule-warning.js';
-import { stepsMax } from '../../../model/steps.js';
+import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import { payloadFields } from '../../../text/payload-fields.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
@@ -115,6 +116,10 @@ const takenRun = namedObject('TakenRun', {
       "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
     ),
   isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
+  beginsStepsAfterCancel: z
+    .boolean()
+    .optional()
+    .describe('With "isCancelled": the run was under way before 0.6.0, so its cancellable steps and calls still begin'),
   isUndoing: z.boolean().optional().describe('Set with "isCancelled" if the run must execute its "undos"'),
   undos: z
     .array(
@@ -200,6 +205,7 @@ function takenJson({
 function journalJson(context: HttpRun['context']): {
   idempotencyBase: string;
   isCancelled: boolean;
+  beginsStepsAfterCancel?: boolean;
   isResumed: boolean;
   busyMs?: number;
   lateFailures?: number;
@@ -209,6 +215,7 @@ function journalJson(context: HttpRun['context']): {
   return {
     idempotencyBase: idempotencyBase(start),
     isCancelled: start.isCancelled,
+    ...(start.isCancelled && !isStrict(start) && { beginsStepsAfterCancel: true }),
     isResumed: isResumed(start),
     ...(start.hasAcceptedArguments && { hasAcceptedArguments: true }),
     ...(start.busyMs ? { busyMs: start.busyMs } : {}),
@@ -226,6 +233,7 @@ interface ReportBody extends ThrottleBody, FailureFacts {
   readonly traceparent?: string | undefined;
   readonly final?: boolean | undefined;
   readonly refusesArguments?: boolean | undefined;
+  readonly refusedStep?: string | undefined;
   readonly accepted?: AcceptedJson | undefined;
 }
 
@@ -257,6 +265,14 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   trail,
   accepted,
   failedStep: z.string().optional().describe('Only with "error". The step or call whose failure has ended the code'),
+  refusedStep: z
+    .string()
+    .min(1)
+    .max(stepNameLengthMax)
+    .optional()
+    .describe(
+      'The first step or call that has not begun because the code had got the cancel. Send it only if the code has no undo, and nothing with "cancellable": false. The run then has "isUndoIncomplete"',
+    ),
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   refusesArguments: z
     .boolean()
@@ -474,7 +490,10 @@ export const workerRoutes: readonly Route[] = [
           throw new HttpProblem(400, 'INVALID', 'this worker is not resumable: create it with "resumable": true');
         }
         const ends = body.reports.map(endOf);
-        for (const each of body.reports) worker.accept(each.leaseToken, each.accepted);
+        for (const each of body.reports) {
+          worker.accept(each.leaseToken, each.accepted);
+          worker.noteRefusal(each.leaseToken, each.refusedStep);
+        }
         const refused = body.reports.map((each) => each.leaseToken).filter((each, i) => !worker.end(each, ends[i]!));
         if (body.drain) worker.drain();
         for (const each of body.returned) worker.end(each, 'returned');
@@ -530,6 +549,7 @@ export const workerRoutes: readonly Route[] = [
       workers.use(path['worker']!, token, async (worker) => {
         const end = endOf(body);
         worker.accept(body.leaseToken, body.accepted);
+        worker.noteRefusal(body.leaseToken, body.refusedStep);
         await ('error' in end ? worker.failed(body.leaseToken, end) : worker.succeeded(body.leaseToken, end));
       }),
   }),

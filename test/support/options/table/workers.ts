@@ -134,6 +134,7 @@ export const workerOperations: readonly Operation[] = [
       arguments: inMailbox,
       unreadWaits: inMailbox,
       refusesArguments: inTasks,
+      refusedStep: inUndo,
       accepted,
     },
   },
@@ -151,6 +152,7 @@ export const workerOperations: readonly Operation[] = [
       'reports.0.arguments': inMailbox,
       'reports.0.unreadWaits': inMailbox,
       'reports.0.refusesArguments': inTasks,
+      'reports.0.refusedStep': inUndo,
       'reports.0.accepted': accepted,
       givenUp: {
         value: ['{leaseToken}'],
@@ -227,7 +229,7 @@ export const workerOperations: readonly Operation[] = [
       accepted,
     },
   },
-  { id: 'endTry', ...step, rows: { leaseToken, name: inUndo, isUnknown: inUndo } },
+  { id: 'endTry', ...step, rows: { leaseToken, name: inUndo, isUnknown: inUndo, isLate: inUndo, endsLateTry: inUndo } },
   {
     id: 'changePayment',
     ...step,
@@ -245,6 +247,7 @@ export const workerOperations: readonly Operation[] = [
       retryAfterMs: { value: 3_600_500, ...failed, at: 'delayMs', isAlone: true },
       afterEntries: { value: 7, ...failed },
       isUnknown: inUndo,
+      isLate: inUndo,
     },
   },
   {
@@ -305,6 +308,7 @@ export const workerOperations: readonly Operation[] = [
       inOrder: { value: true, at: `${step.at}.inOrder` },
       cancellable: { value: false, at: `${step.at}.isSpared`, as: true },
       hasUndo: inUndo,
+      keep: { value: true, at: `${step.at}.keepsWork` },
       ...within('run', { ...except(runSettings, 'idempotencyKey', 'idempotencyMs'), ...origins }),
       'run.app': { value: '{app}', at: `${step.at}.app` },
     },
