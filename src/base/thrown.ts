@@ -175,3 +175,8 @@ function pick(value: object, keys: readonly string[]): object {
   if (keys.length > keysMax) picked.push(['…', `${keys.length - keysMax} more`]);
   return Object.fromEntries(picked) as object;
 }
+
+/** `return new NonRetryable(…)` means `throw`. A plain object with such a name is an ordinary result. */
+export function meansThrow(returned: unknown): boolean {
+  return typeof returned === 'object' && returned !== null && retryErrorKey in returned;
+}

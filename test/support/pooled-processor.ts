@@ -1,11 +1,12 @@
 /** Processors for test/worker/processor-pool.long.test.ts. They run in their own thread or process. */
+import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
 import { NonRetryable, type TaskContext } from '../../src/worker/worker.js';
 
 interface Order {
   readonly way: string;
-  /** A file that the processor deletes when it starts to compute. */
+  /** A file that the processor deletes when it starts to compute, or to wait for its abort. */
   readonly sign?: string;
 }
 
@@ -39,6 +40,8 @@ export async function pooled({ way, sign }: Order, context: TaskContext): Promis
     return new Promise((_, reject) => context.signal.addEventListener('abort', () => reject(context.signal.reason)));
   }
   rmSync(sign!);
+  if (way === 'early') return once(context.signal, 'abort').then(() => context.signal.aborted);
+  if (way === 'late') return once(context.signal, 'abort').then(() => 'all');
   for (;;);
 }
 

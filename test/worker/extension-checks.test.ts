@@ -1,4 +1,5 @@
 /** The checks of `taskd/testing` accept the examples, and reject wrong implementations for the right reason. */
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
@@ -131,6 +132,9 @@ t.test('checkProcessorType', async (t) => {
     });
   };
   await check(() => ({}));
+  await check(() => ({
+    process: (n, context) => double(n, context).catch((error) => (n === 0 ? 0 : Promise.reject(error))),
+  }));
   const wrong: [Parameters<typeof check>[0], RegExp][] = [
     [() => ({ process: (n) => n }), /alone, returned 1 instead of 2/],
     [() => ({ process: (n, context) => double(Math.abs(n), context) }), /throw to fail a run/],
@@ -143,7 +147,7 @@ t.test('checkProcessorType', async (t) => {
       /before the call did not end/,
     ],
     [
-      () => ({ process: (n, context) => double(n, context).catch((error) => (n === 0 ? 0 : Promise.reject(error))) }),
+      () => ({ process: (n, context) => (n === 0 ? once(context.signal, 'abort').then(() => 0) : double(n, context)) }),
       /throw signal.reason/,
     ],
     [

@@ -95,6 +95,26 @@ for (const runIn of ['thread', 'process'] as const) {
   });
 }
 
+for (const runIn of ['thread', 'process'] as const) {
+  t.test(
+    `in a ${runIn}, a return after the timeout succeeds only if the processor has not seen the abort`,
+    async (t) => {
+      const pool = new ProcessorPool(new ManualClock(), 'pooled', { file, runIn });
+      t.teardown(() => pool.close());
+      const folder = t.testdir({ early: '', late: '' });
+      const timedOut = async (way: string): Promise<unknown> => {
+        const attempt = attemptOf(pool, way, join(folder, way));
+        const ended = attempt.execute();
+        while (existsSync(join(folder, way))) await turn();
+        attempt.stop('timed-out');
+        return ended;
+      };
+      await t.rejects(timedOut('early'), { message: /returned after it had seen its aborted signal/ });
+      t.equal(resultValue((await timedOut('late')) as Uint8Array), 'all');
+    },
+  );
+}
+
 t.test('a processor from a file runs in the worker itself', async (t) => {
   const processor = importingProcessor('pooled', file);
   if (typeof processor === 'function') throw new Error('it takes bytes');

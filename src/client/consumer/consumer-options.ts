@@ -105,8 +105,8 @@ export interface ConsumerOptions {
   /** Time between automatic commits. Default 1 s. */
   readonly commitIntervalMs?: number;
   /**
-   * Time limit for a handler, in milliseconds. When it expires, the handler's signal is aborted. If the handler is
-   * still running 10 seconds later, its record counts as failed. Default: no limit.
+   * Time limit for a handler, in milliseconds. When it expires, the handler's signal is aborted. Its record counts as
+   * failed if the handler sees the abort and returns, or is still running 10 seconds later. Default: no limit.
    */
   readonly handlerTimeoutMs?: number;
   /**

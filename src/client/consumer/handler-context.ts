@@ -1,4 +1,5 @@
 import { invalid } from '../../base/errors.js';
+import { abortAndWatch, wasNoticed } from '../../base/noticed-signal.js';
 import { shareClass } from '../../base/package-copies.js';
 import { SignalContext } from '../../base/signal-context.js';
 import { describeError } from '../../link/dead-records/failure.js';
@@ -16,8 +17,8 @@ export class HandlingStopped extends Error {
   /** Says whether the handler timed out, its partition was revoked or lost, or the consumer is closing. */
   readonly why: AbortCause;
 
-  constructor(cause: AbortCause) {
-    super(`the handler should stop: ${cause}`);
+  constructor(cause: AbortCause, message: string = `the handler should stop: ${cause}`) {
+    super(message);
     this.why = cause;
   }
 }
@@ -33,8 +34,8 @@ export interface HandlerContext {
    * group, or the consumer closes. `signal.reason.why` says which. To stop, call `signal.throwIfAborted()`.
    *
    * If a handler has accessed `signal` and returns after the abort, its records are delivered again. The return still
-   * counts if a `run` handler has only exceeded `handlerTimeoutMs`, or if the handler has passed its last record to
-   * `retry` or `deadLetter`.
+   * counts if the handler has passed its last record to `retry` or `deadLetter`. It also counts if a `run` handler has
+   * only exceeded `handlerTimeoutMs`, and has read neither `aborted` nor `reason` since then.
    */
   readonly signal: AbortSignal;
   /**
@@ -106,7 +107,7 @@ export class Handling {
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (this.abortCause !== undefined) this.#controller.abort(new HandlingStopped(this.abortCause));
+      if (this.abortCause !== undefined) abortAndWatch(this.#controller, new HandlingStopped(this.abortCause));
     }
     return this.#controller.signal;
   }
@@ -119,10 +120,15 @@ export class Handling {
     return this.abortCause !== undefined && this.#controller !== undefined && !this.rulings?.has(this.records.at(-1)!);
   }
 
+  /** True if the handler has seen the abort of its signal. */
+  get hasNoticedAbort(): boolean {
+    return wasNoticed(this.#controller?.signal);
+  }
+
   abort(cause: AbortCause): void {
     if (this.abortCause !== undefined || this.isOver) return;
     this.abortCause = cause;
-    this.#controller?.abort(new HandlingStopped(cause));
+    if (this.#controller !== undefined) abortAndWatch(this.#controller, new HandlingStopped(cause));
   }
 
   rule(record: ConsumerRecord, verdict: FailureAction, reason: unknown): void {

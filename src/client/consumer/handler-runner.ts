@@ -21,7 +21,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Timers } from '../../timer/timers.js';
 import type { ConsumerRecord } from './consumer-record.js';
-import { type AbortCause, Handling, type Ruling } from './handler-context.js';
+import { type AbortCause, Handling, HandlingStopped, type Ruling } from './handler-context.js';
 import type { InPlaceRetries, NextAttempt } from './in-place-retries.js';
 import type { FailureAction } from './retry-topics.js';
 import type { PartitionWork, Task, WorkQueue } from './work-queue.js';
@@ -219,9 +219,15 @@ export class HandlerRunner {
   }
 
   #returned(handling: Handling): void {
-    // A return after an abort counts as a failure, unless a single record only exceeded its time limit.
-    if (handling.mayBeUnfinished && (handling.abortCause !== 'timed-out' || this.#isBatching)) {
-      this.#threw(handling, handling.signal.reason);
+    // A return after an abort counts as a failure, unless the handler of a single record has merely finished late.
+    if (
+      handling.mayBeUnfinished &&
+      (handling.abortCause !== 'timed-out' || this.#isBatching || handling.hasNoticedAbort)
+    ) {
+      // Only a timeout reports its error. After the other causes, the records are just delivered again.
+      const problem = `the handler returned after its limit of ${this.#handlerTimeoutMs} ms had aborted its signal`;
+      const text = `${problem}, so its work counts as unfinished: raise handlerTimeoutMs, or do less in one call`;
+      this.#threw(handling, new HandlingStopped(handling.abortCause!, text));
       return;
     }
     if (!this.#end(handling)) return;

@@ -4,6 +4,7 @@ import { STATUS_CODES } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
+import { peekReason } from '../../base/noticed-signal.js';
 import { version } from '../../base/version.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { payloadText } from '../../model/payload.js';
@@ -237,13 +238,14 @@ async function callInTime(
   signal.addEventListener('abort', () => stop.abort());
   const timer = limitMs === undefined ? undefined : setTimeout(() => stop.abort(), limitMs);
   try {
-    signal.throwIfAborted();
+    // An accepted request succeeds even after an abort, so these reads must not count as an early return.
+    if (peekReason(signal) !== undefined) throw peekReason(signal);
     return await call(request, reach, (status) => isIn(success, status), stop.signal);
   } catch (error) {
     if (error instanceof ReportedFailure) throw error;
     const what = `${request.method} ${shownUrl(request.url)}`;
-    if (signal.aborted)
-      throw failure(`${what} was aborted before the answer was complete: ${(signal.reason as AttemptStopped).message}`);
+    const stopped = peekReason(signal) as AttemptStopped | undefined;
+    if (stopped !== undefined) throw failure(`${what} was aborted before the answer was complete: ${stopped.message}`);
     if (stop.signal.aborted) {
       const remedy = `${callMsDefault / 60_000} minutes: to wait longer, give the run a timeout`;
       throw failure(

@@ -153,7 +153,7 @@ export class AttemptRunner {
   suspend(attempt: Attempt, knownEntries = 0, isReady = false, awaited?: PayingStep): void {
     attempt.suspended();
     if (attempt.flow.throttle !== undefined) this.#failed(attempt, new ReportedFailure(attempt.flow.throttle));
-    else if (attempt.stopCause !== undefined) this.#giveUp(attempt, (attempt.signal.reason as Error).message);
+    else if (attempt.stopped !== undefined) this.#giveUp(attempt, attempt.stopped.message);
     else if (this.finish(attempt, suspensionReport(knownEntries, isReady, awaited))) this.#events.suspended(attempt);
   }
 
@@ -162,8 +162,8 @@ export class AttemptRunner {
     const cause = attempt.stopCause!;
     void attempt.cleanUp();
     const report = cause === 'worker-stops' ? handBackReport(error) : { outcome: stoppedOutcome[cause], error };
-    if (!this.#finishFailed(attempt, report, attempt.signal.reason)) return;
-    if (cause === 'timed-out') this.#events.failed(attempt, attempt.signal.reason);
+    if (!this.#finishFailed(attempt, report, attempt.stopped)) return;
+    if (cause === 'timed-out') this.#events.failed(attempt, attempt.stopped!);
     else this.#events.stopped(attempt, cause);
   }
 
@@ -225,7 +225,7 @@ export class AttemptRunner {
 
   async #loadAndCall(attempt: Attempt): Promise<unknown> {
     const bytes = await this.artifacts.load(attempt);
-    if (attempt.stopCause !== undefined) throw attempt.signal.reason;
+    if (attempt.stopped !== undefined) throw attempt.stopped;
     attempt.setArguments(bytes);
     attempt.flow.usedArtifact(attempt.argumentsArtifact, attempt.artifactTrailer);
     this.#startTimeout(attempt);
@@ -235,7 +235,7 @@ export class AttemptRunner {
   }
 
   #returned(attempt: Attempt, value: unknown): void {
-    const ended = attempt.returned();
+    const ended = attempt.returned(value);
     if (ended === undefined) this.#succeeded(attempt, value);
     else
       void ended.then((failure) => (failure ? this.#failed(attempt, failure.error) : this.#succeeded(attempt, value)));
@@ -253,9 +253,9 @@ export class AttemptRunner {
       this.#completed(attempt, { outcome: taskd.Outcome.OUTCOME_DETACHED }, value);
       return;
     }
-    // The processor may have returned early because of its signal, with its work half done.
+    // Another attempt may be running, so any access to the signal counts here, not only `hasNoticedStop`.
     if (attempt.stopCause === 'lease-lost' && (attempt.usesSignal || attempt.adoption !== undefined)) {
-      this.#failed(attempt, attempt.signal.reason);
+      this.#failed(attempt, attempt.stopped);
       return;
     }
     let report: Report;
@@ -304,7 +304,7 @@ export class AttemptRunner {
     const hasFailed = isTimedOut || report.outcome === taskd.Outcome.OUTCOME_FAILED;
     const isDecided = report.nonRetryable === true || report.retryAfterMs != null;
     if (rule !== undefined && hasFailed && !isDecided && attempt.phase === LeasePhase.RUNNING) {
-      this.#applyRule(rule, attempt, report, originalOf(isTimedOut ? attempt.signal.reason : thrown));
+      this.#applyRule(rule, attempt, report, originalOf(isTimedOut ? attempt.stopped : thrown));
     }
     if (hasFailed && attempt.rootSpan) report.traceparent ||= attempt.rootSpan;
     return this.finish(attempt, report);

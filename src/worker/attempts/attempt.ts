@@ -1,7 +1,8 @@
 import { asBuffer } from '../../base/bytes.js';
 import { invalid } from '../../base/errors.js';
+import { abortAndWatch, wasNoticed } from '../../base/noticed-signal.js';
 import { copyable, copyTraps, SignalContext } from '../../base/signal-context.js';
-import { describeThrown } from '../../base/thrown.js';
+import { describeThrown, meansThrow } from '../../base/thrown.js';
 import { type DeclaredTask, isTask } from '../../model/declared-task.js';
 import type { Labels } from '../../model/labels.js';
 import {
@@ -33,7 +34,7 @@ import { Deferred } from './deferred.js';
 import { DispatchedLease, mapUpstream } from './dispatched-lease.js';
 import { type Report, resultReport } from './report.js';
 import { Restart, returnRestart } from './restart.js';
-import { AttemptStopped, type StopCause } from './run-error.js';
+import { AttemptStopped, returnedEarly, type StopCause } from './run-error.js';
 import { messagingAttributes } from './span-attributes.js';
 
 export type LoggedAttempt = Pick<Attempt, 'run' | 'attempt' | 'folder' | 'lines' | 'report'>;
@@ -136,10 +137,11 @@ export class Attempt extends DispatchedLease {
     return this.traceparent === '' ? (this.span?.traceparent ?? '') : '';
   }
 
+  /** The processor's signal. taskd's own code reads `stopped` instead, which doesn't count for `hasNoticedStop`. */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (this.stopped !== undefined) this.#controller.abort(this.stopped);
+      if (this.stopped !== undefined) abortAndWatch(this.#controller, this.stopped);
     }
     return this.#controller.signal;
   }
@@ -147,6 +149,16 @@ export class Attempt extends DispatchedLease {
   /** True if the processor has accessed its signal, and that is aborted. */
   get isInterrupted(): boolean {
     return this.#controller !== undefined && this.stopped !== undefined;
+  }
+
+  /** True if the processor has seen the abort of its signal. A worker outside the process judges that itself. */
+  get hasNoticedStop(): boolean {
+    return this.stopped !== undefined && !this.standsIn && wasNoticed(this.#controller?.signal);
+  }
+
+  /** The error that takes the place of a returned value, if the code may have stopped before its work was done. */
+  earlyReturn(value: unknown): AttemptStopped | undefined {
+    return this.hasNoticedStop && !meansThrow(value) ? returnedEarly(this.stopped!) : undefined;
   }
 
   get flow(): AttemptFlow {
@@ -244,12 +256,14 @@ export class Attempt extends DispatchedLease {
   }
 
   /**
-   * Call this when the processor has returned. Its steps can make the attempt fail all the same. Returns undefined if the
-   * attempt has succeeded, and nothing is left to do.
+   * Call this when the processor has returned. A stop or its steps can make the attempt fail all the same. Returns
+   * undefined if the attempt has succeeded, and nothing is left to do.
    */
-  returned(): Promise<Failure> | undefined {
+  returned(value: unknown): Promise<Failure> | undefined {
     const execution = this.#flow?.execution;
     if (execution?.isSuspended) return new Promise(() => execution.suspension.wentOn());
+    const early = this.earlyReturn(value);
+    if (early !== undefined) return this.threw(early) ?? Promise.resolve({ error: early });
     // For example, the processor has raced a step against its signal.
     if (execution !== undefined && this.flow.delaysUndoing) return this.threw(this.stopped);
     const error = execution?.returned();
@@ -336,7 +350,7 @@ export class Attempt extends DispatchedLease {
     if (this.stopped !== undefined) return;
     this.stopped = new AttemptStopped(cause, reason);
     this.#flow?.stop();
-    this.#controller?.abort(this.stopped);
+    if (this.#controller !== undefined) abortAndWatch(this.#controller, this.stopped);
   }
 
   /** Does `call`, and then `returned` or `threw`. Never settles if the execution is suspended. */
@@ -347,7 +361,7 @@ export class Attempt extends DispatchedLease {
     } catch (error) {
       throw ((await this.threw(error)) ?? { error }).error;
     }
-    const failure = await this.returned();
+    const failure = await this.returned(value);
     if (failure !== undefined) throw failure.error;
     return value;
   }

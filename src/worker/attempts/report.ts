@@ -2,7 +2,7 @@ import { digestTextLength } from '../../base/digest.js';
 import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { describeThrown, isRetryError, retryErrorKey, throttledIn } from '../../base/thrown.js';
+import { describeThrown, isRetryError, meansThrow, throttledIn } from '../../base/thrown.js';
 import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadFormat, resultsName, ways } from '../../model/payload.js';
 import { type Classes, noClasses } from '../../model/values/classes.js';
@@ -65,8 +65,7 @@ export const detached: unique symbol = Symbol('detached');
  * because another attempt would have the same result.
  */
 export function resultReport(value: unknown, format?: PayloadFormat): Report {
-  // `return new NonRetryable(…)` means `throw`. A plain object with such a name is an ordinary result.
-  if (typeof value === 'object' && value !== null && retryErrorKey in value) throw value;
+  if (meansThrow(value)) throw value;
   try {
     const result = encodePayload(value, resultsName, format, ways.result);
     // The zeros are placeholders, which `AttemptRunner.finish` overwrites. That is faster than adding the fields later.

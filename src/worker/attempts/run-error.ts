@@ -115,5 +115,15 @@ const reasons: Readonly<Record<StopCause, string>> = {
   'worker-stops': 'the worker is stopping',
 };
 
+/** The error of a processor that has returned after it had noticed `stopped`. @internal */
+export function returnedEarly({ stopCause, message }: AttemptStopped): AttemptStopped {
+  const problem = 'The processor returned after it had seen its aborted signal, so its work counts as unfinished';
+  const remedy =
+    stopCause === 'timed-out'
+      ? 'raise timeoutMs, or split the work'
+      : 'if the work is done, return without reading the signal';
+  return new AttemptStopped(stopCause, `${message}. ${problem}: ${remedy}`);
+}
+
 /** Maximum length of an error's message and stack in a report, in characters. */
 export const errorTextMax = 4_096;

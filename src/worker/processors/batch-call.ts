@@ -13,6 +13,7 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { type HandlerScope, inPresentContext, inScope } from '../../runtime/node/scope.js';
 import { callHandler } from '../../runtime/node/who-awaits.js';
 import { type Attempt, AttemptContext } from '../attempts/attempt.js';
+import { returnedEarly } from '../attempts/run-error.js';
 import type { LeaseBatch } from '../batch-queue.js';
 import type { HeldLease } from '../lease-core.js';
 import type { Refusal } from '../steps/journal-link.js';
@@ -45,7 +46,7 @@ export function batched<A>(name: string, run: BatchRun<A>): (item: A, context: T
       const member = { item, context, attempt, resolve, reject };
       const { batch } = attempt;
       if (batch === undefined) callWith([member]);
-      else if (!batch.leases.has(attempt)) reject(attempt.signal.reason);
+      else if (!batch.leases.has(attempt)) reject(attempt.stopped);
       else {
         batch.listener ??= new Gathering<A>(batch, attempt.stepHost!.clock, callWith);
         (batch.listener as Gathering<A>).join(member);
@@ -88,7 +89,7 @@ class Gathering<A> {
     this.#called.delete(lease);
     const member = this.#joined.get(lease);
     this.#joined.delete(lease);
-    member?.reject(member.attempt.signal.reason);
+    member?.reject(member.attempt.stopped);
     if (this.#joined.size === 0) this.#endWait();
     else if (this.#isReady) this.#clock.defer(() => this.#callIfReady());
   }
@@ -105,7 +106,7 @@ class Gathering<A> {
       const { attempt } = member;
       this.#called.add(attempt);
       if (attempt.stopCause === undefined) members.push(member);
-      else member.reject(attempt.signal.reason);
+      else member.reject(attempt.stopped);
     }
     this.#joined.clear();
     this.#endWait();
@@ -156,9 +157,18 @@ function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]):
         if (batch !== undefined) batch.hasReturned = true;
         const last = batch?.payment?.lastToEnd(members.map(({ attempt }) => attempt));
         const settled = members.map((member, index) =>
-          settle(member, member.attempt === last ? Promise.allSettled(list).then(() => list[index]) : list[index]),
+          settle(
+            member,
+            members,
+            member.attempt === last ? Promise.allSettled(list).then(() => list[index]) : list[index],
+          ),
         );
         void Promise.all(settled).then(() => (scope.handler = undefined));
+        return;
+      }
+      const noticed = members.find(({ attempt }) => attempt.hasNoticedStop);
+      if (noticed !== undefined) {
+        failAll(returnedEarly(noticed.attempt.stopped!));
         return;
       }
       const got = Array.isArray(list) ? `a list of length ${list.length}` : shown(list);
@@ -169,6 +179,17 @@ function call<A>(name: string, run: BatchRun<A>, members: readonly Member<A>[]):
   });
 }
 
-function settle<A>({ resolve, reject }: Member<A>, entry: unknown): Promise<void> {
-  return Promise.resolve(entry).then((value) => (isError(value) ? reject(value) : resolve(value)), reject);
+function settle<A>(member: Member<A>, members: readonly Member<A>[], entry: unknown): Promise<void> {
+  const { attempt, resolve, reject } = member;
+  return Promise.resolve(entry).then((value) => {
+    if (isError(value)) reject(value);
+    else if (attempt.stopCause === 'timed-out' && members.some(hasNoticedTimeout))
+      reject(returnedEarly(attempt.stopped!));
+    else resolve(value);
+  }, reject);
+}
+
+/** The runs of a batch time out together, so code may watch the signal of one run for all of them. */
+function hasNoticedTimeout({ attempt }: { readonly attempt: Attempt }): boolean {
+  return attempt.stopCause === 'timed-out' && attempt.hasNoticedStop;
 }

@@ -103,10 +103,13 @@ function callChain(
 
   async function callProcessor(): Promise<unknown> {
     // A slow middleware may have used up the attempt's time, or outlived its lease.
-    if (attempt.stopCause !== undefined) throw attempt.signal.reason;
+    if (attempt.stopped !== undefined) throw attempt.stopped;
     try {
       const { flow } = attempt;
       const value = await (flow.start.isCancelled ? flow.callCancelled(processor) : processor());
+      // For example, a transaction around the processor must not commit half of its work.
+      const early = suspended === undefined ? attempt.earlyReturn(value) : undefined;
+      if (early !== undefined) throw early;
       if (suspended !== undefined) attempt.flow.execution?.suspension.wentOn();
       else if (value instanceof Restart) [restart, suspended] = [value, new Suspended()];
       return value;

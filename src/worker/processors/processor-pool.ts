@@ -26,7 +26,7 @@ import { type Attempt, AttemptContext } from '../attempts/attempt.js';
 import type { LogLine } from '../attempts/attempt-log.js';
 import { JudgedFailure, type Report, ReportedFailure } from '../attempts/report.js';
 import { Restart } from '../attempts/restart.js';
-import type { AttemptStopped, StopCause } from '../attempts/run-error.js';
+import type { StopCause } from '../attempts/run-error.js';
 import { LeasePhase } from '../lease-core.js';
 import { Slots } from '../slots.js';
 import type { JournalStart, PayingStep } from '../steps/journal-link.js';
@@ -192,7 +192,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
    * suspended.
    */
   readonly #run = async (args: Uint8Array, context: TaskContext): Promise<Uint8Array | Restart> => {
-    context.signal.throwIfAborted();
+    const source = AttemptContext.attemptOf(context);
+    if (source.stopped !== undefined) throw source.stopped;
     const [host = this.#start()] = this.#idle;
     this.#idle.delete(host);
     host.script.isBusy = true;
@@ -200,7 +201,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       context;
     // If OpenTelemetry has no tracer, no span was created for this attempt, and the active span belongs to the client
     // that submitted the run. Send no span in that case.
-    const source = AttemptContext.attemptOf(context);
     const active = activeTraceparent() || (source.span?.traceparent ?? '');
     const span = active === traceparent ? '' : active;
     const steps = new HostSteps(source, (message) => host.script.post(message));
@@ -216,7 +216,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       });
     };
     const stop = (): void => {
-      const { stopCause: cause, message: reason } = signal.reason as AttemptStopped;
+      const { stopCause: cause, message: reason } = source.stopped!;
       host.script.post({ kind: 'stop', cause, reason } satisfies HostMessage);
       planKill();
     };
@@ -263,7 +263,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
         } satisfies HostMessage);
       });
       // If the run was stopped, kill its process. This also ends any child processes that the processor has started.
-      if (signal.aborted && this.#runIn === 'process') host.script.kill();
+      if (source.stopped !== undefined && this.#runIn === 'process') host.script.kill();
       else if (this.#hosts.has(host)) this.#idle.add(host);
       if (report.accepted != null) source.flow.acceptance.add(report.accepted);
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
@@ -281,7 +281,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       source.flow.signalsRead = report.signalsRead ?? undefined;
       return report.outcome === taskd.Outcome.OUTCOME_RESTARTED ? new Restart(report.result) : asEncoded(report.result);
     } catch (error) {
-      if (!host.wasInterrupted || signal.aborted) throw error;
+      if (!host.wasInterrupted || source.stopped !== undefined) throw error;
     } finally {
       host.script.isBusy = false;
       steps.close();

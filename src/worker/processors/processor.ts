@@ -27,7 +27,13 @@ import type { Call, StepInfo, StepOptions, StepValue, TaskCall, WaitFor } from '
 // biome-ignore lint/suspicious/noExplicitAny: a function that takes a plain `TaskContext` must fit each task
 export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, S = AnySignals, L = AnyClasses>
   extends RunLinks {
-  /** Aborted when the attempt should stop. Its reason is an `AttemptStopped`. */
+  /**
+   * Aborted when the attempt should stop. Its reason is an `AttemptStopped`.
+   *
+   * If you read `aborted` or `reason` after the abort and then return, the attempt ends as if you had thrown the reason.
+   * So it does if you catch the error of `throwIfAborted()`. Reads by middleware, listeners and libraries count too. Reads
+   * of a signal from `AbortSignal.any` don't, and nor does a `fetch` that was under way: let their errors propagate.
+   */
   readonly signal: AbortSignal;
   /** 1 for the first attempt. */
   readonly attempt: number;

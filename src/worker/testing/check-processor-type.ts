@@ -129,21 +129,20 @@ class Trial<S> {
   }
 
   async #expectStop(processor: ManagedProcessor, cancel: AbortSignal, what: string): Promise<void> {
-    let hasThrown = false;
+    let hasEnded = false;
     const watched: ManagedProcessor = {
       async process(args, context) {
         try {
           return await processor.process(args, context);
-        } catch (error) {
-          hasThrown = true;
-          throw error;
+        } finally {
+          hasEnded = true;
         }
       },
     };
     const { outcome } = await this.#within(what, () => this.#attempt(watched, this.#cases.waits, cancel));
     if (outcome === 'succeeded') throw new Error(`${what} succeeded: throw signal.reason for unfinished work`);
     if (outcome === 'failed') throw new Error('the run for the "waits" case failed before it was cancelled');
-    if (!hasThrown) throw new Error(`${what} did not end: pass context.signal to every operation that the run awaits`);
+    if (!hasEnded) throw new Error(`${what} did not end: pass context.signal to every operation that the run awaits`);
   }
 
   /** Runs the cases at the same time, and compares their results. */

@@ -74,6 +74,16 @@ t.test('a cancelled run appears in the next heartbeat', async (t) => {
   t.match(await ended(id), { state: 'CANCELLED' });
 });
 
+t.test('a result that is reported after a heartbeat has listed the run still counts', async (t) => {
+  const { post, take, report } = await login(t, 'late');
+  const id = await submit('late', {});
+  const [run] = await take();
+  await ask('POST', `/runs/${id}/cancel`);
+  while ((await post('heartbeat')).body.stop.length === 0);
+  await report(run.leaseToken, { result: 'all' });
+  t.match(await ended(id), { state: 'SUCCEEDED', result: 'all' });
+});
+
 t.test('a draining worker gets no more runs, and reports those that it has', async (t) => {
   const { post, take, report } = await login(t, 'drain', { slots: 2 });
   const first = await submit('drain', {});

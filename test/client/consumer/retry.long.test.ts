@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { ConsumerRecord } from '../../../src/client/consumer/consumer-record.js';
 import { RetryTopics } from '../../../src/client/consumer/retry-topics.js';
@@ -89,6 +90,26 @@ t.test("handlerTimeoutMs aborts the handler's signal, and the record is retried"
   await rig.send('slow');
   await rig.until(() => attempts.length === 2);
   t.same(causes, ['timed-out']);
+});
+
+t.test('a handler that returns after handlerTimeoutMs has failed only if it has seen the abort', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const calls: string[] = [];
+  const consumer = rig.consumer({ group, retry: { delaysMs: [10] }, handlerTimeoutMs: 20 });
+  void consumer.run(async (record, { signal }) => {
+    calls.push(`${record.text()} ${record.attempt}`);
+    rig.changed();
+    if (record.attempt > 1) return;
+    await once(signal, 'abort');
+    if (record.text() === 'early') t.ok(signal.aborted);
+  });
+  await rig.send('late', 'early');
+  await rig.until(() => calls.length === 3);
+  t.same(calls, ['late 1', 'early 1', 'early 2']);
+  t.match(
+    rig.log.lines.find(({ message }) => message.startsWith('a handler failed')),
+    { fields: { error: /returned after .*: raise handlerTimeoutMs/ } },
+  );
 });
 
 t.test(

@@ -4,10 +4,12 @@ import type { AddressInfo } from 'node:net';
 import { freePort } from '../../../scripts/support/programs.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { AllowedHosts, parseHostPattern } from '../../../src/processors/http/allowed-hosts.js';
 import { httpProcessor } from '../../../src/processors/http/http-processor.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { Proxies } from '../../../src/runtime/node/proxies.js';
+import { Attempt } from '../../../src/worker/attempts/attempt.js';
 import type { ReportedFailure } from '../../../src/worker/attempts/report.js';
 import type { TaskContext } from '../../../src/worker/processors/processor.js';
 import { Worker } from '../../../src/worker/worker.js';
@@ -131,6 +133,18 @@ t.test('a worker that stops while it fetches the result of an accepted request r
   t.same([state, seen.splice(0)], ['SUCCEEDED', ['POST /303/silent', 'GET /silent']]);
   await client.close();
   await roles.stop();
+});
+
+t.test('an accepted request succeeds although its run is cancelled while it fetches the result', async (t) => {
+  const reach = { hosts: new AllowedHosts([parseHostPattern(host)]), proxies: new Proxies({}) };
+  const call = Buffer.from(JSON.stringify({ url: `http://${host}/303/silent`, body: 'order' }));
+  const attempt = new Attempt(taskd.Dispatch.create({ arguments: call }), 0, httpProcessor(reach, undefined));
+  const requests = on(server, 'request');
+  const ended = attempt.execute();
+  for await (const [request] of requests) if (request.method === 'GET') break;
+  attempt.stop('cancelled');
+  t.match(await ended, { status: 303, notes: [/accepted.*was aborted/] });
+  seen.length = 0;
 });
 
 const through = (url: string) => ({ NODE_USE_ENV_PROXY: '1', HTTP_PROXY: url, HTTPS_PROXY: url });
