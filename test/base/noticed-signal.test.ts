@@ -26,6 +26,7 @@ t.test('each way to look at a signal counts after the abort, and none before it'
       Promise.resolve()
         .then(() => signal.throwIfAborted())
         .catch(() => {}),
+    // Real time: the test needs a timer of Node.js itself.
     (signal) => sleep(1, undefined, { signal }).catch(() => {}),
   ];
   for (const look of looks) t.same([await isNoticed(look), await isNoticed(() => {}, look)], [false, true]);
@@ -33,6 +34,7 @@ t.test('each way to look at a signal counts after the abort, and none before it'
 
 t.test('a listener counts if it reads the signal, as that of an interrupted timer does', async (t) => {
   t.equal(await isNoticed((signal) => signal.addEventListener('abort', () => signal.reason)), true);
+  // Real time: the abort ends this sleep.
   t.equal(await isNoticed((signal) => void sleep(60_000, undefined, { signal }).catch(() => {})), true);
   t.equal(await isNoticed((signal) => signal.addEventListener('abort', () => {})), false);
 });
