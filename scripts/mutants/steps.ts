@@ -86,8 +86,8 @@ export const stepsMutants: MutantList = {
         [`${steps}/call-machine.js`, 'guest?.state === 0', 'false'],
         [
           `${steps}/call-machine.js`,
-          "calls.endGuest(guest, state, 0, 'unknown');",
-          "calls.endGuest(guest, state, 0, 'unknown'); return true;",
+          "calls.endGuest(guest, state, 0, { outcome: 'unknown' });",
+          "calls.endGuest(guest, state, 0, { outcome: 'unknown' }); return true;",
         ],
       ],
     },

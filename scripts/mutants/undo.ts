@@ -20,7 +20,7 @@ export const undoMutants: readonly MutantList[] = [
       },
     ],
   },
-  among(['undo'], 'a second cancel skips no declared undoing', [
+  among(['undo'], 'a second cancel skips no undoing', [
     `${core}/stops/earlier-rules.js`,
     ' && !state.journals.hasMarks(row);',
     ';',
@@ -34,7 +34,7 @@ export const undoMutants: readonly MutantList[] = [
   among(['undo'], 'the last step is undone first', ['worker/steps/undoing.js', 'findLastIndex', 'findIndex']),
   among(['undo'], 'an undoing waits for the end of the children', [
     `${core}/steps/children.js`,
-    'shard >= 0 || journals.hasMarks(caller) ?',
+    'shard >= 0 || awaitsEndOfChildren(this.#state, caller) ?',
     'shard >= 0 ?',
   ]),
   among(['undo'], 'a child in another shard that succeeds after its cancel is undone', [
@@ -44,8 +44,8 @@ export const undoMutants: readonly MutantList[] = [
   ]),
   among(['undo'], 'a caller names a child that has left work behind', [
     `${core}/stops/left-work.js`,
-    "return 'incomplete';",
-    "return 'failed';",
+    "return { outcome: 'incomplete' };",
+    "return { outcome: 'failed' };",
   ]),
   among(['undo'], 'the replay of an undone run has new keys', [
     `${core}/steps/handover.js`,

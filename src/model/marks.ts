@@ -28,20 +28,31 @@ export interface Mark {
   failedUndo: number;
 }
 
-/** 'unknown': the child may have had its effect. 'incomplete': it has not undone all the steps that it has marked. */
-export type ChildEnd = 'succeeded' | 'failed' | 'unknown' | 'incomplete';
+/** What a caller learns from the end of its child. */
+export interface ChildEnd {
+  /** 'unknown': the child may have had its effect. 'incomplete': it has not undone all that it should have. */
+  readonly outcome: 'succeeded' | 'failed' | 'unknown' | 'incomplete';
+  /** It leaves the work of steps that have an undo, its own or those of its children. */
+  readonly hasUndos?: boolean;
+}
 
-/** How messages describe a child that has not succeeded. */
+/** How messages describe a `ChildEnd`. */
 interface EndFlags {
   readonly isUnknown?: boolean | null;
   readonly isUndoIncomplete?: boolean | null;
+  readonly hasUndos?: boolean | null;
 }
 
-export const failedEndOf = ({ isUnknown, isUndoIncomplete }: EndFlags): Exclude<ChildEnd, 'succeeded'> =>
-  isUndoIncomplete ? 'incomplete' : isUnknown ? 'unknown' : 'failed';
+export function childEndOf({ isUnknown, isUndoIncomplete, hasUndos }: EndFlags, hasSucceeded = false): ChildEnd {
+  const outcome = hasSucceeded ? 'succeeded' : isUndoIncomplete ? 'incomplete' : isUnknown ? 'unknown' : 'failed';
+  return { outcome, hasUndos: hasUndos ?? false };
+}
 
-export const flagsOf = (end: ChildEnd | undefined): EndFlags =>
-  end === 'incomplete' ? { isUnknown: true, isUndoIncomplete: true } : end === 'unknown' ? { isUnknown: true } : {};
+export const flagsOf = (end: ChildEnd | undefined): EndFlags => ({
+  ...((end?.outcome === 'incomplete' || end?.outcome === 'unknown') && { isUnknown: true }),
+  ...(end?.outcome === 'incomplete' && { isUndoIncomplete: true }),
+  ...(end?.hasUndos && { hasUndos: true }),
+});
 
 /** How many steps of each kind `Marks.left` names. */
 const namesShownMax = 10;
@@ -95,7 +106,7 @@ export class Marks {
   }
 
   /** `call` is the id of any call of the run. With its `name`, it gets a mark if the child has left work behind. */
-  childEnded(call: number, end: ChildEnd, name?: string): void {
+  childEnded(call: number, end: ChildEnd['outcome'], name?: string): void {
     if (end === 'incomplete' && name !== undefined && !this.#byId.has(call) && !this.has(name))
       this.#add(newMark(call, name, true));
     const mark = this.#byId.get(call);
@@ -174,7 +185,8 @@ function newMark(id: number, name: string, isUnknown: boolean): Mark {
   return { id, name, state: MarkState.IDLE, isUnknown, lateTries: 0, failedUndo: 0 };
 }
 
-function named(marks: readonly Readonly<Mark>[], sentence: (names: string) => string): string {
+/** Returns the sentence about these steps, or '' if there are none. */
+export function named(marks: readonly { readonly name: string }[], sentence: (names: string) => string): string {
   if (marks.length === 0) return '';
   const names = marks.slice(0, namesShownMax).map(({ name }) => JSON.stringify(name));
   return sentence(names.join(', ') + (marks.length > namesShownMax ? ` and ${marks.length - namesShownMax} more` : ''));

@@ -513,8 +513,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * CONFLICT if the run had already ended.
    *
    * A run that has stored steps cancels its children, and is CANCELLING while it undoes its steps. Only `force: true` skips
-   * a step's `undo`. For a flow that compensates in a `catch` instead, a second cancel does so too, unless it has
-   * `force: false`. Two cancels at the same time count as one.
+   * that. A second cancel changes nothing.
    */
   async cancel(id: string, options: CancelOptions = {}): Promise<Run> {
     checkOptions(options, 'runs.cancel', cancelNames);
@@ -537,8 +536,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       }
       if (states?.includes(state) === false) throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is ${state} now`);
       const app = await this.#schedulers.app(appName, { deadline });
-      const isSecond = state === 'CANCELLING' && force !== false;
-      const value = taskd.RunCancel.encode({ run, isSecond, force: force ?? null }).finish();
+      const value = taskd.RunCancel.encode({ run, force: force ?? null }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
       return { stored, jobsTopicId: app.jobsTopicId };
     }, deadline);

@@ -133,8 +133,7 @@ export class TestCluster implements AttemptParts {
   }
 
   cancel(run: number, force: boolean | undefined): void {
-    const isSecond = force !== false && this.shard.core.views.run(run)!.state === taskd.RunState.CANCELLING;
-    const record = taskd.RunCancel.encode({ run, isSecond, force: force ?? null }).finish();
+    const record = taskd.RunCancel.encode({ run, force: force ?? null }).finish();
     this.shard.command(taskd.RecordType.RUN_CANCEL, record);
     this.decide();
   }

@@ -85,11 +85,8 @@ t.test('the polls of result add up to its timeout', async (t) => {
   }
 });
 
-t.test("a cancel goes to the run's shard, and is a second one only if the run is compensating", async (t) => {
-  for (const [state, more] of [
-    ['RUNNING', {}],
-    ['CANCELLING', { isSecond: true }],
-  ] as const) {
+t.test("a cancel goes to the run's shard", async (t) => {
+  for (const state of ['RUNNING', 'CANCELLING'] as const) {
     const { runs, records } = scripted({
       [getRun]: ({ shard, atLeast }: taskd.GetRunRequest) => ({
         run: view(1, atLeast === 40 ? 'CANCELLED' : state, { shard }),
@@ -97,14 +94,12 @@ t.test("a cancel goes to the run's shard, and is a second one only if the run is
     });
     await t.rejects(runs.cancelIn('4:1', ['READY']), { code: ErrorCode.CONFLICT, message: `is ${state} now` });
     t.has(await runs.cancelIn('4:1', ['READY', state]), { id: '4:1', state: 'CANCELLED' });
-    t.same(records(taskd.RunCancel), [{ shard: 4, run: 1, ...more }]);
+    t.same(records(taskd.RunCancel), [{ shard: 4, run: 1 }]);
   }
 });
 
-t.test('a cancel with force: false is never a second one', async (t) => {
-  const { runs, records } = scripted({ [getRun]: () => ({ run: view(1, 'CANCELLING', { shard: 4 }) }) });
-  await runs.cancel('4:1', { force: false });
-  t.same(records(taskd.RunCancel), [{ shard: 4, run: 1 }]);
+t.test('a cancel refuses wrong options', async (t) => {
+  const { runs } = scripted({});
   await t.rejects(runs.cancel('4:1', { force: 'yes' as never }), { code: ErrorCode.INVALID, message: /force/ });
   await t.rejects(runs.cancel('4:1', true as never), { code: ErrorCode.INVALID });
 });

@@ -77,9 +77,7 @@ const cancelBody = z.preprocess(
     force: z
       .boolean()
       .optional()
-      .describe(
-        'True: skip the undoing of its steps. False: never skip it. Default: a second cancel skips it, unless the run has "hasUndo"',
-      ),
+      .describe('Skip the undoing of its steps. A second cancel without this changes nothing'),
   }).optional(),
 );
 

@@ -222,10 +222,7 @@ function addCancel(runs: Command, withSession: WithSession): void {
     .option('--app <name>', 'all unfinished runs of this app that match the filters, instead of an id')
     .option('--idempotency-key <key>', 'with --app: the one run that has this key', parseKey)
     .option('--force', 'end the run without undoing its steps any further')
-    .option(
-      '--no-force',
-      'never cut the undoing off; by default, a second cancel does so if the flow declares no undo',
-    );
+    .option('--no-force', 'let the run undo its steps first (the default)');
   addRunFilter(cancel, cancellable, '--app')
     .option('--dry-run', 'with --app: only list the runs')
     .option('--yes', 'confirm; required with --app, unless --idempotency-key is given')

@@ -187,8 +187,7 @@ export class CommandService {
       }
       case 'cancelRun': {
         const { shard, run } = parseRunId(request.cancelRun!);
-        const isSecond = driverOf(shard).core.views.stateOf(run) === RunState.CANCELLING && request.force !== false;
-        const value = taskd.RunCancel.encode({ run, isSecond, force: request.force ?? null }).finish();
+        const value = taskd.RunCancel.encode({ run, force: request.force ?? null }).finish();
         return { shard, appId: 0, record: { type: RecordType.RUN_CANCEL, value } };
       }
       case 'replayRun': {

@@ -7,7 +7,7 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { errorCopyLengthMax, nameLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
 import { traceparentLength } from '../../../base/traceparent.js';
-import { leftArtifactsMax, stepsMax } from '../../../model/steps.js';
+import { leftArtifactsMax, stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import {
   clear,
   FieldReader,
@@ -365,6 +365,7 @@ export class HotWriter {
     if (
       (throttle ?? awaitedStep ?? progress ?? signalsRead ?? accepted) == null &&
       !leftArtifacts?.length &&
+      !report.refusedStep &&
       report.unstarted !== true &&
       report.refusesArguments !== true &&
       !report.redoIfFailed?.length
@@ -375,6 +376,7 @@ export class HotWriter {
       throttle: throttle?.slice(0, nameLengthMax + keyHashLength) ?? null,
       awaitedStep: awaitedStep != null && isAwaitable(awaitedStep) ? awaitedStep : null,
       unstarted: report.unstarted || null,
+      refusedStep: report.refusedStep?.slice(0, stepNameLengthMax) || null,
       refusesArguments: report.refusesArguments || null,
       progress: progress ?? null,
       accepted: accepted == null ? null : { ...accepted, waits: accepted.waits?.slice(0, stepsMax) ?? null },

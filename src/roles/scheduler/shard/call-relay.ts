@@ -304,16 +304,17 @@ export class CallRelay {
     const to = this.#drivers()[childShard]!;
     const { state, appId } = guest;
     const cause = guest.cause === 0 ? undefined : await to.records.undamagedAt(guest.cause);
+    const { hasUndos = null, ...flags } = flagsOf(guest.left);
     const outcome =
       state === 0
         ? null
         : {
             ...(guest.cause === 0 ? erasedChild : childOutcome(state, cause)),
             app: appId === callerAppId ? '' : this.#apps.nameOf(appId),
-            ...flagsOf(guest.left),
+            ...flags,
           };
     const windsDown = to.core.windDowns.byId.has(guest.child) || null;
-    const answer = { epoch, call: call.id, childShard, child: guest.child, outcome, windsDown, appId };
+    const answer = { epoch, call: call.id, childShard, child: guest.child, outcome, windsDown, appId, hasUndos };
     return { type: RecordType.CALL_ANSWERED, value: taskd.CallAnswered.encode(answer).finish() };
   }
 }

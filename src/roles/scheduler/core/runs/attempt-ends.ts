@@ -18,6 +18,7 @@ import type { StepMachine } from '../steps/step-machine.js';
 import { errorsIn, needsUndoing } from '../steps/undoing.js';
 import type { UnreadSignals } from '../steps/unread-signals.js';
 import { type Ending, noteTimeout } from '../stops/left-work.js';
+import { StopFact } from '../stops/stop-facts.js';
 import type { StopMachine } from '../stops/stop-machine.js';
 import { isUndoingMarks } from '../stops/stored-stop.js';
 import type { Debouncer } from './debouncer.js';
@@ -213,6 +214,7 @@ export class AttemptEnds {
     this.#children.cancelOpen(journals.of(row), offset, appendMs);
     this.#unread.restart(row, report.signalsRead, offset, appendMs);
     journals.facts.countRestarts(row, 1);
+    this.#state.stopFacts.remove(row, StopFact.EARLIER_RULES);
     this.#state.outputs.restarted(row);
     this.#state.pastAttempts.evict(row);
     for (const column of [runs.attempts, runs.lost, runs.abandoned, runs.stops, runs.ownDelays]) column.set(row, 0);

@@ -53,7 +53,7 @@ type Situation = (typeof Situation)[keyof typeof Situation];
 const table: Readonly<Record<ReportKind, readonly ReportAction[]>> = {
   //          GOES_ON     STOPPING     MUST_UNDO  COMPENSATES  UNDOES      CUT_OFF
   succeeded: ['succeed',  'succeed',   'stop',    'succeed',   'fail',     'stop'],
-  restarted: ['restart',  'break off', 'stop',    'break off', 'fail',     'stop'],
+  restarted: ['restart',  'stop',      'stop',    'break off', 'fail',     'stop'],
   undone:    ['fail',     'stop',      'stop',    'fail',      'complete', 'complete'],
   cancelled: ['fail',     'stop',      'stop',    'complete',  'fail',     'stop'],
   suspended: ['suspend',  'stop',      'stop',    'suspend',   'suspend',  'stop'],
@@ -70,7 +70,14 @@ export function situationOf({ stage, isForced }: RunStop, hasMarks: boolean): Si
 }
 
 /** `refusesArguments`: see that field of RunReport. It doesn't count beside an outcome that has completed its work. */
-export function actionFor(kind: ReportKind, situation: Situation, refusesArguments: boolean): ReportAction {
+export function actionFor(
+  kind: ReportKind,
+  situation: Situation,
+  refusesArguments: boolean,
+  keepsEarlierRules: boolean,
+): ReportAction {
+  // The code of such a run expects no cancel at its restart.
+  if (kind === 'restarted' && situation === Situation.STOPPING && keepsEarlierRules) return 'break off';
   const action = table[kind][situation]!;
   if (!refusesArguments) return action;
   const hasCompleted = kind === 'succeeded' || kind === 'restarted' || kind === 'undone';

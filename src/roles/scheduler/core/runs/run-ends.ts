@@ -1,3 +1,4 @@
+import type { ChildEnd } from '../../../../model/marks.js';
 import { replayRulesTasks, replayRulesTiming, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { noBytes } from '../hot-records.js';
@@ -16,6 +17,9 @@ import { Flag } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
 const { RunState } = taskd;
+
+const succeeded: ChildEnd = { outcome: 'succeeded' };
+const failed: ChildEnd = { outcome: 'failed' };
 
 interface Parts {
   readonly waiting: RunWaiting;
@@ -70,12 +74,8 @@ export class RunEnds {
     this.#steps.runEnded(row);
     const journal = this.#state.journals.edit(row);
     if (journal !== undefined && !runs.isDeadLetter(row)) this.#windDowns.beginOpen(journal);
-    const end =
-      state === RunState.SUCCEEDED
-        ? 'succeeded'
-        : journal === undefined
-          ? 'failed'
-          : settleWork(this.#state, row, journal, cause, how);
+    const plainEnd = state === RunState.SUCCEEDED ? succeeded : failed;
+    const end = journal === undefined ? plainEnd : settleWork(this.#state, row, journal, cause, how);
     if (runs.compensates(row)) this.#state.compensations.ended(row);
     const { app } = queues.of(row);
     this.#state.stats.ended(row, how?.isExpired ?? false);

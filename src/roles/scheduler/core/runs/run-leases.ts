@@ -8,6 +8,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type LeasedFields, newLeasedFields, readLeased } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
 import type { StepMachine } from '../steps/step-machine.js';
+import { awaitsEndOfChildren } from '../stops/child-work.js';
 import { retryBytesMax } from './retry-policy.js';
 import { Flag, Place, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
@@ -76,7 +77,7 @@ export class RunLeases {
 
   #awaitsChildren(row: number): boolean {
     const { journals } = this.#state;
-    return journals.hasStoppingChildren(row) && (journals.isSuspended(row) || journals.hasMarks(row));
+    return journals.hasStoppingChildren(row) && (journals.isSuspended(row) || awaitsEndOfChildren(this.#state, row));
   }
 
   #takeSettings(row: number, value: Uint8Array, { retry, timeoutMs }: LeasedFields): void {

@@ -23,10 +23,16 @@
  * leaves a final state.
  */
 
-import { replayRulesDeclarations, replayRulesMailbox, replayRulesTasks } from '../../../../model/replay-rules.js';
+import {
+  replayRulesDeclarations,
+  replayRulesMailbox,
+  replayRulesStopping,
+  replayRulesTasks,
+} from '../../../../model/replay-rules.js';
+import { stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
-import { newReportFields, noBytes, type ReportFields, readReport } from '../hot-records.js';
+import { newReportFields, noBytes, type ReportFields, readReport, tryDecode } from '../hot-records.js';
 import { JobChanges } from '../jobs/job-changes.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
@@ -35,6 +41,7 @@ import { StepMachine } from '../steps/step-machine.js';
 import { needsUndoing } from '../steps/undoing.js';
 import { UnreadSignals } from '../steps/unread-signals.js';
 import { WindDownMachine } from '../steps/wind-down-machine.js';
+import { keepsEarlierRules } from '../stops/earlier-rules.js';
 import { endState } from '../stops/run-stop.js';
 import { StopMachine } from '../stops/stop-machine.js';
 import { stopOf, undoneState } from '../stops/stored-stop.js';
@@ -157,7 +164,7 @@ export class RunMachine {
     const stop = stopOf(this.#state, row);
     const situation = situationOf(stop, stop.stage !== 'none' && journals.hasMarks(row));
     const refusesArguments = this.report.refusesArguments && rules >= replayRulesDeclarations;
-    return actionFor(this.#kindOf(row, isThrottled), situation, refusesArguments);
+    return actionFor(this.#kindOf(row, isThrottled), situation, refusesArguments, keepsEarlierRules(this.#state, row));
   }
 
   /** An outcome that the run or the shard's rules don't allow counts as a failure. */
@@ -183,6 +190,14 @@ export class RunMachine {
       default:
         return 'failed';
     }
+  }
+
+  /** A run that gives one needs a journal to keep it. */
+  #refusedStep(row: number, { value }: StoredRecord): string {
+    if (this.#state.rules < replayRulesStopping) return '';
+    const name = tryDecode(taskd.RunReport, value ?? noBytes)?.refusedStep.slice(0, stepNameLengthMax) ?? '';
+    if (name !== '') this.#state.journals.ensure(row);
+    return name;
   }
 
   #carryOut(action: ReportAction, row: number, record: StoredRecord, appendMs: number): void {
@@ -217,7 +232,10 @@ export class RunMachine {
       case 'stop':
         if (report.unstarted) leases.endUnstarted(row);
         else leases.end(row);
-        this.stops.attemptStopped(row, offset, appendMs, { isInterrupted: !report.unstarted });
+        this.stops.attemptStopped(row, offset, appendMs, {
+          isInterrupted: !report.unstarted,
+          refusedStep: this.#refusedStep(row, record),
+        });
         break;
       case 'break off':
         attempts.measure(row, true, offset, appendMs, report);
@@ -226,7 +244,10 @@ export class RunMachine {
         break;
       case 'complete':
         leases.end(row);
-        ends.end(row, undoneState(this.#state, row), offset, appendMs, { hasCompensated: true });
+        ends.end(row, undoneState(this.#state, row), offset, appendMs, {
+          hasCompensated: true,
+          refusedStep: this.#refusedStep(row, record),
+        });
         break;
     }
   }

@@ -1,4 +1,4 @@
-import { failedEndOf } from '../../../../model/marks.js';
+import { type ChildEnd, childEndOf } from '../../../../model/marks.js';
 import {
   replayRulesBudgets,
   replayRulesDeclarations,
@@ -143,11 +143,13 @@ export class CallMachine {
     return true;
   }
 
-  answered({ call: id, child, outcome, windsDown, appId }: taskd.CallAnswered, at: number, appendMs: number): boolean {
+  answered(message: taskd.CallAnswered, at: number, appendMs: number): boolean {
+    const { call: id, child, outcome, windsDown, hasUndos } = message;
     const { runs, journals, calls } = this.#state;
     const call = calls.open.get(id);
     const isResult = outcome?.kind === taskd.StepKind.STEP_KIND_RESULT;
-    if (call === undefined && isResult) return this.#answeredLate(id, outcome, appId, at, appendMs);
+    const end = childEndOf({ ...outcome, hasUndos }, isResult);
+    if (call === undefined && isResult) return this.#answeredLate(message, end, at, appendMs);
     if (call === undefined || call.shard < 0) return false;
     call.child = child;
     if (outcome == null) return true;
@@ -155,19 +157,23 @@ export class CallMachine {
     if (windsDown) this.#runs.windDowns.leftBehind(call);
     if (outcome.app && outcome.valueArtifact) journals.addLoan(runs.find(call.run), { appId: call.appId, at });
     const hasFailed = outcome.kind === taskd.StepKind.STEP_KIND_FAILURE && outcome.errorName !== childCancelled;
-    const end = isResult ? 'succeeded' : failedEndOf(outcome);
     this.#runs.steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, end);
     return true;
   }
 
   /** The child of a cancelled call has succeeded, so its caller must get the result, and undo it. */
-  #answeredLate(id: number, outcome: taskd.Step.$Properties, appId: number, at: number, appendMs: number): boolean {
+  #answeredLate(
+    { call: id, outcome, appId }: taskd.CallAnswered,
+    end: ChildEnd,
+    at: number,
+    appendMs: number,
+  ): boolean {
     const { runs, journals, calls, windDowns } = this.#state;
     const windDown = windDowns.byId.get(id);
     if (windDown === undefined || windDown.shard < 0 || !windDowns.awaitsResult(windDown)) return false;
     const { waiter } = windDown;
-    if (outcome.app && outcome.valueArtifact) journals.addLoan(runs.find(waiter!), { appId, at });
-    this.#runs.steps.closeCall(waiter!, { at, closes: id, appendMs }, false, 'succeeded');
+    if (outcome?.app && outcome.valueArtifact) journals.addLoan(runs.find(waiter!), { appId, at });
+    this.#runs.steps.closeCall(waiter!, { at, closes: id, appendMs }, false, end);
     calls.windDownChanged(windDown);
     return true;
   }
@@ -187,7 +193,7 @@ export class CallMachine {
     if (guest === undefined) calls.addGuest({ call, appId: 0, child: offset, state, cause: 0 });
     else if (guest.state !== 0) return false;
     else {
-      calls.endGuest(guest, state, 0, 'unknown');
+      calls.endGuest(guest, state, 0, { outcome: 'unknown' });
       this.#runs.stops.cancelled(guest.child, offset, appendMs);
     }
     return true;

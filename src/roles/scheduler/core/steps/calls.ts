@@ -8,7 +8,7 @@ import { digestOf } from '../../../../base/digest.js';
 import { NumberList } from '../../../../base/number-list.js';
 import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
-import { type ChildEnd, failedEndOf, flagsOf } from '../../../../model/marks.js';
+import { type ChildEnd, childEndOf, flagsOf } from '../../../../model/marks.js';
 import { replayRulesBudgets, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
@@ -52,8 +52,8 @@ export interface Guest {
   /** The child's final state, and the offset of the record that ended it. Both are 0 until then. See also `erase`. */
   state: taskd.RunState | 0;
   cause: number;
-  /** Set if the child has not succeeded, and may have left work behind. */
-  left?: 'unknown' | 'incomplete';
+  /** Set if the child may have left work behind. */
+  left?: ChildEnd;
 }
 
 /** What a call has in common with the same call of a replay. See calls.proto. */
@@ -146,7 +146,7 @@ export class Calls {
   }
 
   #setLeft(guest: Guest, end: ChildEnd): void {
-    if ((end === 'unknown' || end === 'incomplete') && this.#state.rules >= replayRulesUndo) guest.left = end;
+    if (mayLeaveWork(end) && this.#state.rules >= replayRulesUndo) guest.left = end;
     else delete guest.left;
   }
 
@@ -169,7 +169,8 @@ export class Calls {
   /** Ends the app's chosen guests as CANCELLED with the cause 0, also those that have ended in another way. */
   erase(appId: number, isChosen: (run: number) => boolean): Sliced {
     return eachOf(this.guests.values(), (guest) => {
-      if (guest.appId === appId && isChosen(guest.child)) this.endGuest(guest, taskd.RunState.CANCELLED, 0, 'unknown');
+      if (guest.appId === appId && isChosen(guest.child))
+        this.endGuest(guest, taskd.RunState.CANCELLED, 0, { outcome: 'unknown' });
     });
   }
 
@@ -280,8 +281,8 @@ export class Calls {
     }
     for (const each of saved.guests as taskd.SavedGuest[]) {
       const { call, appId, child, state, cause } = each;
-      const left = failedEndOf(each);
-      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...(left !== 'failed' && { left }) });
+      const left = childEndOf(each, each.state === taskd.RunState.SUCCEEDED);
+      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...(mayLeaveWork(left) && { left }) });
     }
     for (const { run, caller } of saved.children as taskd.SavedChild[]) {
       relations.setCaller(runs, runs.find(run), caller as taskd.Caller);
@@ -304,4 +305,8 @@ export class Calls {
       for (const loan of loans) if (kept.has(loan.at)) yield { ...loan, run: journal.run };
     }
   }
+}
+
+function mayLeaveWork({ outcome, hasUndos }: ChildEnd): boolean {
+  return outcome === 'unknown' || outcome === 'incomplete' || hasUndos === true;
 }

@@ -4,6 +4,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Place, Trait } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
+import { awaitsEndOfChildren, noteChildEnd } from '../stops/child-work.js';
 import { isLate } from '../stops/run-stop.js';
 import { stopOf, storeStop } from '../stops/stored-stop.js';
 import type { Call } from './calls.js';
@@ -31,12 +32,11 @@ type State = Tables<
 /**
  * Passes a child's end on to its caller, and a caller's end on to its children.
  *
- * A cancelled caller must not undo while its children work. A local child is *at work* until the lease that the cancel
- * found has ended, and none of its own children or parts is at work. Its compensation doesn't count, as it may never get a worker.
- * The runs behind the caller do wait for that: see wind-downs.ts.
+ * A cancelled caller is the *waiter* of its calls' wind-downs (see wind-downs.ts). It undoes only after its children have
+ * undone their own steps, because those began later than its own, and because it answers for what they leave.
  *
- * For a remote child, the caller is the *waiter* of the call's wind-down instead. A caller with marks
- * is that for all its children, and waits until they have undone their own steps, because those began later than its own.
+ * Unless `awaitsEndOfChildren`, it waits only while they are *at work*: until the lease that the cancel found has ended,
+ * and none of their own children or parts is at work.
  */
 export class Children {
   readonly #state: State;
@@ -151,9 +151,9 @@ export class Children {
 
   /** Returns the wind-down of a call that is being cancelled, if its caller must wait for that. */
   #awaitedWindDown({ id, shard }: Call, caller: number): WindDown | undefined {
-    const { runs, journals, windDowns, rules } = this.#state;
+    const { runs, windDowns, rules } = this.#state;
     if (rules < replayRulesUndo || !runs.isLive(caller) || !runs.isCancelled(caller)) return undefined;
-    return shard >= 0 || journals.hasMarks(caller) ? windDowns.byId.get(id) : undefined;
+    return shard >= 0 || awaitsEndOfChildren(this.#state, caller) ? windDowns.byId.get(id) : undefined;
   }
 
   /** Call this for each part that the cancel of a child has reached. The child is at work as long as one of them is. */
@@ -167,12 +167,12 @@ export class Children {
 
   /** Lets the wind-down's waiter go on, if it has one. */
   release(windDown: WindDown, end?: ChildEnd): void {
-    const { runs, journals, appendMs } = this.#state;
+    const { runs, appendMs } = this.#state;
     if (windDown.waiter === undefined) return;
     const caller = runs.find(windDown.waiter);
     windDown.waiter = undefined;
     if (caller === 0 || !runs.isLive(caller)) return;
-    if (end !== undefined) journals.ensure(caller).childEnded(windDown.id, end);
+    if (end !== undefined) noteChildEnd(this.#state, caller, windDown.id, end);
     this.#childStopped(caller, appendMs);
   }
 
@@ -202,8 +202,8 @@ export class Children {
     const { runs, journals } = this.#state;
     const [id, caller] = [runs.id.get(row), runs.find(callerId)];
     if (caller === 0 || !runs.isLive(caller) || journals.of(caller)?.waits?.get(id) === undefined) return;
-    if (end === 'succeeded') this.#steps.closeCall(callerId, { at: cause, closes: id, appendMs }, false, end);
-    else journals.ensure(caller).childEnded(id, end);
+    if (end.outcome === 'succeeded') this.#steps.closeCall(callerId, { at: cause, closes: id, appendMs }, false, end);
+    else noteChildEnd(this.#state, caller, id, end);
   }
 
   #isAtWork(row: number): boolean {

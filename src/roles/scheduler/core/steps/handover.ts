@@ -2,6 +2,7 @@ import { MarkState } from '../../../../model/marks.js';
 import { replayRulesUndo } from '../../../../model/replay-rules.js';
 import type { Tables } from '../shard-state.js';
 import { isUndoing, notStopped } from '../stops/run-stop.js';
+import { StopFact } from '../stops/stop-facts.js';
 import { stopOf, storeStop } from '../stops/stored-stop.js';
 import type { Children } from './children.js';
 import type { Journal, ReadonlyJournal } from './journal.js';
@@ -68,6 +69,7 @@ export function handOver(state: State, children: Children, dead: number, row: nu
   } else for (const name of rewind.renewed ?? []) (journal.renewedCalls ??= new Map()).set(name, journal.run);
   // The replay after the undoing needs these lists.
   if (!goesOnUndoing) journal.redoSteps = journal.redoIfFailed = journal.failedCalls = undefined;
+  if (state.stopFacts.has(dead, StopFact.EARLIER_RULES)) state.stopFacts.add(row, StopFact.EARLIER_RULES);
   journal.hasFailedLate = false;
   journal.compensatesSinceMs = journal.idleSuspensions = 0;
   if (beginsAgain) journal.undoing = undefined;

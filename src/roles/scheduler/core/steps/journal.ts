@@ -2,7 +2,7 @@
  * The *journal* of a run lists its stored steps in the order of the log. It holds only offsets: names and values are read
  * from the log when someone asks for them. An entry may *open* a wait, which a later entry *closes*. See steps.proto.
  */
-import type { ChildEnd, Marks } from '../../../../model/marks.js';
+import type { Marks } from '../../../../model/marks.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { SmallMap } from './small-map.js';
 
@@ -38,6 +38,8 @@ export interface Wait {
   readonly sinceMs: number;
   /** See `Step.is_spared`. */
   isSpared?: true;
+  /** See `Step.keeps_work`. */
+  keepsWork?: true;
   /** See `Step.signal_names`. `name` then only describes them. */
   names?: readonly string[];
 }
@@ -87,6 +89,14 @@ export interface Undoing {
   undoError: string;
   /** Number of executions that have failed since the last entry. */
   failures: number;
+}
+
+/** A call without a mark whose child has left work behind. */
+export interface LeftCall {
+  readonly id: number;
+  readonly name: string;
+  /** The child should have undone that work itself. Otherwise it is the work of steps that have an undo. */
+  readonly isIncomplete: boolean;
 }
 
 const entryNumbers = 3;
@@ -163,6 +173,8 @@ export class Journal {
   /** Undefined if no step or call declares an undo. */
   marks: Marks | undefined;
   undoing: Undoing | undefined;
+  /** See stops/child-work.ts. Undefined if there are none. */
+  leftCalls: LeftCall[] | undefined;
   /** The calls that must not adopt their cancelled children, by name. Each has the id of the replay that is its origin. */
   renewedCalls: Map<string, number> | undefined;
   /** See `JournalHead.stable_run`. */
@@ -206,15 +218,15 @@ export class Journal {
     return count === 0 ? undefined : argumentsAt < this.at(count - 1).at ? 'all' : 'results of jobs';
   }
 
-  /** Call this before the call's wait is closed. */
-  childEnded(call: number, end: ChildEnd): void {
-    this.marks?.childEnded(call, end, this.waits?.get(call)?.name);
-  }
-
   /** About how much memory this object takes. */
   get memoryBytes(): number {
     const named = (this.waits?.size ?? 0) + (this.inbox?.length ?? 0) + (this.taken?.length ?? 0);
-    return 600 + 32 * this.length + 256 * (named + (this.marks?.size ?? 0)) + 32 * (this.acceptedWaits?.size ?? 0);
+    return (
+      600 +
+      32 * this.length +
+      256 * (named + (this.marks?.size ?? 0) + (this.leftCalls?.length ?? 0)) +
+      32 * (this.acceptedWaits?.size ?? 0)
+    );
   }
 
   /** True if it would take too long to unpack the journal for each of its signals and children. */

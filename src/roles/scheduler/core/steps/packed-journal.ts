@@ -167,7 +167,8 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     numbers[2 * length + i] = appendMs;
   }
   const waits: taskd.SavedWait.$Properties[] = [];
-  for (const { id, kind, name, dueMs, sinceMs, isSpared = null, names } of journal.waits?.values() ?? []) {
+  for (const { id, kind, name, dueMs, sinceMs, isSpared = null, keepsWork = null, names } of journal.waits?.values() ??
+    []) {
     waits.push({
       id,
       kind,
@@ -175,6 +176,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
       dueMs: dueMs < 0 ? null : dueMs,
       sinceMs,
       isSpared,
+      keepsWork,
       names: names ? [...names] : null,
     });
   }
@@ -223,6 +225,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     leasedEntries: journal.leasedEntries,
     marks: journal.marks === undefined ? null : [...journal.marks.values()],
     undoing: journal.undoing === undefined ? null : { ...journal.undoing, calls: [...journal.undoing.calls] },
+    leftCalls: journal.leftCalls ?? null,
     stableRun: journal.stable?.run ?? null,
     stableMs: journal.stable?.ms ?? null,
     acceptedAt: journal.acceptedAt,
@@ -243,9 +246,10 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   const entries: number[] = [];
   for (let i = 0; i < length; i++) entries.push(numbers[i]!, numbers[length + i]!, numbers[2 * length + i]!);
   const journal = new Journal(saved.run, saved.originMs, entries);
-  for (const { id, kind, name, dueMs, sinceMs, isSpared, names } of saved.waits as taskd.SavedWait[]) {
+  for (const { id, kind, name, dueMs, sinceMs, isSpared, keepsWork, names } of saved.waits as taskd.SavedWait[]) {
     const wait: Wait = { id, kind, name, dueMs: dueMs ?? -1, sinceMs };
     if (isSpared) wait.isSpared = true;
+    if (keepsWork) wait.keepsWork = true;
     if (names.length > 0) wait.names = names;
     (journal.waits ??= new SmallMap()).set(id, wait);
   }
@@ -259,6 +263,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.leasedEntries = saved.leasedEntries ?? null;
   for (const { name, ids } of saved.tries as taskd.SavedTries[]) (journal.tries ??= new Map()).set(name, ids);
   if (saved.marks.length > 0) journal.marks = new Marks(saved.marks as taskd.SavedMark[]);
+  if (saved.leftCalls.length > 0) journal.leftCalls = saved.leftCalls as taskd.SavedLeftCall[];
   if (saved.undoing != null) journal.undoing = restoredUndoing(saved.undoing as taskd.SavedUndoing);
   if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
   for (const { name, ids } of saved.renewedCalls as taskd.SavedTries[])

@@ -4,6 +4,7 @@ import {
   replayRulesDeclarations,
   replayRulesLibraries,
   replayRulesMailbox,
+  replayRulesStopping,
   replayRulesTogether,
   replayRulesUndo,
 } from '../../../../model/replay-rules.js';
@@ -12,6 +13,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
+import { noteChildEnd } from '../stops/child-work.js';
 import type { Entry, Journal, Signal, Wait } from './journal.js';
 import { countLateFailure, cutLateDelay, forgetLateFailures } from './late-failures.js';
 import { SmallMap } from './small-map.js';
@@ -32,6 +34,7 @@ type State = Tables<
   | 'gates'
   | 'payments'
   | 'receipts'
+  | 'stopFacts'
   | 'rules'
   | 'appendMs'
   | 'observer'
@@ -105,6 +108,7 @@ export class StepMachine {
     if (!opensWait(step.kind)) return true;
     const wait = waitOf(step, offset, appendMs);
     if (step.isSpared && rules >= replayRulesTogether) wait.isSpared = true;
+    if (step.keepsWork && rules >= replayRulesStopping) wait.keepsWork = true;
     const { signalNames: names } = step;
     const isList = step.kind === StepKind.STEP_KIND_WAIT && names.length > 0 && rules >= replayRulesMailbox;
     this.#open(
@@ -271,7 +275,7 @@ export class StepMachine {
   closeCall(caller: number, entry: Entry, hasFailed: boolean, end: ChildEnd): void {
     const row = this.#state.runs.find(caller);
     const journal = this.#state.journals.ensure(row);
-    journal.childEnded(entry.closes, end);
+    noteChildEnd(this.#state, row, entry.closes, end);
     if (hasFailed && this.#state.rules >= replayRulesTogether) (journal.failedCalls ??= []).push(entry.closes);
     this.add(row, entry);
   }

@@ -1,4 +1,4 @@
-import { type ChildEnd, failedEndOf } from '../../../../model/marks.js';
+import { type ChildEnd, childEndOf } from '../../../../model/marks.js';
 import { replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Place } from '../runs/run-table.js';
@@ -81,7 +81,7 @@ export class WindDownMachine {
     const windDown = this.#state.windDowns.byId.get(id);
     if (windDown === undefined) return false;
     if (awaited == null) {
-      if (windDown.shard >= 0) this.#release(windDown, failedEndOf(message));
+      if (windDown.shard >= 0) this.#release(windDown, childEndOf(message));
       this.#end(windDown);
     } else {
       if (hasStopped && this.#state.windDowns.awaitsOnlyStop(windDown)) this.#release(windDown);

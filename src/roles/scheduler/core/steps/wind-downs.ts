@@ -25,6 +25,8 @@ import type { Debounces } from '../runs/debounces.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Place, type RunTable, Trait } from '../runs/run-table.js';
+import { awaitsEndOfChildren } from '../stops/child-work.js';
+import type { StopFacts } from '../stops/stop-facts.js';
 import type { Journals } from './journals.js';
 
 /** An unfinished descendant. `shard` is -1 for this shard, and `run` is null until the other shard has answered. */
@@ -53,6 +55,7 @@ interface WindDownState {
   readonly jobs: JobTable;
   readonly relations: RunRelations;
   readonly journals: Journals;
+  readonly stopFacts: StopFacts;
   readonly lines: RunLines;
   readonly debounces: Debounces;
   readonly limitChanges: { reviewLenders(run: number): void };
@@ -134,7 +137,7 @@ export class WindDowns {
 
   /** True if the wind-down's waiter needs only the end of the child's attempts. */
   awaitsOnlyStop({ waiter }: WindDown): boolean {
-    return waiter !== undefined && !this.#state.journals.hasMarks(this.#state.runs.find(waiter));
+    return waiter !== undefined && !awaitsEndOfChildren(this.#state, this.#state.runs.find(waiter));
   }
 
   /** True if the wind-down's waiter would take a result of the child. */

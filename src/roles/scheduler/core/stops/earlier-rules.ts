@@ -27,7 +27,7 @@ export function isForcedCancel(
   { isSecond, force }: taskd.RunCancel,
 ): boolean {
   if (force != null && state.rules >= replayRulesUndo) return force;
-  if (!isSecond || !state.hasSteps) return false;
+  if (!isSecond || !state.hasSteps || state.rules >= replayRulesStopping) return false;
   const { stage, isByOthers } = stopOf(state, row);
   return stage !== 'none' && !isByOthers && !state.journals.hasMarks(row);
 }

@@ -1,11 +1,13 @@
 /** The work that a run leaves behind when it ends without success. */
 import type { ChildEnd } from '../../../../model/marks.js';
-import { replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesStopping, replayRulesUndo } from '../../../../model/replay-rules.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReportFields } from '../hot-records.js';
 import { IncompleteUndos } from '../runs/incomplete-undos.js';
 import type { ShardState, Tables } from '../shard-state.js';
 import { childrenOf } from '../steps/dead-letter-waits.js';
 import type { Journal } from '../steps/journal.js';
+import { hasUndos, leftByChildren } from './child-work.js';
 import { isUndoing, type RunStop } from './run-stop.js';
 import { StopFact } from './stop-facts.js';
 import { stopOf } from './stored-stop.js';
@@ -19,9 +21,11 @@ export interface Ending {
   readonly hasCompensated?: boolean;
   /** A cancel has stopped an attempt that had started. */
   readonly isInterrupted?: boolean;
+  /** See `RunReport.refused_step`. */
+  readonly refusedStep?: string;
 }
 
-/** Call this when a run with a journal has ended without success. Returns what its caller must know. */
+/** Call this when a run with a journal has ended. Returns what its caller must know. */
 export function settleWork(
   state: ShardState,
   row: number,
@@ -30,14 +34,17 @@ export function settleWork(
   how: Ending | undefined,
 ): ChildEnd {
   const { runs, relations, stopFacts, rules } = state;
-  if (rules < replayRulesUndo) return 'failed';
+  const leavesUndos = rules >= replayRulesStopping && hasUndos(journal);
+  if (runs.state.get(row) === taskd.RunState.SUCCEEDED) return { outcome: 'succeeded', hasUndos: leavesUndos };
+  if (rules < replayRulesUndo) return { outcome: 'failed' };
   if (!runs.isDeadLetter(row)) stopFacts.remove(row, StopFact.BY_OTHERS);
   settleUndoing(state, row, journal, stopOf(state, row), how);
   if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) noteIncompleteUndo(state, row, cause);
   if (runs.isDeadLetter(row) && runs.policyOf(row)?.ordered && childrenOf(state, row).length > 0)
     state.windDowns.beginOfDeadLetter(cause, row);
-  if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return 'incomplete';
-  return relations.callers.has(row) && hasUnknownOutcome(state, row, how) ? 'unknown' : 'failed';
+  if (stopFacts.has(row, StopFact.UNDO_INCOMPLETE)) return { outcome: 'incomplete' };
+  const isUnknown = leavesUndos || (relations.callers.has(row) && hasUnknownOutcome(state, row, how));
+  return { outcome: isUnknown ? 'unknown' : 'failed', hasUndos: leavesUndos };
 }
 
 /** Call this when an attempt has failed by its timeout. */
@@ -53,20 +60,20 @@ function settleUndoing(
   row: number,
   journal: Journal,
   stop: RunStop,
-  { hasCompensated = false }: Ending = {},
+  { hasCompensated = false, refusedStep }: Ending = {},
 ): void {
   const { marks, undoing } = journal;
   if (undoing?.endsAttempt) runs.attempts.set(row, runs.attempts.get(row) + 1);
   if (undoing !== undefined && hasCompensated && !marks?.hasWork) stopFacts.add(row, StopFact.UNDONE);
-  if (marks === undefined) {
-    const isCutOff = (stop.isForced || isUndoing(stop)) && !hasCompensated;
-    if (isCutOff && journal.length + journals.facts.restarts(row) > 0) stopFacts.setIncomplete(row, '');
-    return;
-  }
-  const left = marks.left(hasCompensated, undoing?.undoError);
-  if (left === '') return;
-  const goesOn = undoing !== undefined && marks.hasWork && runs.isDeadLetter(row);
-  stopFacts.setIncomplete(row, goesOn ? `${left}; a replay goes on undoing` : left);
+  const refused =
+    refusedStep &&
+    `${JSON.stringify(refusedStep)} was refused after the cancel: if it undoes work, give it cancellable: false`;
+  const own = marks === undefined ? refused : marks.left(hasCompensated, undoing?.undoError);
+  const goesOn = undoing !== undefined && marks?.hasWork && runs.isDeadLetter(row);
+  const left = [own, ...leftByChildren(journal), goesOn && 'a replay goes on undoing'].filter(Boolean).join('; ');
+  const isCutOff = marks === undefined && (stop.isForced || isUndoing(stop)) && !hasCompensated;
+  if (left !== '' || (isCutOff && journal.length + journals.facts.restarts(row) > 0))
+    stopFacts.setIncomplete(row, left);
 }
 
 /** Counts a run whose undoing is incomplete in its app. `causeAt` is the record that has ended it. */

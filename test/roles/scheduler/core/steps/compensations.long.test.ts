@@ -1,3 +1,4 @@
+import { replayRulesFloor } from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
@@ -140,18 +141,18 @@ t.test('compensation may suspend, lose its lease, time out, fail and die, and th
   t.end();
 });
 
-t.test('a second cancel ends a waiting run at once, and a leased one when its attempt has stopped', (t) => {
+t.test('force ends a waiting run at once, and a leased one when its attempt has stopped', (t) => {
   const h = new TwinShard();
   const waiting = compensating(h);
   h.suspend(waiting);
-  h.cancel(waiting.run, true);
+  h.cancel(waiting.run, false, true);
   t.equal(h.state(waiting.run), RunState.CANCELLED);
 
   const stopping = h.start();
   h.cancel(stopping.run);
   h.take('cancel');
   for (const lease of [stopping, compensating(h)]) {
-    h.cancel(lease.run, true);
+    h.cancel(lease.run, false, true);
     t.match(h.take('cancel'), [{ token: lease.token, isFinal: true }]);
     h.step(lease, 'late');
     h.end(lease, OUTCOME_FAILED);
@@ -214,7 +215,7 @@ t.test('the time limit spares a paused run, and gives it time after the resume',
 });
 
 t.test('the time limit stops an attempt that executes, and the error of a child names its own limit', (t) => {
-  const h = new TwinShard();
+  const h = new TwinShard({}, replayRulesFloor);
   const parent = h.start();
   h.call(parent, 'child');
   const child = h.dispatch();
@@ -269,28 +270,31 @@ t.test('the runs of a deleted app do not compensate', (t) => {
   t.end();
 });
 
-t.test("a cancelled run's children compensate too, and its second cancel is none for them", (t) => {
-  const h = new TwinShard();
-  const parent = h.start();
-  h.call(parent, 'early');
-  const child = h.dispatch();
-  h.wait(child, 'packed');
-  h.suspend(child);
-  h.cancel(parent.run);
-  t.match(h.dispatch(), { run: child.run, journal: { isCancelled: true } });
-  const late = h.call(parent, 'late');
-  const lateLease = h.dispatch();
-  h.end(parent, OUTCOME_CANCELLED);
-  h.end(lateLease, OUTCOME_CANCELLED);
-  const again = h.dispatch();
-  t.equal(h.state(late), RunState.CANCELLED);
-  const undo = h.call(again, 'undo');
-  h.suspend(again);
-  h.cancel(parent.run);
-  t.equal(h.state(undo), RunState.RUNNING);
-  h.take('cancel');
-  h.cancel(parent.run, true);
-  t.match(h.take('cancel'), [{ token: h.dispatch().token }]);
-  t.equal(h.state(child.run), RunState.CANCELLING);
-  t.end();
-});
+t.test(
+  "under earlier rules, a cancelled run's children compensate too, and its second cancel is none for them",
+  (t) => {
+    const h = new TwinShard({}, replayRulesFloor);
+    const parent = h.start();
+    h.call(parent, 'early');
+    const child = h.dispatch();
+    h.wait(child, 'packed');
+    h.suspend(child);
+    h.cancel(parent.run);
+    t.match(h.dispatch(), { run: child.run, journal: { isCancelled: true } });
+    const late = h.call(parent, 'late');
+    const lateLease = h.dispatch();
+    h.end(parent, OUTCOME_CANCELLED);
+    h.end(lateLease, OUTCOME_CANCELLED);
+    const again = h.dispatch();
+    t.equal(h.state(late), RunState.CANCELLED);
+    const undo = h.call(again, 'undo');
+    h.suspend(again);
+    h.cancel(parent.run);
+    t.equal(h.state(undo), RunState.RUNNING);
+    h.take('cancel');
+    h.cancel(parent.run, true);
+    t.match(h.take('cancel'), [{ token: h.dispatch().token }]);
+    t.equal(h.state(child.run), RunState.CANCELLING);
+    t.end();
+  },
+);

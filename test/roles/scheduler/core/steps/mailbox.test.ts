@@ -199,7 +199,7 @@ t.test('a signal that wakes a run is counted if a final cancel comes before any 
   h.core.draining(lease.sessionId);
   h.send('m', { run: lease.run });
   h.client(encode.cancel(lease.run));
-  h.client({ type: RecordType.RUN_CANCEL, value: taskd.RunCancel.encode({ run: lease.run, isSecond: true }).finish() });
+  h.client({ type: RecordType.RUN_CANCEL, value: taskd.RunCancel.encode({ run: lease.run, force: true }).finish() });
   t.match(h.core.views.run(lease.run), { state: RunState.CANCELLED, unreadSignals: 1 });
 });
 
@@ -222,7 +222,7 @@ t.test('a restart keeps the id, the key, the inbox and the status, and nothing e
 
   h.client(encode.cancel(run));
   h.restart(again);
-  t.equal(h.state(run), RunState.CANCELLED, 'a cancel ends it at its restart');
+  t.same([h.state(run), h.core.views.run(run)!.restarts], [RunState.CANCELLING, 1], 'a cancel prevents its restart');
 });
 
 t.test('a run that is cancelled between its restart and its next step gets to undo its work', async (t) => {

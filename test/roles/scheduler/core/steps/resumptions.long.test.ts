@@ -1,4 +1,8 @@
-import { replayRulesDeclarations, replayRulesResumptions } from '../../../../../src/model/replay-rules.js';
+import {
+  replayRulesDeclarations,
+  replayRulesFloor,
+  replayRulesResumptions,
+} from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { killGraceMs } from '../../../../../src/roles/scheduler/core/dispatch/lease-times.js';
@@ -140,39 +144,42 @@ t.test('a cancel waits for a first step, also across a takeover, and then compen
   t.match(h.dispatch().journal, { length: 1, isCancelled: true });
 });
 
-for (const end of ['a second cancel', 'the limit', "the worker's death"]) {
+for (const end of ['force', 'the limit', "the worker's death"]) {
   t.test(`${end} ends the wait for a step`, async (t) => {
     const h = new TwinShard();
     const { run } = inSlowStep(h);
     t.equal(h.state(run), RunState.CANCELLING);
-    if (end === 'a second cancel') h.cancel(run, true);
+    if (end === 'force') h.cancel(run, false, true);
     h.pass(end === 'the limit' ? compensationMsMax : 2 * killGraceMs, end === "the worker's death" ? [] : [h.session]);
-    t.equal(h.take('cancel').at(-1)!.isFinal === true, end === 'a second cancel');
+    t.equal(h.take('cancel').at(-1)!.isFinal === true, end === 'force');
     t.equal(h.state(run), RunState.CANCELLED);
   });
 }
 
 for (const isSuspended of [true, false]) {
-  t.test(`a ${isSuspended ? 'suspended' : 'running'} caller undoes only after its grandchild's step`, async (t) => {
-    const h = new TwinShard();
-    const parent = h.start({ policy: { key: 'k', concurrency: 1 } });
-    h.wait(parent, 'go');
-    h.call(parent, 'child');
-    const child = h.dispatch();
-    h.call(child, 'grandchild');
-    const grandchild = h.dispatch();
-    h.suspend(child);
-    if (isSuspended) h.suspend(parent);
-    h.cancel(parent.run);
-    if (!isSuspended) h.end(parent, OUTCOME_CANCELLED);
-    h.signal(parent.run, 'go');
-    t.same(h.take('dispatch'), []);
-    t.match(h.core.views.run(parent.run), {
-      state: RunState.CANCELLING,
-      waitReason: { first: { code: 'childrenStop' } },
-    });
-    if (isSuspended) h.step(grandchild, 'charge');
-    h.end(grandchild, OUTCOME_CANCELLED);
-    t.equal(h.take('dispatch').length, isSuspended ? 3 : 2);
-  });
+  t.test(
+    `a ${isSuspended ? 'suspended' : 'running'} caller under earlier rules undoes only after its grandchild's step`,
+    async (t) => {
+      const h = new TwinShard({}, replayRulesFloor);
+      const parent = h.start({ policy: { key: 'k', concurrency: 1 } });
+      h.wait(parent, 'go');
+      h.call(parent, 'child');
+      const child = h.dispatch();
+      h.call(child, 'grandchild');
+      const grandchild = h.dispatch();
+      h.suspend(child);
+      if (isSuspended) h.suspend(parent);
+      h.cancel(parent.run);
+      if (!isSuspended) h.end(parent, OUTCOME_CANCELLED);
+      h.signal(parent.run, 'go');
+      t.same(h.take('dispatch'), []);
+      t.match(h.core.views.run(parent.run), {
+        state: RunState.CANCELLING,
+        waitReason: { first: { code: 'childrenStop' } },
+      });
+      if (isSuspended) h.step(grandchild, 'charge');
+      h.end(grandchild, OUTCOME_CANCELLED);
+      t.equal(h.take('dispatch').length, isSuspended ? 3 : 2);
+    },
+  );
 }

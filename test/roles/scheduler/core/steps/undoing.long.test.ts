@@ -1,53 +1,14 @@
-import { replayRulesMailbox } from '../../../../../src/model/replay-rules.js';
+import { replayRulesFloor, replayRulesMailbox } from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
-import { runOutcome } from '../../../../../src/roles/scheduler/queries/run-view.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, Outcome, RunState } from '../harness.js';
-import { TwinShard } from './twin-shard.js';
+import { UndoingShard as Shard } from './undoing-shard.js';
 
 const { RecordType, StepKind } = taskd;
-const { OUTCOME_CANCELLED, OUTCOME_FAILED, OUTCOME_RESTARTED, OUTCOME_SUCCEEDED, OUTCOME_UNDONE } = Outcome;
+const { OUTCOME_CANCELLED, OUTCOME_FAILED, OUTCOME_RESTARTED, OUTCOME_SUCCEEDED } = Outcome;
 const failure = { kind: StepKind.STEP_KIND_FAILURE, error: 'HTTP 503' };
-
-class Shard extends TwinShard {
-  mark(lease: DispatchEffect, name: string): number {
-    return this.step(lease, name, { kind: StepKind.STEP_KIND_MARK });
-  }
-
-  /** Stores a marked step that succeeds. Returns its id. */
-  book(lease: DispatchEffect, name: string): number {
-    const id = this.mark(lease, name);
-    this.step(lease, name);
-    return id;
-  }
-
-  undo(lease: DispatchEffect, undoes: number, fields: taskd.IStep = {}): void {
-    this.step(lease, `undo ${undoes}`, { undoes, ...fields });
-  }
-
-  undone(lease: DispatchEffect): void {
-    this.end(lease, OUTCOME_UNDONE, { error: lease.journal!.error! });
-  }
-
-  rest(lease: DispatchEffect): number {
-    const id = this.wait(lease, 'paid');
-    this.suspend(lease);
-    return id;
-  }
-
-  /** The run's state and error. */
-  shown(id: number): [string, string] {
-    const run = this.core.views.run(id)!;
-    const batch = this.log.findLast(({ baseOffset }) => baseOffset <= run.causeAt);
-    return [RunState[run.state]!, runOutcome(run, batch?.records[run.causeAt - batch.baseOffset]).error];
-  }
-
-  get started(): number[] {
-    return this.take('dispatch').map(({ run }) => run);
-  }
-}
 
 t.test('a run that fails for good is undone without an attempt, and its replay begins again', async (t) => {
   const h = new Shard();
@@ -211,20 +172,23 @@ t.test('only force skips declared undoing, and the run says so', async (t) => {
   ]);
 });
 
-t.test('without marks, a client’s second cancel skips the compensation, unless it has force: false', async (t) => {
-  const h = new Shard();
-  const policy = { key: 'k', overlap: taskd.Overlap.OVERLAP_CANCEL_PREVIOUS };
-  const lease = h.start({ policy });
-  h.rest(lease);
-  h.core.draining(h.session);
-  h.client(encode.submit({ policy }));
-  h.cancel(lease.run, true);
-  t.equal(h.state(lease.run), RunState.CANCELLING, 'the newer run’s cancel was not the first');
-  h.cancel(lease.run, true, false);
-  t.equal(h.state(lease.run), RunState.CANCELLING);
-  h.cancel(lease.run, true);
-  t.match(h.shown(lease.run), ['CANCELLED', /^the undoing is incomplete/]);
-});
+t.test(
+  'under earlier rules, a second cancel without marks skips the compensation, unless it has force: false',
+  async (t) => {
+    const h = new Shard({}, replayRulesFloor);
+    const policy = { key: 'k', overlap: taskd.Overlap.OVERLAP_CANCEL_PREVIOUS };
+    const lease = h.start({ policy });
+    h.rest(lease);
+    h.core.draining(h.session);
+    h.client(encode.submit({ policy }));
+    h.cancel(lease.run, true);
+    t.equal(h.state(lease.run), RunState.CANCELLING, 'the newer run’s cancel was not the first');
+    h.cancel(lease.run, true, false);
+    t.equal(h.state(lease.run), RunState.CANCELLING);
+    h.cancel(lease.run, true);
+    t.match(h.shown(lease.run), ['CANCELLED', /^the undoing is incomplete/]);
+  },
+);
 
 t.test('earlier rules ignore force, and count any cancel as the first', async (t) => {
   const h = new Shard({}, replayRulesMailbox);
@@ -450,8 +414,8 @@ t.test('a call is unknown if some parts of its child have failed', async (t) => 
   t.match(h.shown(caller.run), ['DEAD', /the outcome of "seats" is unknown/]);
 });
 
-t.test('a caller without marks waits for the parts of its child to stop, but not to compensate', async (t) => {
-  const h = new Shard();
+t.test('under earlier rules, a caller without marks waits only until the parts of its child stop', async (t) => {
+  const h = new Shard({}, replayRulesFloor);
   const caller = h.start();
   h.call(caller, 'seats', { child: { appId, processor: 'p', policy: { parts: 2 } } });
   const [resting, working] = h.take('dispatch');
@@ -475,7 +439,7 @@ for (const how of ['fails for good', 'is cancelled before its retry']) {
 }
 
 t.test('the replay of a compensation remembers that no client has cancelled it', async (t) => {
-  const h = new Shard();
+  const h = new Shard({}, replayRulesFloor);
   const first = h.start(limited);
   h.step(first, 'book');
   h.rest(first);

@@ -1,4 +1,4 @@
-import { replayRulesBudgets } from '../../../../../src/model/replay-rules.js';
+import { replayRulesBudgets, replayRulesFloor } from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
@@ -109,7 +109,8 @@ const endings: Record<string, (h: Shard, run: number) => void> = {
 for (const [place, [earlier, later]] of Object.entries(places)) {
   for (const [ending, end] of Object.entries(endings)) {
     t.test(`${place}: a new run waits for the child of one that ${ending}`, async (t) => {
-      const h = new Shard();
+      // Under later rules, a cancelled caller doesn't end before its child.
+      const h = new Shard({}, ending.includes('cancelled') ? replayRulesFloor : undefined);
       if (place === 'job') h.client(encode.put({}));
       const first = h.client(earlier);
       h.pass(1, [h.session]);
@@ -190,12 +191,12 @@ t.test('a dead letter frees its key, and its purge holds back a run that has not
 });
 
 for (const whom of ['first', 'child'] as const) {
-  t.test(`a second cancel of the ${whom} run ends the wait`, async (t) => {
-    const { h, next, ...runs } = line();
+  t.test(`a forced cancel of the ${whom} run ends the wait`, async (t) => {
+    const { h, next, ...runs } = line(replayRulesFloor);
     h.cancel(runs.first);
     if (whom === 'child') h.finish(runs.first);
     t.notOk(h.lease(next));
-    h.cancel(runs[whom], true);
+    h.cancel(runs[whom], false, true);
     h.finish(runs[whom]);
     t.ok(h.lease(next));
   });

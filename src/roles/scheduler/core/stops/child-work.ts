@@ -1,0 +1,39 @@
+/** A caller answers for the work that its children leave. A call with an undo has a mark for that: see model/marks.ts. */
+import { type ChildEnd, named } from '../../../../model/marks.js';
+import type { Tables } from '../shard-state.js';
+import type { ReadonlyJournal } from '../steps/journal.js';
+import { keepsEarlierRules } from './earlier-rules.js';
+
+type State = Tables<'journals' | 'stopFacts' | 'rules'>;
+
+/** True if a cancelled caller waits until its children have undone their steps, and have ended. */
+export function awaitsEndOfChildren(state: State, caller: number): boolean {
+  return !keepsEarlierRules(state, caller) || state.journals.hasMarks(caller);
+}
+
+/** Call this before the call's wait is closed. */
+export function noteChildEnd(state: State, caller: number, id: number, { outcome, hasUndos }: ChildEnd): void {
+  const journal = state.journals.ensure(caller);
+  const wait = journal.waits?.get(id);
+  journal.marks?.childEnded(id, outcome, wait?.name);
+  const isIncomplete = outcome === 'incomplete';
+  if (wait === undefined || !(isIncomplete || (hasUndos && !wait.keepsWork))) return;
+  if (journal.marks?.has(wait.name) || keepsEarlierRules(state, caller)) return;
+  // A cancelled call may learn of its child's end twice.
+  if (journal.leftCalls?.at(-1)?.id !== id) (journal.leftCalls ??= []).push({ id, name: wait.name, isIncomplete });
+}
+
+/** See `ChildEnd.hasUndos`. */
+export function hasUndos({ marks, leftCalls }: ReadonlyJournal): boolean {
+  return marks?.hasWork === true || (leftCalls?.some(({ isIncomplete }) => !isIncomplete) ?? false);
+}
+
+/** Names the work of its children that a run without success leaves. One that declares no undo keeps theirs, as its own. */
+export function leftByChildren({ marks, leftCalls = [] }: ReadonlyJournal): string[] {
+  const incomplete = leftCalls.filter(({ isIncomplete }) => isIncomplete);
+  const undoable = marks === undefined ? [] : leftCalls.filter(({ isIncomplete }) => !isIncomplete);
+  return [
+    named(incomplete, (names) => `the outcome of ${names} is unknown`),
+    named(undoable, (names) => `the child of ${names} is not undone: give the call an undo, or keep: true`),
+  ];
+}
