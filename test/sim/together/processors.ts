@@ -1,4 +1,5 @@
 /** The workers of one process. Their processors do what each recipe says, and note it in the ledger. */
+import { peekReason } from '../../../src/base/noticed-signal.js';
 import type { Servers } from '../../../src/discovery/name-servers.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
 import { elapse } from '../../../src/runtime/waiting.js';
@@ -200,7 +201,7 @@ class Execution {
     ledger.note(`${worker} calls ${described(this.#call)}`);
     ledger.calls.push(this.#call);
     run.calls.push(this.#call);
-    const isRunning = () => this.#works > 0 && this.#isAlive() && !this.#context.signal.aborted;
+    const isRunning = () => this.#works > 0 && this.#isAlive() && peekReason(this.#context.signal) === undefined;
     ledger.starts.started({ run: run.id, leaseToken: lease, worker, atMs, isRunning });
     for (const [name, value] of Object.entries(run.settings.labels ?? {})) {
       if (this.#context.labels?.[name] !== value) ledger.broken(`labels: ${run} lacks ${name}`);
