@@ -21,7 +21,6 @@ from taskd.testing import Signal, UndoIncomplete, run_processor
 
 OPTIONS: dict[str, Json] = {
     "flow": {},
-    "strictCancel": {"strict_cancel": True},
     "stepRetry": {"step_retry": taskd.Retry(3, [HOUR / 3])},
 }
 

@@ -385,7 +385,7 @@ def test_a_cancelled_run_waits_for_the_steps_that_are_not_cancellable(join: Any,
         await join(book("hotel", 0), gather(book("flight", 0.05), trip()))
 
     with pytest.raises(taskd.Cancelled):
-        run_processor(work, cancel=cancel, strict_cancel=True)
+        run_processor(work, cancel=cancel)
     assert sorted(did) == sorted(["release hotel", "refund hotel", *["release flight", "refund flight"] * tries])
 
 
@@ -541,23 +541,6 @@ def test_a_branch_that_keeps_failing_shows_its_error_on_the_run(server: Taskd, a
         run_id = flow.submit()
         until(lambda: "OSError: no route" in str(server.get(f"/runs/{run_id}")["error"]))
         until(lambda: str(server.get(f"/runs/{run_id}/logs")).count("OSError: no route") > 1)
-
-
-def test_the_kit_and_a_processor_override_strict_cancel() -> None:
-    def work(ctx: taskd.Context) -> None:
-        ctx.step("book", lambda _: cancel.set())
-        try:
-            ctx.wait_for("paid")
-        except taskd.Cancelled:
-            ctx.step("mail", mails.append)
-
-    cases: Any = [({}, {}, 0), ({"strict_cancel": False}, {}, 1), ({}, {"strict_cancel": False}, 1)]
-    for of_processor, of_kit, count in cases:
-        cancel, mails = threading.Event(), list[str]()
-        worker = taskd.Worker("shop", url="http://127.0.0.1:1", strict_cancel=True)
-        with pytest.raises(taskd.Cancelled):
-            run_processor(worker.processor(work, **of_processor), cancel=cancel, **of_kit)
-        assert len(mails) == count
 
 
 @pytest.mark.parametrize("is_eager", [False, True])

@@ -218,7 +218,7 @@ def test_threads_with_steps_of_their_own_emit_outside_steps(
 
         def until_suspended(key: str) -> None:
             b_executes.set()
-            ctx.stopping.wait(60)
+            ctx._lease.stopping.wait(60)
 
         def b() -> None:
             ctx.step("b", until_suspended)

@@ -12,7 +12,9 @@ import taskd
 
 
 @pytest.mark.parametrize("file", sorted(Path(__file__).with_name("released").iterdir()), ids=lambda each: each.stem)
-def test_the_flows_of_a_release(server: Taskd, client: taskd.Client, app: str, file: Path) -> None:
+@pytest.mark.usefixtures("unchecked")
+def test_the_flows_of_a_release(upgrading: Taskd, app: str, file: Path) -> None:
+    server, client = upgrading, taskd.Client(upgrading.url)
     profile = {"processors": list(ROUNDS[0]), "slots": 10, "steps": True, "announcesSteps": file.stem != "0.2.0"}
     for events, requests in zip(ROUNDS, json.loads(file.read_text()), strict=True):
         cause(client, app, events)
@@ -24,7 +26,10 @@ def test_the_flows_of_a_release(server: Taskd, client: taskd.Client, app: str, f
         for name, operation, body in requests:
             server.post(f"{path}/{operation}", {"leaseToken": tokens[name], **body})
         server.delete(path)
-    finish(client, app, server.url, file.stem)
+    server.stop(15)
+    server.start()
+    with client:
+        finish(client, app, server.url, file.stem)
 
 
 def finish(client: taskd.Client, app: str, url: str, release: str) -> None:

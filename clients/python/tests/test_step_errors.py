@@ -124,8 +124,8 @@ def test_patches_and_repeated_signals(client: taskd.Client, worker: taskd.Worker
         assert [client.result(old), client.result(new)] == [[False, Decimal("0.3"), True], [True, Decimal("0.4"), True]]
 
 
-@pytest.mark.parametrize("stop", ["cancel", "second cancel", "timeout"])
-def test_an_async_step_outlasts_one_cancel(client: taskd.Client, worker: taskd.Worker, app: str, stop: str) -> None:
+@pytest.mark.parametrize("stop", ["cancel", "second cancel", "force", "timeout"])
+def test_an_async_step_outlasts_a_cancel(client: taskd.Client, worker: taskd.Worker, app: str, stop: str) -> None:
     done: list[str] = []
 
     @worker.processor
@@ -134,7 +134,7 @@ def test_an_async_step_outlasts_one_cancel(client: taskd.Client, worker: taskd.W
             done.append("begun")
             try:
                 await asyncio.to_thread(ctx._lease.stopping.wait, 60)
-                await asyncio.sleep(0.1 if stop == "cancel" else 600)
+                await asyncio.sleep(0.1 if "cancel" in stop else 600)
             except asyncio.CancelledError:
                 done.append("aborted")
                 raise
@@ -152,10 +152,10 @@ def test_an_async_step_outlasts_one_cancel(client: taskd.Client, worker: taskd.W
             until(lambda: done or client.get(run_id).has_ended)  # noqa: B023
             if done:  # Otherwise the timeout has come before the step.
                 break
-        for _ in range(["timeout", "cancel", "second cancel"].index(stop)):
-            client.cancel(run_id)
+        for _ in range({"timeout": 0, "second cancel": 2}.get(stop, 1)):
+            client.cancel(run_id, force=stop == "force" or None)
         until(lambda: client.get(run_id).has_ended)
-    assert done == ["begun", "room" if stop == "cancel" else "aborted"]
+    assert done == ["begun", "room" if "cancel" in stop else "aborted"]
 
 
 def test_a_pause_between_steps_holds(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:

@@ -82,7 +82,7 @@ def test_compensation_after_a_cancel(client: taskd.Client, worker: taskd.Worker,
     def work(ctx: taskd.Context, name: str, blocks: bool = False) -> None:
         done.append(name)
         if blocks:
-            assert ctx.stopping.wait(60)
+            assert ctx._lease.stopping.wait(60)  # Unnoticed, so the step merely finishes late.
 
     @worker.processor
     def trip(ctx: taskd.Context) -> None:
@@ -93,7 +93,8 @@ def test_compensation_after_a_cancel(client: taskd.Client, worker: taskd.Worker,
         except Exception:
             ctx.step("refund", lambda _: work(ctx, "refund", during == "undo"), cancellable=False)
             ctx.step("release", lambda _: work(ctx, "release"), cancellable=False)
-            ctx.call("mail", "mail")
+            ctx.call("mail", "mail", cancellable=False)
+            ctx.call("refused", "mail")
             raise
         finally:
             if during == "wait" and "mail" not in done:
@@ -109,8 +110,7 @@ def test_compensation_after_a_cancel(client: taskd.Client, worker: taskd.Worker,
         client.cancel(run_id)
         with pytest.raises(taskd.RunFailed, match="is CANCELLED"):
             client.result(run_id, timeout=60)
-    # A cancel during the undoing is raised in the place of the call.
-    assert done == ["hotel", "flight", "refund", "release"] + ["mail"] * (during != "undo")
+    assert done == ["hotel", "flight", "refund", "release", "mail"]
 
 
 def test_a_resumption_repeats_no_lines(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:

@@ -109,9 +109,9 @@ def test_a_processor_gives_a_job_its_options_and_warns_once(
         assert [client.result(each) for each in (client.run_job(app, "monthly"), pay.submit())] == [1, 1]
         assert not caplog.messages
         assert [client.result(client.submit(app, "pay")) for _ in range(2)] == [14, 14]
-        taskd.Worker(app).processor(name="many", batch=taskd.Batch(2, 0), strict_cancel=True)(send)  # type: ignore[call-overload]
+        taskd.Worker(app).processor(name="many", batch=taskd.Batch(2, 0), step_retry=taskd.Retry(2))(send)  # type: ignore[call-overload]
     lacks, ignores = caplog.messages
-    assert "lacks the attempts_max of the processor 'pay'" in lacks and "'many' ignores strict_cancel" in ignores
+    assert "lacks the attempts_max of the processor 'pay'" in lacks and "'many' ignores step_retry" in ignores
 
 
 def test_settings_of_a_submit_and_of_a_job() -> None:
@@ -188,7 +188,7 @@ def test_arguments_are_checked(annotation: Any, good: Any, bad: Any) -> None:
         (lambda w, c: w.task(send, overlap="queue"), "overlap 'queue' is only for a task with a schedule"),
         (lambda w, c: w.task(send, priority=lambda: 1), "priority is a function"),
         (lambda w, c: w.task(send, key=lambda tenat: tenat), "the function for key is missing .*'tenat'"),
-        (lambda w, c: w.task(send, batch=taskd.Batch(2, 0), strict_cancel=True), "batch can't be combined"),
+        (lambda w, c: w.task(send, batch=taskd.Batch(2, 0), step_retry=taskd.Retry(2)), "batch can't be combined"),
         (lambda w, c: w.task(declared.triple), "task 'triple' belongs to the app 'declared'"),
         (lambda w, c: w.attach(declared.triple), "task 'triple' belongs to the app 'declared'"),
         (lambda w, c: w.attach(send), "is no task"),

@@ -70,6 +70,8 @@ def test_the_forms_of_an_undo(is_async: bool) -> None:
         (lambda ctx: ctx.step("a", str, undo="refunded"), "without calling it"),
         (lambda ctx: ctx.step("a", str, undo=lambda: None), r"let it take \(result\)"),
         (lambda ctx: ctx.call("a", "p", undo=lambda a, b, c: None), r"let it take \(result\)"),
+        (lambda ctx: ctx.call("a", "p", undo=print, keep=True), "both undo and keep"),
+        (lambda ctx: ctx.call("a", "p", keep="no"), "True or False"),
         (lambda ctx: ctx.step("a", str, undo_retry=taskd.Retry(2)), "but no undo"),
         (lambda ctx: ctx.step("a", str, undo=print, undo_retry=2), "taskd.Retry"),
         (lambda ctx: ctx.step("a", str, timeout=0), "above 0"),
@@ -240,7 +242,8 @@ def test_a_step_that_is_cancelled_while_it_is_marked_has_had_no_effect(uses: Any
     )
 
 
-def test_a_plain_function_that_hangs_is_left_behind_and_then_stopped() -> None:
+def test_a_plain_function_that_hangs_is_left_behind_and_then_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("taskd._late_tries._WAIT_SECONDS", 0.1)
     keys: list[str] = []
     is_released, is_stopped = threading.Event(), threading.Event()
 
@@ -286,3 +289,50 @@ def test_only_force_skips_the_undoing(client: taskd.Client, worker: taskd.Worker
     assert client.get(run_id).is_undo_incomplete and '"room"' in str(client.get(run_id).error)
     with pytest.raises(taskd.InvalidRequest, match="True or False"):
         client.cancel(run_id, force="no")  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("host", ["kit", "worker"])
+@pytest.mark.parametrize(
+    ("child", "has_undo", "options", "left"),
+    [
+        ("pay", True, {}, 'the child of "child" is not undone'),
+        ("outer", True, {}, 'the child of "child" is not undone'),
+        ("pay", True, {"keep": True}, ""),
+        ("pay", True, {"undo": str}, ""),
+        ("pay", False, {}, ""),
+        ("stuck", False, {}, 'the outcome of "child" is unknown'),
+        ("stuck", True, {"keep": True}, 'the outcome of "child" is unknown'),
+    ],
+)
+def test_a_caller_answers_for_its_children(
+    worker: taskd.Worker, host: str, child: str, has_undo: bool, options: Any, left: str
+) -> None:
+    @worker.task
+    def pay(ctx: taskd.Context) -> None:
+        ctx.step("charge", str, undo=str)
+
+    @worker.task
+    def outer(ctx: taskd.Context) -> None:
+        ctx.call("pay", pay)
+
+    @worker.task
+    def stuck(ctx: taskd.Context) -> None:
+        ctx.step("charge", str, undo=fail)
+        raise NO
+
+    @worker.task
+    def checkout(ctx: taskd.Context) -> None:
+        ctx.step("room", str, undo=str if has_undo else None)
+        ctx.call("child", child, **options)
+        raise taskd.NonRetryable("no seat is left")
+
+    with pytest.raises((taskd.NonRetryable, UndoIncomplete, taskd.RunFailed)) as raised:
+        if host == "kit":
+            run_processor(checkout, children={"pay": pay, "outer": outer, "stuck": stuck})
+        with worker:
+            checkout.run()
+    error = raised.value
+    is_incomplete = (
+        error.run.is_undo_incomplete if isinstance(error, taskd.RunFailed) else type(error) is UndoIncomplete
+    )
+    assert (is_incomplete, left in str(error)) == (bool(left), True)

@@ -303,7 +303,7 @@ class Client:
     def cancel(self, run_id: str | RunKey, *, force: bool | None = None) -> Run:
         """Cancels a run, which then undoes its steps. `force=True` skips that, and sets `is_undo_incomplete`.
 
-        If a flow has no `undo`, a second cancel cuts off what it does in `except Cancelled`, unless `force` is False.
+        A second cancel without `force` changes nothing.
         """
         path = path_of("runs", self._perform(resolve(run_id)))
         return run_of(self._send(_cancel(path, force)))

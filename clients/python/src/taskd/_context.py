@@ -29,6 +29,7 @@ from ._restart import Restart
 from ._retry import Retry, checked_retry
 from ._sending import carried
 from ._signal_types import check_signal_name
+from ._stopping import Stopping
 from ._suspension import calling_thread, is_unwinding
 from ._threads import await_on
 from ._time_limits import await_within, call_within, checked_timeout
@@ -65,9 +66,6 @@ class _Step:
 
 
 class _BaseContext:
-    _may_see_stop = False
-    """The code has learned of a stop, or can. An error of a step may then be its reaction to that."""
-
     def __init__(self, lease: Lease, journal: Journal, processor: Processor[..., Any]) -> None:
         self._lease, self._journal, self._processor = lease, journal, processor
         self.raw: Json = lease.run
@@ -115,22 +113,25 @@ class _BaseContext:
         """Raises `Interrupted` if the run was cancelled or has timed out, or if the worker has given it up.
 
         In a batch, it raises only when that holds for all runs. In a step, it also raises after the step's `timeout`.
+        If you catch that error and return, the attempt or the step has not succeeded.
         """
         self._journal.check_try()
-        self._may_see_stop |= self._lease.stopping.is_set()
-        self._lease.check()
+        if self._lease.await_stop(0) and (self._lease.batch or self._lease).stopping.is_set():
+            self._journal.found_stop()
+            self._lease.check()
 
     def restart(self, arguments: Any = None) -> NoReturn:
         """Write `return ctx.restart(arguments)`. The run then begins again with these arguments, usually a dict.
 
         It has no steps and no attempts used, and its steps get new idempotency keys. It keeps its id, key, labels,
         status and unread signals. Open calls are cancelled. Arguments that don't fit raise `InvalidRequest`. If the
-        processor returns anything else after this call, the run becomes a dead letter.
+        processor returns anything else after this call, the run becomes a dead letter. After a cancel, it raises
+        `Cancelled`.
 
         Don't call it inside a step. For mypy, annotate a flow that restarts and has no result with `-> object`, not
         `-> None`.
         """
-        self._journal.check_outside_steps("restart")
+        self._journal.check_restart()
         sent, _ = self._processor._carried(arguments)
         self._journal.has_called_restart = True
         restart = Restart(Payload(None) if arguments is None else sent.copy())
@@ -196,9 +197,16 @@ class _BaseContext:
             payload, _ = carried(result, field, step.typed, payload=payload, purpose="result")
         return payload.fields("result")
 
-    def _was_interrupted(self, error: Exception) -> bool:
-        has_noticed = self._may_see_stop or isinstance(error.__context__, asyncio.CancelledError)
+    def _was_interrupted(self, tried: Try, error: Exception) -> bool:
+        """True if the error may be the function's reaction to a stop."""
+        has_noticed = tried.has_noticed_stop or self._journal.has_found_stop
+        has_noticed |= isinstance(error.__context__, asyncio.CancelledError)
         return has_noticed and self._lease.stopping.is_set()
+
+    def _check_return(self, tried: Try) -> None:
+        """A function that returns because of a stop may have done only a part of its work."""
+        if tried.has_noticed_stop:
+            self._lease.check()
 
     def _child(
         self,
@@ -207,9 +215,14 @@ class _BaseContext:
         arguments: Any,
         app: str | None,
         options: Mapping[str, Any],
+        *,
+        keep: bool,
     ) -> Json | Exception:
         """Returns the fields of a call, unless that is stored."""
-        return {} if name in self._journal.turns.stored else _call(processor, arguments, app, options, self.raw["app"])
+        if name in self._journal.turns.stored:
+            return {}
+        fields = _call(processor, arguments, app, options, self.raw["app"])
+        return fields | {"keep": True} if keep and isinstance(fields, dict) else fields
 
     def _undo_of_call(
         self, name: str, processor: object, undo: UndoFunction | None, undo_retry: Retry | None, returns: Any
@@ -246,11 +259,15 @@ class Context(_BaseContext):
     _before_step: Callable[[str], None] | None = None
     """Gets the name of a step that is not stored yet, on its caller's thread."""
 
-    @property
+    @cached_property
     def stopping(self) -> threading.Event:
-        """Set once this run must stop. `stopping.wait(5)` is a pause that ends early."""
-        self._may_see_stop = True
-        return self._lease.stopping
+        """Set once this run must stop. `stopping.wait(5)` is a pause that ends early.
+
+        If `is_set` or `wait` has returned True, a return is no success: it counts as raising `Interrupted`. That also
+        holds for the function of a step. A thread of your own counts as a part of the steps that are executing, unless
+        it has called `step` itself.
+        """
+        return Stopping(self._lease, self._journal.found_stop)
 
     def emit(self, value: object, *, step: str | None = None) -> None:
         """Adds a value to the run's output, which `Client.watch` yields. Waits only while the buffer is full.
@@ -291,14 +308,16 @@ class Context(_BaseContext):
 
         Raises `StepFailed` after `NonRetryable`, or after the last try of `retry`, whose default is `step_retry`.
         Without retries, other errors pass. They are stored if the processor goes on to another step or wait.
-        With `cancellable=False`, the step also runs after a cancel, and `Cancelled` is not raised in its place.
+        After a cancel, it raises `Cancelled` and doesn't begin, unless it has `cancellable=False`.
 
         If the run ends without success, `undo(result)` or `undo(result, idempotency_key)` is called for each step that
         has succeeded, the last first. It may be `async`. It is tried as `undo_retry` says, or else as the step is, or
         else 14 times. It is called after the processor has ended, so it can't use what a `with` block there has opened.
 
         After `timeout`, a try of the step or of its undo fails with `TimeoutError`. A plain function then has a thread
-        of its own, which goes on until it calls `check`. An `async` one is cancelled.
+        of its own, which goes on until it calls `check`. An `async` one is cancelled. If the function goes on, the next
+        try and the run's end wait for it for up to 10 s, and the undo for up to an hour. That includes its calls of
+        `asyncio.to_thread`. A try that takes longer is given up, and its outcome is unknown.
 
         With `uses`, each try first pays these costs to their budgets. A long wait for that takes no slot.
         """
@@ -337,8 +356,9 @@ class Context(_BaseContext):
                 with journal.spans.step(tried.name, tried.number):
                     limit = step.timeout
                     result = work() if limit is None else call_within(limit, work, partial(tried.time_out, limit))
+                    self._check_return(tried)
             except Exception as error:
-                tried.is_unknown |= self._was_interrupted(error)
+                tried.is_unknown |= self._was_interrupted(tried, error)
                 if (fields := journal.failed(step.ask, tried, error, step.retry)) is None:
                     self._on_loop(journal.caught(step.ask, tried, error))
                     raise
@@ -418,6 +438,7 @@ class Context(_BaseContext):
         app: str | None = None,
         undo: UndoFunction | None = None,
         undo_retry: Retry | None = None,
+        keep: bool = False,
         cancellable: bool = True,
         returns: Any = None,
         **options: Unpack[CallOptions],
@@ -427,8 +448,11 @@ class Context(_BaseContext):
         `undo`, `undo_retry` and `cancellable` are as for `step`. A task's arguments are checked when the child is
         submitted, and not when the run resumes. Each call has a child of its own, so it must switch off a task's
         `idempotency_key`, and the `overlap` "skip", with None.
+
+        A child that has succeeded keeps its work. So if it has steps with an `undo`, and this run undoes its own, the
+        call needs an `undo`, or `keep=True` to leave that work in place. Otherwise the run gets `is_undo_incomplete`.
         """
-        child = self._child(name, processor, arguments, app, options)
+        child = self._child(name, processor, arguments, app, options, keep=_checked_keep(name, keep, undo))
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
         value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable, undo=declared))
         return self._conversion(name, returns, processor)(value)
@@ -440,13 +464,16 @@ class Context(_BaseContext):
         self._on_loop(store())
 
     def _on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        if not (self._lease.batch or self._lease).is_abandoned:
+        if (self._lease.batch or self._lease).is_abandoned:
+            coroutine.close()
+        else:
             calling_thread.set(None if is_unwinding() else threading.current_thread())
             try:
                 return await_on(self._lease.loop, coroutine)
             except asyncio.CancelledError:
-                raise Interrupted(self._lease.why) from None
-        coroutine.close()
+                pass
+        if self._lease.stopping.is_set():
+            self._journal.notice_stop()
         raise Interrupted(self._lease.why)
 
 
@@ -509,7 +536,7 @@ class AsyncContext(_BaseContext):
 
     async def _try(self, step: _Step, tried: Try) -> Exception | None:
         """Stores the outcome of one try, or returns the error that the processor gets itself."""
-        journal, cancels = self._journal, _cancel_requests()
+        journal, cancels, tried.task = self._journal, _cancel_requests(), asyncio.current_task()
         with journal.turns.working(), journal.in_step(tried):
             try:
                 with journal.spans.step(tried.name, tried.number):
@@ -517,8 +544,9 @@ class AsyncContext(_BaseContext):
                     result = await (
                         work if limit is None else await_within(limit, work, partial(tried.time_out, limit))
                     )
+                    self._check_return(tried)
             except Exception as error:
-                tried.is_unknown |= self._was_interrupted(error) or _cancel_requests() > cancels
+                tried.is_unknown |= self._was_interrupted(tried, error) or _cancel_requests() > cancels
                 if (fields := journal.failed(step.ask, tried, error, step.retry)) is None:
                     return error
             else:
@@ -582,11 +610,12 @@ class AsyncContext(_BaseContext):
         app: str | None = None,
         undo: UndoFunction | None = None,
         undo_retry: Retry | None = None,
+        keep: bool = False,
         cancellable: bool = True,
         returns: Any = None,
         **options: Unpack[CallOptions],
     ) -> Any:
-        child = self._child(name, processor, arguments, app, options)
+        child = self._child(name, processor, arguments, app, options, keep=_checked_keep(name, keep, undo))
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
         calling = self._journal.wait("call", name, child, cancellable=cancellable, undo=declared)
         value = await (calling if cancellable else self._journal.branches.despite_groups(calling))
@@ -601,6 +630,14 @@ async def _outcome_of(work: Callable[..., object], *args: object) -> object:
 def _cancel_requests() -> int:
     """How often the current task was cancelled. Python 3.10 doesn't count that. `Followed` doesn't notice this."""
     return int(getattr(asyncio.Task, "cancelling", lambda _: 0)(asyncio.current_task()))
+
+
+def _checked_keep(name: str, keep: bool, undo: UndoFunction | None) -> bool:
+    if not isinstance(keep, bool):
+        raise InvalidRequest(f"keep of the call {name!r} is {keep!r}: give True or False")
+    if keep and undo is not None:
+        raise InvalidRequest(f"the call {name!r} has both undo and keep: leave one of them out")
+    return keep
 
 
 def _sleep(duration: Duration | datetime) -> Json:

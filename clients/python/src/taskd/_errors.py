@@ -94,6 +94,7 @@ class Interrupted(asyncio.CancelledError):
     """This execution must end: it waits, was cancelled, has timed out, or its worker stops. Don't undo work for it.
 
     It is no `Exception`, so `except Exception` lets it pass. An `async` processor may get a plain `CancelledError`.
+    Code that catches either and returns has not succeeded.
     """
 
 

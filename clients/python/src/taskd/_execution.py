@@ -73,7 +73,7 @@ async def perform(
             await ends_in_time(lease, _in_thread(lease, observer.started, start, variables), grace)
             variables = variables.copy()
         if call.is_async:
-            ended = variables.run(_in_task, lease, call.journals[0], lambda: _call_async(call, middleware, start))
+            ended = variables.run(_in_task, call, lambda: _call_async(call, middleware, start))
         else:
             ended = _in_thread(lease, lambda: _call_plain(call, middleware), start, variables)
         endings = await _endings(call, ended, grace)
@@ -167,8 +167,10 @@ def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[J
     async def call_wrapper() -> Any:
         # A plain function that wraps an async one may block, and may return the coroutine or its result.
         returned = _in_thread(lease, lambda: _outcome(lease, call), start)
+        call.is_in_wrapper = True
         with contextlib.suppress(asyncio.CancelledError):  # A stop can't end the thread, so keep waiting.
             await asyncio.shield(returned)
+        call.is_in_wrapper = False
         result, error = await returned
         if error is not None:
             raise error
@@ -210,7 +212,7 @@ def is_async(processor: Processor[..., Any]) -> bool:
 
 
 async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | None) -> bool:
-    """Waits for `ended`, but only `grace` seconds after a stop, or after the step that a first cancel waits for."""
+    """Waits for `ended`, but only `grace` seconds after a stop, or after the step that a cancel waits for."""
     woken, on_stop = asyncio.Event(), lease.on_stop
 
     def wake() -> None:
@@ -263,10 +265,13 @@ def all_failed(lease: Lease, text: str) -> list[Ending]:
 class Call:
     """The call of a processor for one run."""
 
+    is_in_wrapper = False
+    """The plain wrapper of an `async` function is executing, and no cancel reaches it."""
+
     def __init__(self, lease: Lease, processor: Processor[..., Any]) -> None:
         self.lease, self._leases, self.processor = lease, lease.members, processor
         self.is_async = is_async(processor)
-        self.journals = [Journal(each, processor.strict_cancel) for each in self._leases]
+        self.journals = list(map(Journal, self._leases))
         kind = AsyncContext if self.is_async else Context
         self.contexts = [kind(*each, processor) for each in zip(self._leases, self.journals, strict=True)]
         self._raised: dict[Lease, Throttle] = {}
@@ -288,10 +293,13 @@ class Call:
     def returned(self, outcome: Outcome) -> Sequence[Outcome]:
         """Returns the outcome of each run. A throttle holds from now on, although its report waits for the output."""
         outcomes = list(map(_packed, self._leases, self.journals, self._split(outcome)))
-        for lease, (_, error) in zip(self._leases, outcomes, strict=True):
+        for lease, journal, (_, error) in zip(self._leases, self.journals, outcomes, strict=True):
             if throttled := throttled_in(cause_of(error)):
                 self._raised[lease] = Throttle(throttled)
                 lease.throttled(throttled.name)
+            elif error is not None and not (journal.suspension.has_begun or journal.throttle):
+                is_last = lease.run["attempt"] >= lease.run["attemptsMax"]
+                journal.has_failed_for_good = is_last or is_final(cause_of(error))
         return outcomes
 
     def endings(self, outcomes: Sequence[Outcome | None]) -> list[Ending]:
@@ -369,8 +377,10 @@ def _outcome(lease: Lease, call: Callable[[], Any]) -> Outcome:
 
 
 def _packed(lease: Lease, journal: Journal, outcome: Outcome) -> Outcome:
-    """A result that can't be sent fails its attempt."""
+    """A result fails its attempt if it can't be sent, or if the code may have returned it because of a stop."""
     lease.result, error = outcome
+    if error is None and lease.is_stop_noticed and not lease.is_undoing:
+        return None, Interrupted(lease.why)
     if error is not None or journal.has_called_restart:
         return outcome
     try:
@@ -435,7 +445,8 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     return {**fields, "final": is_final(cause)} | ({"refusesArguments": True} if is_refusal(cause) else {})
 
 
-def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio.Future[Outcome]:
+def _in_task(call: Call, work: Callable[[], Any]) -> asyncio.Future[Outcome]:
+    lease, journal = call.lease, call.journals[0]
     ended: asyncio.Future[Outcome] = lease.loop.create_future()
     branches = journal.branches
 
@@ -448,7 +459,7 @@ def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio
         # The task's own result would be lost if its processor has stopped the run just before it ends.
         try:
             lease.check()
-            end((await call(), None))
+            end((await work(), None))
         except BaseException as error:  # also SystemExit, which would end the event loop
             end((None, error))
 
@@ -456,6 +467,9 @@ def _in_task(lease: Lease, journal: Journal, call: Callable[[], Any]) -> asyncio
         if lease.steps_executing and lease.may_finish_step and not lease.is_abandoned:
             lease.loop.call_later(0.1, stop)
         elif branches.root is not None:  # A task that is cancelled before it begins would give no outcome.
+            if not (ended.done() or call.is_in_wrapper):
+                lease.notice()
+            journal.watch_cancels()
             branches.cancel()
 
     lease.on_stop = stop

@@ -35,6 +35,7 @@ from ._errors import (
     mark_stored,
     throttled_in,
 )
+from ._late_tries import LateTries
 from ._lease import Lease, logger
 from ._marks import Marks
 from ._model import Json
@@ -45,8 +46,10 @@ from ._payments import Payment, Payments
 from ._restart import RETURN_RESTART
 from ._retry import Retry, next_delay_ms
 from ._signal_waits import SignalWaits
+from ._stopping import on_cancel
 from ._suspension import Suspension, calling_thread, is_unwinding
 from ._throttle import Throttle
+from ._time_limits import Part, end_of
 from ._tracing import spans_of
 from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, list_entry
 from ._undo import LoopVariables, Undo
@@ -56,6 +59,7 @@ from ._wait_groups import WaitGroups
 _THREAD_REPEAT_MS = 20
 _THREAD_GAP_SECONDS = 0.25
 """Nothing tells whether a thread that the function has not joined goes on to another step, so it gets this long."""
+_NOT_LATE = contextlib.nullcontext(False)
 
 _in_step_of: ContextVar[Journal | None] = ContextVar("taskd step", default=None)
 _current_try: ContextVar[Try] = ContextVar("taskd try")
@@ -89,10 +93,19 @@ class Try:
     enclosing: tuple[Payment, ...] = ()
     """Those of the steps in whose functions this one was called, innermost first."""
     has_timed_out: bool = False
+    late_parts: Sequence[Part] = ()
+    """What still executed at the timeout."""
     is_unknown: bool = False
     """It has timed out or was interrupted, so its error doesn't mean that it has had no effect."""
+    has_noticed_stop: bool = False
+    task: asyncio.Task[Any] | None = None
+    """In an `async` processor: the task that awaits the function."""
 
-    def time_out(self, limit: float) -> TimeoutError:
+    def notice_stop(self) -> None:
+        self.has_noticed_stop = True
+
+    def time_out(self, limit: float, late_parts: Sequence[Part]) -> TimeoutError:
+        self.late_parts = late_parts
         self.has_timed_out = self.is_unknown = True
         return TimeoutError(f"the step {self.name!r} has not ended within its timeout of {limit:g} s")
 
@@ -102,9 +115,16 @@ class Try:
 
 
 class Journal:
-    has_called_restart = False
+    has_called_restart = has_failed_for_good = False
+    has_found_stop = False
+    """The code has looked for a stop, and has found one."""
+    _late: LateTries | None = None
+    _has_spared_work = False
+    """The code has come to a step or a call with `cancellable=False`."""
+    _refused: str | None = None
+    """The first step or call without an undo that has not begun because of the cancel."""
 
-    def __init__(self, lease: Lease, strict_cancel: bool) -> None:
+    def __init__(self, lease: Lease) -> None:
         self.run_id: str = lease.run["id"]
         self.branches = Branches()
         self.suspension = Suspension(lease, self.branches)
@@ -134,7 +154,6 @@ class Journal:
         """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
         self._committing = asyncio.Lock()
         self._owes_cancel: bool = lease.run.get("isCancelled", False)
-        self._is_strict, self._has_refused = strict_cancel, False
         earlier = itertools.takewhile(lambda each: each["state"] != "cancelled", steps)
         self._before_cancel = {each["name"] for each in earlier}
         self._has_ended = self._is_finishing = False
@@ -200,6 +219,7 @@ class Journal:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
         name = ask.name
         self._check(name)
+        self._has_spared_work |= not (ask.is_cancellable or ask.is_nested)
         key = ""
         while True:
             stored = await self._claim(ask)
@@ -229,8 +249,9 @@ class Journal:
 
     async def caught(self, ask: Ask, tried: Try, error: Exception) -> None:
         """Returns when the processor may get the error of a try, for which `failed` has returned None."""
-        if ask.undo:
-            await asyncio.shield(self._marks.end_try(ask, is_unknown=tried.is_unknown))
+        with self._ending(ask, tried) as is_late:
+            if ask.undo:
+                await asyncio.shield(self._marks.end_try(ask, is_unknown=tried.is_unknown, is_late=is_late))
         self._warn_if_ignored(ask, error)
         if self._lease.may_finish_step and not ask.is_nested:
             # The next execution raises the cancel in this place, or tries the step again.
@@ -253,10 +274,25 @@ class Journal:
             ends = [self._marks.end_try(ask, is_unknown=tried.is_unknown)] if ask.undo else []
             await asyncio.shield(asyncio.gather(fields.send(self._lease), *ends))
         else:
-            ask.marked_key = None
-            await self._store("steps", ask.entry, {"name": ask.entry, **fields})
+            with self._ending(ask, tried) if tried.late_parts else _NOT_LATE as is_late:
+                ask.marked_key = None
+                body = {"name": ask.entry, **fields}
+                await self._store("steps", ask.entry, body | {"isLate": True} if is_late else body)
             if tried.payment:
                 tried.payment.has_ended = True
+
+    @contextlib.contextmanager
+    def _ending(self, ask: Ask, tried: Try) -> Iterator[bool]:
+        """Surrounds the request that ends a try. Yields True if that must say that the try is late."""
+        if not tried.late_parts:
+            yield False
+            return
+        self._late = self._late or LateTries(self._lease, self.turns, self._marks)
+        late, is_marked = self._late.add(ask, end_of(tried.late_parts)), ask.marked_key is not None
+        with self.turns.working():
+            yield is_marked
+            if is_marked:
+                self._late.marked(late)
 
     async def succeeded(self, ask: Ask, tried: Try, fields: Json) -> Json:
         """`store` and `after` in one, which saves a thread a call to the loop."""
@@ -269,6 +305,8 @@ class Journal:
         if stored and stored["state"] != "waiting":
             return self._handed(ask, stored)
         enclosing = _current_try.get().payments if ask.is_nested else ()
+        if self._late:
+            await self._late.before_try(ask.name)
         payment = await self._announce(ask, enclosing)
         if last.number:
             self._forget_nested(last.name)
@@ -281,6 +319,7 @@ class Journal:
     ) -> Payload:
         """Opens a sleep or a call, and returns its value. An error is raised only if that is not stored."""
         ask = self.ask(kind, name, cancellable, {}, undo)
+        self._has_spared_work |= not cancellable
         if undo and not isinstance(fields, Exception):
             fields = fields | {"hasUndo": True}
         if not (cancellable or isinstance(fields, Exception)):
@@ -329,6 +368,12 @@ class Journal:
         self._check("reply")
         return self._noted(self._notes.reply(wait["name"], wait["signal"], value))
 
+    def check_restart(self) -> None:
+        self.check_outside_steps("restart")
+        if self._lease.run.get("isCancelled") and not self._lease.run.get("beginsStepsAfterCancel"):
+            self._owes_cancel = False
+            raise Cancelled("the run was cancelled")
+
     def check_outside_steps(self, what: str) -> None:
         """For what is known by its position in the run. A finished step is not executed again."""
         if self._lease.batch is not None:
@@ -364,7 +409,9 @@ class Journal:
         return {"trail": self._told_trail(), **thrown}
 
     def success_fields(self) -> Json:
-        """Returns the facts from which the server decides which signals are unread, also for a restart."""
+        """Returns the facts from which the server decides which signals are unread, and whether work is left."""
+        if self._refused and not (self.undoing or self._has_spared_work):
+            return {"refusedStep": self._refused}
         has_steps = self._trail or self._lease.run.get("steps")
         unread = self._signal_waits.unread(dict(self.turns.stored)) if has_steps else []
         return {"unreadWaits": list(map(self._name_of, unread))} if unread else {}
@@ -378,7 +425,7 @@ class Journal:
         self.check_try()
         step = self.try_for("emit", name)
         if self._lease.is_abandoned or (step is None and not self._may_emit_after_suspension()):
-            self._lease.check()
+            self._check_stop()
         return self.output.prepared(value, step.name if step else None, is_beside_step=bool(self._tries))
 
     async def correct(self, used: Costs, step: Try | None) -> None:
@@ -390,6 +437,26 @@ class Journal:
         """Stops the function of a step that goes on after its timeout."""
         if _in_step_of.get() is self and (tried := _current_try.get()).has_timed_out:
             raise Interrupted(f"the step {tried.name!r} has timed out")
+
+    def notice_stop(self) -> None:
+        """The caller learns of the stop."""
+        self._lease.notice()
+        if _in_step_of.get() is self:
+            _current_try.get().notice_stop()
+
+    def found_stop(self) -> None:
+        """The caller has looked for the stop. A thread that has executed no step may work for any that is executing."""
+        self.has_found_stop = True
+        self.notice_stop()
+        if calling_journal() is not self and threading.get_ident() not in self._step_threads:
+            for each in self._tries.copy():
+                each.notice_stop()
+
+    def watch_cancels(self) -> None:
+        """The processor's task is about to be cancelled for a stop. That may not reach each of its steps."""
+        for each in self._tries:
+            if each.task:
+                on_cancel(each.task, each.notice_stop)
 
     def try_for(self, method: str, name: str | None) -> Try | None:
         """Returns the latest try of the named step, or else that of the caller. Runs on the caller's thread."""
@@ -501,18 +568,26 @@ class Journal:
             self._watching.cancel()
         if self._trail or self._owes_cancel:
             await self.turns.close()
+            if self._late:
+                await self._late.close(has_failed_for_good=self.has_failed_for_good)
+                await self.turns.idle()
             await self.suspension.close()
         await self.output.close()
 
     def _is_in_step(self) -> bool:
         return _in_step_of.get() is self and _current_try.get() in self._tries
 
+    def _check_stop(self) -> None:
+        if (self._lease.batch or self._lease).stopping.is_set():
+            self.notice_stop()
+            self._lease.check()
+
     def _check(self, name: str) -> None:
         self.check_try()
         if _in_step_of.get() is not self or self._lease.is_abandoned or self._has_ended:
             if self.suspension.has_begun:
                 self.suspension.used_context()
-            self._lease.check()
+            self._check_stop()
         if self._lease.batch is not None:
             raise InvalidRequest(f"a batch has no steps or waits, such as {name!r}: use a processor without batch")
         if self._has_ended:
@@ -545,11 +620,11 @@ class Journal:
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
         if not stored and self._is_refused(ask):
-            if not (self._has_refused or ask.undo) and kind in ("step", "call"):
-                cause = "the run is undoing its steps" if self.undoing else "the run is cancelled and has strict_cancel"
+            if not (self._refused or ask.undo) and kind in ("step", "call"):
+                cause = "the run is undoing its steps" if self.undoing else "the run is cancelled"
                 remedy = "if it undoes work, give it cancellable=False"
                 self._lease.warn(f'{kind} "{name}" has not begun, because {cause}: {remedy}')
-                self._has_refused = True
+                self._refused = name
             raise Cancelled("the run was cancelled")
         self._used.add(entry)
         if ask.is_nested:
@@ -561,7 +636,8 @@ class Journal:
     def _is_refused(self, ask: Ask) -> bool:
         if not (ask.is_cancellable and self._lease.run.get("isCancelled")):
             return False
-        return bool(self.undoing or ask.undo or (self._is_strict and ask.kind in ("step", "call")))
+        is_work = ask.kind in ("step", "call") and not self._lease.run.get("beginsStepsAfterCancel")
+        return bool(self.undoing or ask.undo or is_work)
 
     async def _note_for_undoing(self, undoing: Undoing, ask: Ask, entry: str, stored: Json) -> None:
         if not stored:

@@ -38,14 +38,18 @@ class LeaseHolder(Protocol):
 
 
 class Lease:
-    """Only `check`, `call_later`, `write` and `set_progress` may be called outside the event loop's thread."""
+    """Other threads may call only `check`, `await_stop`, `notice`, `call_later`, `write` and `set_progress`."""
 
     steps_executing = 0
     may_finish_step = False
-    """The stop is a first cancel or a suspension, so the server waits for the steps that are executing."""
+    """The stop is a cancel without force, or a suspension, so the server waits for the steps that are executing."""
+    late_undo_seconds = 3_600
+    """How long the undoing of a step waits for a function that goes on after its timeout."""
     batch: BatchLease | None = None
     cause: StopCause | None = None
     """None unless the run must stop, and also if it stops for a suspension."""
+    noticed: frozenset[StopCause | None] = frozenset()
+    """The causes of the stops that the code has learned of. A batch has them for all its runs."""
     error: BaseException | None = None
     """The error that has ended the execution."""
     result: object = None
@@ -80,6 +84,10 @@ class Lease:
     @property
     def is_undoing(self) -> bool:
         return bool(self.run.get("isUndoing"))
+
+    def awaits_undoing(self, has_failed_for_good: bool) -> bool:
+        """True if the run is undone after this execution, and the server waits for that."""
+        return not self.is_abandoned and (self.may_finish_step if self.cause else has_failed_for_good)
 
     def stop(self, why: str, cause: StopCause | None = None) -> None:
         if not self.stopping.is_set():
@@ -120,7 +128,21 @@ class Lease:
 
     def check(self) -> None:
         if (self.batch or self).stopping.is_set():
+            (self.batch or self).notice()
             raise Interrupted(self.why)
+
+    def await_stop(self, timeout: float | None) -> bool:
+        """The code looks for a stop."""
+        return self.stopping.is_set() if timeout == 0 else self.stopping.wait(timeout)
+
+    def notice(self) -> None:
+        """The code learns that this run must stop."""
+        (self.batch or self).noticed |= {self.cause}
+
+    @property
+    def is_stop_noticed(self) -> bool:
+        """The runs of a batch time out together, so code may look at only one of them."""
+        return self.cause is not None and self.cause in (self.batch or self).noticed
 
     async def post(self, operation: str, body: Json, *, retry_for: float = 30) -> Any:
         self.has_stored |= operation in STORING
@@ -233,6 +255,9 @@ class BatchLease(Lease):
         if not self._has_timer:
             self._has_timer = True
             super().call_later(self._send_all)
+
+    def notice(self) -> None:
+        self.noticed |= {each.cause for each in self._members}
 
     def _send_all(self) -> None:
         self._has_timer = False

@@ -6,6 +6,8 @@ The server marks each try of a step with an undo. Without further news, it assum
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Coroutine
+from typing import Any
 
 from ._errors import TaskdError
 from ._lease import Lease
@@ -22,7 +24,7 @@ class Marks:
         fields: Json = {"name": ask.entry}
         if ask.undo and ask.kind == "step":
             fields["hasUndo"] = True
-        if not ask.is_cancellable and self._lease.is_undoing:
+        if not ask.is_cancellable and self._lease.run.get("isCancelled"):
             fields["cancellable"] = False
         return fields
 
@@ -32,7 +34,7 @@ class Marks:
             self._turns.learn_index(answer["index"])
 
     def end_try(
-        self, ask: Ask, *, is_unknown: bool = False, start: asyncio.Task[Json] | None = None
+        self, ask: Ask, *, is_unknown: bool = False, is_late: bool = False, start: asyncio.Task[Json] | None = None
     ) -> asyncio.Task[None]:
         """Ends the try if it is marked, even if the caller is cancelled. The request `start` may still mark it."""
 
@@ -44,14 +46,23 @@ class Marks:
             if ask.marked_key is None:
                 return
             ask.marked_key = None
-            try:
-                answer = await self._lease.post("try-ends", {"name": ask.entry, "isUnknown": is_unknown})
-            except TaskdError as error:
-                return self._lease.give_up(error)
-            if "index" in answer:
-                self._turns.learn_index(answer["index"])
+            await self._post({"name": ask.entry, "isUnknown": is_unknown} | ({"isLate": True} if is_late else {}))
 
+        return self._start(send())
+
+    def end_late_try(self, entry: str) -> None:
+        self._start(self._post({"name": entry, "endsLateTry": True}))
+
+    async def _post(self, body: Json) -> None:
+        try:
+            answer = await self._lease.post("try-ends", body)
+        except TaskdError as error:
+            return self._lease.give_up(error)
+        if "index" in answer:
+            self._turns.learn_index(answer["index"])
+
+    def _start(self, send: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         self._turns.add_busy(1)
-        sending = self._turns.start(send())
+        sending = self._turns.start(send)
         sending.add_done_callback(lambda _: self._turns.add_busy(-1))
         return sending

@@ -79,13 +79,12 @@ class Processor(Submittable[R], Generic[P, R]):
         plain_json: bool = False,
         step_retry: Retry | None = None,
         batch: Batch | None = None,
-        strict_cancel: bool = False,
     ) -> None:
         self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
         functools.update_wrapper(self, self.function, updated=())
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
-        self.batch, self.strict_cancel = batch, strict_cancel
+        self.batch = batch
         kind = _Signature if batch is None else _BatchSignature
         self._signature = kind(self.function, plain_json, self._checks_arguments)
 

@@ -67,7 +67,6 @@ _REMEDIES = {
     "paused": "pause its job with update_job",
     "set": "give it to sync_jobs",
     "step_retry": "give it to worker.attach",
-    "strict_cancel": "give it to worker.attach",
 }
 
 
@@ -93,11 +92,10 @@ class Task(Processor[P, R]):
         plain_json: bool = False,
         step_retry: Retry | None = None,
         batch: Batch | None = None,
-        strict_cancel: bool = False,
     ) -> None:
         if isinstance(function, Task):
             raise TypeError(f"{function.name!r} is a task already: give it a function with @worker.attach(task)")
-        super().__init__(function, name, destination, None, plain_json, step_retry, batch, strict_cancel)
+        super().__init__(function, name, destination, None, plain_json, step_retry, batch)
         self._declare(settings)
 
     @overload

@@ -235,12 +235,15 @@ class Turns:
             self._pauses -= 1
             self._plan()
 
-    async def close(self) -> None:
-        """The processor has ended. Waits for the steps that are executing."""
-        self._has_ended = True
+    async def idle(self) -> None:
         while self.busy:
             self._idle = asyncio.Event()
             await self._idle.wait()
+
+    async def close(self) -> None:
+        """The processor has ended. Waits for the steps that are executing."""
+        self._has_ended = True
+        await self.idle()
         self._stop_watching()
         for each in self._last:
             if each.kind == "step" and self.stored.get(each.entry, {}).get("state") != "succeeded":

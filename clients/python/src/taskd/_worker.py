@@ -58,9 +58,7 @@ class Worker:
     With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
     returns a context manager that is entered around the processor, in its thread or child.
 
-    `step_retry` gives each step tries of its own, unless its processor or the step sets others. With `strict_cancel`,
-    only steps and calls with `cancellable=False` begin after a cancel, and any other raises `Cancelled`. A processor
-    can set that too.
+    `step_retry` gives each step tries of its own, unless its processor or the step sets others.
 
     Values keep their types, or are converted to their annotations. With `plain_json`, processors get plain JSON.
 
@@ -86,7 +84,6 @@ class Worker:
         pool: Literal["thread", "process"] | ProcessPool = "thread",
         middleware: Sequence[Middleware] = (),
         step_retry: Retry | None = None,
-        strict_cancel: bool = False,
         job_set: str | None = None,
         outbox: Source | None = None,
     ) -> None:
@@ -109,7 +106,7 @@ class Worker:
         self._drain_timeout = None if drain_timeout is None else seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "tags": tags, "steps": True}
         self._profile |= {"announcesSteps": True, "undoesSteps": True}
-        self._step_retry, self._strict_cancel = checked_retry(step_retry), strict_cancel
+        self._step_retry = checked_retry(step_retry)
         if lost_after is not None:
             self._profile["silentMsMax"] = milliseconds(lost_after)
         if zone is not None:
@@ -138,7 +135,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Task[P, R]: ...
     @overload
@@ -149,7 +145,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Task[..., R]: ...
     @overload
@@ -159,7 +154,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         **settings: Unpack[TaskSettings],
     ) -> TaskDecorator: ...
     @overload
@@ -173,7 +167,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         batch: Batch | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Any:
@@ -193,13 +186,13 @@ class Worker:
             task: Task[..., Any] = Task(
                 function, key, self._destination, settings, self._plain_json, batch=checked_batch(batch)
             )
-            self._add(task, step_retry, strict_cancel)
+            self._add(task, step_retry)
             return task
 
         return register if function is None else register(function)
 
     def attach(
-        self, task: Task[P, R], /, *, step_retry: Retry | None = None, strict_cancel: bool | None = None
+        self, task: Task[P, R], /, *, step_retry: Retry | None = None
     ) -> Callable[[Callable[..., Any]], Task[P, R]]:
         """Registers the decorated function for a task from `declare_task`, which keeps its types and settings."""
         if not isinstance(task, Task):
@@ -208,7 +201,7 @@ class Worker:
 
         def register(function: Callable[..., Any]) -> Task[P, R]:
             attached = task._attached(function, self._destination)
-            self._add(attached, step_retry, strict_cancel)
+            self._add(attached, step_retry)
             return attached
 
         return register
@@ -221,7 +214,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[P, R]: ...
     @overload
@@ -232,7 +224,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[..., R]: ...
     @overload
@@ -242,7 +233,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Decorator: ...
     @overload
@@ -256,7 +246,6 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
-        strict_cancel: bool | None = None,
         batch: Batch | None = None,
         **options: Unpack[RunOptions],
     ) -> Any:
@@ -276,24 +265,22 @@ class Worker:
             processor: Processor[..., Any] = Processor(
                 function, key, self._destination, options, self._plain_json, batch=checked_batch(batch)
             )
-            self._add(processor, step_retry, strict_cancel)
+            self._add(processor, step_retry)
             return processor
 
         return register if function is None else register(function)
 
-    def _add(self, processor: Processor[..., Any], step_retry: Retry | None, strict_cancel: bool | None) -> None:
+    def _add(self, processor: Processor[..., Any], step_retry: Retry | None) -> None:
         name, kind = processor.name, "task" if isinstance(processor, Task) else "processor"
         if name in self._processors:
             raise ValueError(f"there are two {kind}s named {name!r}: give one of them another name")
         if self._loop is not None:
             raise RuntimeError(f"the worker has started: register {name!r} before that")
-        if processor.batch and (step_retry is not None or strict_cancel is not None):
-            option = "strict_cancel" if step_retry is None else "step_retry"
+        if processor.batch and step_retry is not None:
             if isinstance(processor, Task):
-                raise TypeError(f"task {name!r}: batch can't be combined with {option}: leave one of them out")
-            logger.warning("processor %r ignores %s, because a batch has no steps: leave it out", name, option)
+                raise TypeError(f"task {name!r}: batch can't be combined with step_retry: leave one of them out")
+            logger.warning("processor %r ignores step_retry, because a batch has no steps: leave it out", name)
         processor.step_retry = checked_retry(step_retry) or self._step_retry
-        processor.strict_cancel = self._strict_cancel if strict_cancel is None else strict_cancel
         self._processors[name] = processor
 
     @overload

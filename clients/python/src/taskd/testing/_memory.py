@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import json
 import math
 import sys
@@ -10,6 +11,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
+from contextvars import ContextVar
 from datetime import datetime, timezone
 from typing import Any, NamedTuple, cast
 
@@ -34,6 +36,8 @@ _WORK_MS_MIN = 100
 """How long each stays after that."""
 
 Children = Mapping[str, Callable[..., object]]
+child_runs: ContextVar[list[MemoryRun]] = ContextVar("taskd child runs")
+"""Collects the runs that stand for the current call's child. The test's own function may begin them."""
 
 
 class _End(NamedTuple):
@@ -65,7 +69,7 @@ class MemoryRun:
         self._begin_journal()
         self._is_woken = False
         self.work_ms_left = _WORK_MS_MAX
-        self.is_cancelled = self._is_overdue = False
+        self.is_cancelled = self._is_overdue = self._has_restarted = False
         self.output, self.mailbox = MemoryOutput(), MemoryMailbox(signals)
 
     def _begin_journal(self) -> None:
@@ -86,6 +90,11 @@ class MemoryRun:
         run = {**self._fields, "steps": list(self._steps.values()), "isCancelled": self.is_cancelled}
         self._marks.execution_ended()
         return run | {"isUndoing": True, "undos": self.undos} if self.is_cancelled and self.is_marked else run
+
+    @property
+    def has_entries(self) -> bool:
+        """Otherwise the run is not executed again after a cancel."""
+        return self._entries > 0 or self._has_restarted
 
     @property
     def is_marked(self) -> bool:
@@ -136,7 +145,7 @@ class MemoryRun:
         if operation == "calls" and self.must_stop:
             return {"name": body["name"], "kind": "call", "state": "waiting"}
         if operation == "try-ends":
-            self._marks.end(body["name"], is_unknown=body["isUnknown"])
+            self._marks.ended(body["name"], body)
             return {}
         if operation == "payments":
             self._payments.change(self._fields["id"], body)
@@ -175,7 +184,7 @@ class MemoryRun:
             step |= {"signals": body["names"]} if "names" in body else {"signal": body["name"]}
         if "hasUndo" in body:
             self._marks.names.add(name)
-        self._marks.end(name, is_unknown="isUnknown" in body)
+        self._marks.ended(name, body)
         if "afterEntries" in body:
             step["place"] = body["afterEntries"] - 0.5
         if "error" in body:
@@ -238,6 +247,7 @@ class MemoryRun:
     def restart(self, report: Json) -> None:
         self.succeeded(report)
         self.output.restarted()
+        self._has_restarted = True
         self._fields.pop("argumentsTypes", None)
         self._fields |= {**Payload.of(report, "arguments").fields("arguments"), "attempt": 1, "busyMs": 0}
         self._begin_journal()
@@ -265,7 +275,7 @@ class MemoryRun:
             raise AssertionError(f"the run would wait for {awaited!r} forever: add a Signal to `signals`")
         self._now_ms = max(self._now_ms, due_ms)
         step = self._steps[name]
-        self._store(name, step | (change or self._call(name, step["run"])))
+        self._store(name, step | (change or self._call(name, step)))
 
     def _store(self, name: str, step: Json) -> Json:
         index, self._entries, self._late_failures = self._entries, self._entries + 1, 0
@@ -317,17 +327,26 @@ class MemoryRun:
             return _End(self._now_ms + delay_ms, change)
         return _End(round(datetime.fromisoformat(until).timestamp() * 1000) - self._start_ms, change, -1)
 
-    def _call(self, name: str, run: Json) -> Json:
+    def _call(self, name: str, step: Json) -> Json:
+        run, children = step["run"], list[MemoryRun]()
         if run["processor"] not in self._children:
             raise AssertionError(f"the run calls {run['processor']!r}: add a function of its arguments to `children`")
+        token, is_incomplete = child_runs.set(children), False
         try:
             result = self._children[run["processor"]](Payload.of(run, "arguments"))
-            return {"state": "succeeded", **pack(result, "the result", "result").copy().fields("value")}
+            end = {"state": "succeeded", **pack(result, "the result", "result").copy().fields("value")}
         except AssertionError:
             raise
         except Exception as error:
-            self._marks.end(name, is_unknown=isinstance(error, UndoIncomplete))
-            return {"state": "failed", "error": f"{type(error).__name__}: {error}", "errorFields": error_fields(error)}
+            is_incomplete = isinstance(error, UndoIncomplete)
+            end = {"state": "failed", "error": f"{type(error).__name__}: {error}", "errorFields": error_fields(error)}
+        finally:
+            child_runs.reset(token)
+        has_undos = "keep" not in step and any(each._marks.has_undos(each._steps) for each in children)
+        self._marks.child_ended(
+            name, is_incomplete=is_incomplete, has_undos=has_undos, has_succeeded="error" not in end
+        )
+        return end
 
 
 def _sent(body: Json) -> Any:
@@ -335,9 +354,35 @@ def _sent(body: Json) -> Any:
 
 
 class MemoryLease(Lease):
+    late_undo_seconds = 20
+    """No test should wait an hour for a function that hangs."""
+
     def __init__(self, memory: MemoryRun) -> None:
         super().__init__(cast(Any, None), _sent(memory.taken()))
-        self._memory = memory
+        self._memory, self._loop_thread = memory, threading.current_thread()
+
+    def awaits_undoing(self, has_failed_for_good: bool) -> bool:
+        return has_failed_for_good or self._memory.must_stop
+
+    def await_stop(self, timeout: float | None) -> bool:
+        """Only code that looks for a cancel gets it during its execution, so that no test depends on timing."""
+        end = time.monotonic() + (math.inf if timeout is None else timeout)
+        while not self.stopping.is_set():
+            if self._memory.must_stop:
+                self._cancel()
+            elif (left := end - time.monotonic()) > 0:
+                self.stopping.wait(min(left, _TICK_MS / 1_000))
+            else:
+                return False
+        return True
+
+    def _cancel(self) -> None:
+        self.may_finish_step = True
+        stop = functools.partial(self.stop, "the run was cancelled", "cancelled")
+        if threading.current_thread() is self._loop_thread:
+            return stop()
+        self.loop.call_soon_threadsafe(stop)
+        self.stopping.wait(_TICK_MS / 1_000)
 
     def throttled(self, budget: str | None) -> None:
         pass

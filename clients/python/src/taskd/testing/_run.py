@@ -10,7 +10,7 @@ import queue
 import threading
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, TypedDict, TypeVar
 
 from .._errors import InvalidRequest
 from .._execution import perform
@@ -23,8 +23,8 @@ from .._processor import Destination, Processor
 from .._task import Task
 from .._threads import Job, Threads, start_daemon
 from ._mailbox import Signal
-from ._marks import UndoIncomplete
-from ._memory import Children, MemoryLease, MemoryRun
+from ._marks import Problem, UndoIncomplete
+from ._memory import Children, MemoryLease, MemoryRun, child_runs
 from ._payments import MemoryPayments
 
 if TYPE_CHECKING:
@@ -42,9 +42,7 @@ class Options(TypedDict, total=False):
     children: Children
     """For each processor that the run calls: a task, or a plain function from the arguments to the result."""
     cancel: threading.Event
-    """Set it, for example in a step, to cancel the run."""
-    strict_cancel: bool
-    """Replaces the setting of the processor or its worker."""
+    """Set it, for example in a step, to cancel the run. The code gets that at its next step or `check`."""
     attempt: int
     attempts_max: int
     """Default: that of the task or the processor, or 14. The failure of the last attempt undoes the steps."""
@@ -89,7 +87,7 @@ def run_processor(processor: Callable[..., Any], arguments: Any = None, **option
 
     After a cancel, after `finish_within` or after a failure for good, each step's `undo` is called first. It then
     raises `Cancelled`, `AttemptStopped` or the processor's error, or `UndoIncomplete` if work may be left.
-    A step's `timeout` passes in real time.
+    A step's `timeout` passes in real time. An undo waits only 30 s for a function that goes on after it.
     """
     return _on_this_thread(lambda start: _run(processor, arguments, options, start))
 
@@ -133,10 +131,8 @@ async def _run(
     if unknown := options.keys() - Options.__optional_keys__:
         raise TypeError(f"there is no option {min(unknown)!r}: pass the run's arguments as one dict")
     processor = given if isinstance(given, Processor) else Processor(given, "test", Destination("test"))
-    if "strict_cancel" in options:
-        processor = processor.options()
-        processor.strict_cancel = options["strict_cancel"]
     memory = _memory_runs(processor, [arguments], options)[0]
+    child_runs.get([]).append(memory)
     try:
         for _ in range(_RESTARTS_MAX + 1):
             report = await _execute(memory, processor, options, start, is_child=is_child)
@@ -145,9 +141,6 @@ async def _run(
                 options.get("unread_signals", []).extend(memory.unread_signals)
                 result = Payload.of(report, "result").copy()
                 return result if is_child else processor._result(result)
-            if memory.must_stop:
-                memory.stop()
-                raise memory.stop_error
             memory.restart(report)
             options.get("restarts", []).append(Payload.of(report, "arguments").value())
     finally:
@@ -169,23 +162,35 @@ async def _execute(
         whole = BatchLease([lease]) if processor.batch else lease
         [(operation, body)] = await perform(whole, processor, options.get("middleware", ()), start, math.inf)
         memory.accept(body)
-        if memory.is_marked and memory.must_stop and operation == "reports":
+        is_unfinished = "restart" in body or (lease.cause and "error" in body)
+        if memory.must_stop and operation == "reports" and (memory.is_marked or is_unfinished):
+            is_executed_again = memory.has_entries
             memory.stop()
+            if not is_executed_again:
+                raise memory.stop_error
         elif lease.error or "error" in body:
             failure = lease.error or InvalidRequest(body["error"])
             is_last = is_child or body.get("final") or lease.run["attempt"] >= lease.run["attemptsMax"]
-            if not (memory.is_marked and is_last) or memory.is_cancelled or "throttle" in body:
+            if not is_last or memory.is_cancelled or "throttle" in body:
                 raise failure
+            if not memory.is_marked:
+                _raise_end(memory.problems, failure)
             memory.stop()
         elif operation == "suspensions":
             memory.resume()
         elif not memory.is_cancelled:
             return body
+        elif "refusedStep" in body:
+            _raise_end({body["refusedStep"]: "refused", **memory.problems}, memory.stop_error)
         elif all(each in lease.run["undos"] for each in memory.undos):  # A call may have succeeded meanwhile.
-            if memory.problems:
-                raise UndoIncomplete(memory.problems) from failure or memory.stop_error
-            raise failure or memory.stop_error
+            _raise_end(memory.problems, failure or memory.stop_error)
     raise AssertionError(f"the run has not ended after {executions_max} waits: let its loop end in this test")
+
+
+def _raise_end(problems: Mapping[str, Problem], error: BaseException) -> NoReturn:
+    if problems:
+        raise UndoIncomplete(problems) from error
+    raise error
 
 
 async def _run_batch(
