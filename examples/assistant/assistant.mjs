@@ -12,7 +12,6 @@ export async function startAssistant({ servers, port, providerUrl, sendWebhook }
   const worker = new Worker({
     servers,
     app,
-    strictCancel: true,
     processors: processors({ client, providerUrl, sendWebhook }),
   });
   await worker.start();

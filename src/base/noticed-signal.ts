@@ -8,8 +8,11 @@
 
 const noticed = new WeakSet<AbortSignal>();
 
-/** Like `controller.abort(reason)`, and begins to watch the signal. Does nothing if that is already aborted. */
-export function abortAndWatch(controller: AbortController, reason: Error): void {
+/**
+ * Like `controller.abort(reason)`, and begins to watch the signal. Does nothing if that is already aborted. `onNoticed`
+ * is called in the async context of each read.
+ */
+export function abortAndWatch(controller: AbortController, reason: Error, onNoticed?: () => void): void {
   const { signal } = controller;
   if (peekReason(signal) !== undefined) return;
   // `fetch` leaves its listener on a signal after the response, until a garbage collection. That listener removes
@@ -18,6 +21,7 @@ export function abortAndWatch(controller: AbortController, reason: Error): void 
   const { removeEventListener } = signal;
   const notice = <V>(value: V): V => {
     noticed.add(signal);
+    onNoticed?.();
     return value;
   };
   const readReason = (): Error => {

@@ -73,3 +73,6 @@ export interface RunTimeline {
   /** Absent if the run was never throttled. */
   readonly throttles?: PastThrottles;
 }
+
+/** How long after a step's timeout its next try, a suspension and the run's end wait for the function of that try. */
+export const lateTryMs = 10_000;

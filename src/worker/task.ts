@@ -135,7 +135,6 @@ const runOptionNames: OptionNames<TaskRunOptions> = {
   start: true,
   close: true,
   stepRetry: true,
-  strictCancel: true,
 };
 const processorNames = {
   ...runOptionNames,

@@ -195,7 +195,6 @@ const workerOptions: OptionNames<TaskWorkerOptions> = {
   codec: true,
   retryRule: true,
   stepRetry: true,
-  strictCancel: true,
   discoveryCache: true,
   logger: true,
   runtime: true,

@@ -29,6 +29,10 @@ export interface Step extends Failing {
   readonly undo?: Undo;
   /** The step has a time limit of 1 s. So many of the first calls take 2 s, ignore their signal, and then succeed. */
   readonly timesOut?: number;
+  /** With `timesOut`: those calls take so many seconds instead, and then note `NAME ends late`. */
+  readonly lateSeconds?: number;
+  /** After a cancel `during` its first call, its function looks whether it should stop, and then returns. */
+  readonly returnsEarly?: true;
   /** What its function does before it returns or throws. */
   readonly does?: Code;
   /** Default: its name. */
@@ -59,7 +63,10 @@ export type Operation =
       readonly child: Code;
       readonly attempts?: number;
       readonly cancellable?: false;
-      readonly undo?: Undo /** Default: the caller's app, `stories`. */;
+      readonly undo?: Undo;
+      /** The call's `keep`. */
+      readonly keepsWork?: true;
+      /** Default: the caller's app, `stories`. */
       readonly app?: 'other';
     }
   | { readonly patched: string; readonly new?: Code; readonly old?: Code }
@@ -154,7 +161,7 @@ export interface Effects {
 export interface Story {
   readonly name: string;
   /** An option of the processor. `stepRetry` gives 3 tries, with 20 minutes between them. */
-  readonly option?: 'strictCancel' | 'stepRetry';
+  readonly option?: 'stepRetry';
   /** The run's `attemptsMax`. Default: 1. */
   readonly attempts?: number;
   /** The run's `finishWithinMs`. */

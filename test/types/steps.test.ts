@@ -58,8 +58,6 @@ export function untyped(): Worker {
         return call('c', { processor: 'whatever', arguments: date });
       },
       flow: { stepRetry: {}, run: ({ day }: { day: number }, { sleep }) => sleep('a', day) },
-      strict: { strictCancel: true, run: ({ day }: { day: number }, { sleep }) => sleep('a', day) },
-      both: { strictCancel: true, stepRetry: {}, run: (_, { sleep }) => sleep('a', 5) },
       managed: { process: (_, { sleep }) => sleep('a', 5) },
     },
   });

@@ -94,7 +94,7 @@ t.test('a cancelled run compensates', async (t) => {
       try {
         await sleep('delivery', day);
       } catch (error) {
-        await step('refund', () => 'refunded');
+        await step('refund', () => 'refunded', { cancellable: false });
         throw error;
       }
     },

@@ -19,7 +19,6 @@ export class ShopProcessors {
     checkout: {
       schema: order,
       stepRetry: { attemptsMax: 10 },
-      strictCancel: true,
       run: (args, context) => this.checkout(args, context),
     },
     reindex: { schema: product, run: ({ sku, cents }) => this.index.put(sku, cents) },

@@ -2,6 +2,7 @@
 import { digestsIn } from '../../base/digest.js';
 import { invalid } from '../../base/errors.js';
 import { stepsInBatch } from '../../model/batches.js';
+import { isStrict } from '../../model/flow-rules.js';
 import { leftArtifactsMax } from '../../model/steps.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { StepDefaults } from '../processors/processor.js';
@@ -48,8 +49,10 @@ export class AttemptFlow {
   signalsRead: SignalsRead | undefined;
   /** The digests of the artifacts of the arguments and the journal, as far as a restart reports them. */
   artifacts: Set<string> | undefined;
-  /** See `RunReport.refused_step`. */
+  /** See `RunReport.refused_step`. It doesn't count with `hasSparedStep`. */
   refusedStep: string | undefined;
+  /** True once the code has asked for a step or a call that is not cancellable. */
+  hasSparedStep = false;
   /** The latest call of `restart`. */
   #restart: { readonly promise: StepPromise; hasFailed: boolean } | undefined;
   /** The processor's promise never settles after a suspension, so code around it must listen here. */
@@ -152,12 +155,15 @@ export class AttemptFlow {
   /** See `TaskContext.restart`. Resolves with a `Restart`. */
   restart(args: unknown): Promise<unknown> {
     const attempt = this.#attempt;
+    const isInStep = this.execution?.tries.origin.current() !== undefined;
+    const problem = isInStep
+      ? `restart was called in the function of a step: ${returnRestart}`
+      : this.#problemWith('restart');
+    const cancel = attempt.stopped?.stopCause === 'cancelled' ? attempt.stopped : undefined;
+    if (problem === '' && (this.start.isCancelled || (cancel && this.execution))) return this.ask('restart', 'restart');
     const checked = async (): Promise<unknown> => {
-      const isInStep = this.execution?.tries.origin.current() !== undefined;
-      const problem = isInStep
-        ? `restart was called in the function of a step: ${returnRestart}`
-        : this.#problemWith('restart');
       if (problem !== '') throw invalid(problem);
+      if (cancel !== undefined) throw cancel;
       return restartWith(args, attempt.task, attempt.format);
     };
     const promise = StepPromise.create(
@@ -244,9 +250,10 @@ export class AttemptFlow {
 
   /** The processor has asked for something cancellable after it has got the cancel. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
-    if (!(this.defaults.strictCancel || this.start.isUndoing) || (kind !== 'step' && kind !== 'call')) return;
-    const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled and has strictCancel';
+    if (!isStrict(this.start) || (kind !== 'step' && kind !== 'call')) return;
+    if (!this.start.isUndoing) this.refusedStep ??= name;
+    const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled';
     const text = `${kind} "${name}" has not begun, because ${cause}: if it undoes work, give it cancellable: false`;
-    this.warnOnce('strictCancel', isRepeated ? undefined : text);
+    this.warnOnce('refusal', isRepeated ? undefined : text);
   }
 }

@@ -141,7 +141,7 @@ export class Attempt extends DispatchedLease {
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      if (this.stopped !== undefined) abortAndWatch(this.#controller, this.stopped);
+      if (this.stopped !== undefined) this.#abort(this.#controller, this.stopped);
     }
     return this.#controller.signal;
   }
@@ -172,7 +172,7 @@ export class Attempt extends DispatchedLease {
 
   /** See `RunReport.refused_step`. */
   get refusedStep(): string | undefined {
-    return this.#flow?.refusedStep;
+    return this.#flow?.hasSparedStep ? undefined : this.#flow?.refusedStep;
   }
 
   /** See `RunReport.accepted`. */
@@ -269,10 +269,10 @@ export class Attempt extends DispatchedLease {
     const error = execution?.returned();
     this.#flow?.writeRepeated();
     const cleaned = this.cleanUp();
-    const paid = execution?.tries.paidEnded();
+    const left = execution?.tries.leftoversEnded();
     const noted = execution?.storeNotes();
-    if (error === undefined && (cleaned ?? paid ?? noted) === undefined) return undefined;
-    return Promise.all([noted, cleaned, paid]).then(([refusal]) =>
+    if (error === undefined && (cleaned ?? left ?? noted) === undefined) return undefined;
+    return Promise.all([noted, cleaned, left]).then(([refusal]) =>
       (error ?? refusal) === undefined ? this.output?.takeFailure() : { error: error ?? refusal },
     );
   }
@@ -350,7 +350,15 @@ export class Attempt extends DispatchedLease {
     if (this.stopped !== undefined) return;
     this.stopped = new AttemptStopped(cause, reason);
     this.#flow?.stop();
-    if (this.#controller !== undefined) abortAndWatch(this.#controller, this.stopped);
+    if (this.#controller !== undefined) this.#abort(this.#controller, this.stopped);
+  }
+
+  /** A step's function may look at the attempt's signal instead of its own. */
+  #abort(controller: AbortController, reason: AttemptStopped): void {
+    abortAndWatch(controller, reason, () => {
+      const begun = this.#flow?.execution?.tries.origin.current();
+      if (begun !== undefined) begun.hasNoticedStop = true;
+    });
   }
 
   /** Does `call`, and then `returned` or `threw`. Never settles if the execution is suspended. */

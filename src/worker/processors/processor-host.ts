@@ -33,6 +33,8 @@ let output: RemoteOutput | undefined;
 /** The working folder after the processor was loaded. Undefined until then. */
 let folder: string | undefined;
 let isOutputEnded = false;
+/** True if a run has left the function of a step behind that has timed out. Only the end of this host stops that. */
+let hasLateTries = false;
 /**
  * Why the current run should stop, or undefined. Kept here because a stop message can arrive while the processor is
  * still being loaded, before the `Attempt` exists.
@@ -49,7 +51,7 @@ const answer = listenToParent((received) => {
         kind: 'taskd report',
         leaseToken,
         ...ending,
-        isReusable: !isOutputEnded && folder === workingFolder(),
+        isReusable: !isOutputEnded && !hasLateTries && folder === workingFolder(),
       } satisfies HostReport),
     );
     return;
@@ -142,10 +144,12 @@ async function run({
     const report = failureReport(error, attempt?.stopCause, classes);
     if (folder === undefined) report.unfit = true;
     if (attempt?.accepted) report.accepted = attempt.accepted;
+    if (attempt?.refusedStep) report.refusedStep = attempt.refusedStep;
     if (attempt?.rootSpan) report.traceparent = attempt.rootSpan;
     return { report, thrown: copyOfThrown(originalOf(error), classes, 'worker') };
   } finally {
     if (attempt !== undefined) attempt.scope.handler = undefined;
+    hasLateTries = attempt?.flow.execution?.tries.hasLateTries === true;
     present = undefined;
     link = undefined;
     log.end();

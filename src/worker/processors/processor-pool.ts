@@ -76,7 +76,7 @@ export interface HostReport {
   readonly thrown?: string;
   /**
    * False if the next run needs a new thread or process: the processor could not be loaded (Node.js caches a failed
-   * import), or it has ended its output or changed its working folder.
+   * import), or it has ended its output, changed its working folder, or left a step behind that has timed out.
    */
   readonly isReusable: boolean;
 }
@@ -266,6 +266,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       if (source.stopped !== undefined && this.#runIn === 'process') host.script.kill();
       else if (this.#hosts.has(host)) this.#idle.add(host);
       if (report.accepted != null) source.flow.acceptance.add(report.accepted);
+      if (report.refusedStep) source.flow.refusedStep = report.refusedStep;
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
         host.suspended.set(leaseToken, source);
         source.flow.throttle = throttle;

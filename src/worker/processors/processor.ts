@@ -181,12 +181,13 @@ export type Related = RunLinks & Pick<TaskContext, 'after'>;
  *
  * These rules hold for a flow that undoes its work in a `catch`, and has begun no step with an `undo`:
  * - A cancelled run that has stored a step _compensates_: it is CANCELLING, and what it awaits throws `AttemptStopped`.
- *   So does each later `sleep` and `waitFor`. Give each step or call that undoes work `cancellable: false`.
+ *   So does each later step, call, wait and `restart`. Give each step or call that undoes work `cancellable: false`.
+ * - If a step or call is refused after that, and the flow has none with `cancellable: false`, the run gets
+ *   `isUndoIncomplete`, and its `error` names that step.
  * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the attempts of
  *   the cancelled children have stopped. It doesn't wait for an attempt that has timed out or lost its worker.
  * - A step or child that still succeeds gives its result. A step that fails throws `AttemptStopped`, with its own error
- *   as the `cause`. If the flow's last step succeeds, nothing throws, and the run ends as SUCCEEDED. Before a `restart`,
- *   it ends as CANCELLED. In both cases nothing is undone.
+ *   as the `cause`. If the flow's last step succeeds, nothing throws, nothing is undone, and the run ends as SUCCEEDED.
  * - The run ends as CANCELLED when the processor returns or rethrows the cancel, and no other branch goes straight on to a
  *   step with `cancellable: false`. Any other error is retried.
  * - After an hour, the run becomes a dead letter, whose replay goes on compensating. A pause doesn't use up that time.
@@ -201,12 +202,6 @@ export interface StepDefaults {
    * the worker's. Default: steps have no retries of their own.
    */
   readonly stepRetry?: Retry;
-  /**
-   * For flows that undo their work in a `catch` instead of declaring an `undo`. After a cancel, only steps and calls with
-   * `cancellable: false` begin. Any other throws `AttemptStopped`, and the run's log names the first. A processor's value
-   * replaces the worker's. Default: false, so they begin as usual, even if a library such as `p-limit` had queued them.
-   */
-  readonly strictCancel?: boolean | undefined;
 }
 
 /**
@@ -248,14 +243,14 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = TaskContex
   readonly batch?: undefined;
 }
 
-/** A function with `stepRetry`, `strictCancel` or both: see `StepDefaults`. */
+/** A function with `stepRetry`: see `StepDefaults`. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type FlowProcessor<A = any, R = unknown, C = TaskContext> = StepDefaults & {
   readonly run: JsonProcessor<A, R, C>;
   readonly bytes?: undefined;
   readonly schema?: undefined;
   readonly batch?: undefined;
-} & ({ readonly stepRetry: Retry } | { readonly strictCancel: boolean });
+} & { readonly stepRetry: Retry };
 
 /**
  * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps
@@ -268,7 +263,6 @@ export interface BatchProcessor<A = any, R = unknown, C = TaskContext> {
   readonly batch: BatchSettings;
   readonly bytes?: undefined;
   readonly stepRetry?: undefined;
-  readonly strictCancel?: undefined;
   /**
    * Checks each item, as in a `SchemaProcessor`. An item that doesn't match is left out of the call. With a schema, the
    * compiler can't infer the parameters of `run`, so write their types.

@@ -1,5 +1,4 @@
-/** The options `stepRetry` and `strictCancel` of workers and processors. */
-import { checkBoolean } from '../../base/option-values.js';
+/** The option `stepRetry` of workers and processors. */
 import { checkRetry } from '../../model/job-definition.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import type { Processor, StepDefaults, TaskContext } from './processor.js';
@@ -7,10 +6,9 @@ import type { Processor, StepDefaults, TaskContext } from './processor.js';
 /** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */
 export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
   return holders.reduce((defaults: StepDefaults, holder) => {
-    const { stepRetry, strictCancel } = (holder ?? {}) as StepDefaults;
+    const { stepRetry } = (holder ?? {}) as StepDefaults;
     checkRetry(stepRetry, 'stepRetry');
-    checkBoolean(strictCancel, 'strictCancel');
-    return Object.assign(defaults, stepRetry && { stepRetry }, strictCancel !== undefined && { strictCancel });
+    return Object.assign(defaults, stepRetry && { stepRetry });
   }, {});
 }
 

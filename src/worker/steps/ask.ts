@@ -19,7 +19,7 @@ import type { StepSpans, TracedRun } from './step-spans.js';
 export type NoteKind = 'setStatus' | 'reply';
 
 /** The functions that a processor can call to use its journal. */
-export type RequestKind = StepFunction | NoteKind;
+export type RequestKind = StepFunction | NoteKind | 'restart';
 
 /** One call of `step`, `sleep`, `waitFor` or `call`, or one note. */
 export class Ask {
@@ -69,6 +69,8 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
   readonly task?: DeclaredTask;
   readonly classes: Classes;
   readonly format: PayloadFormat;
+  readonly attempt: number;
+  readonly attemptsMax: number;
   readonly deadline: number | undefined;
   readonly isInterrupted: boolean;
   readonly scope: HandlerScope;
@@ -82,6 +84,7 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
     throttle: Report | undefined;
     repeatedLines: unknown[] | undefined;
     signalsRead: SignalsRead | undefined;
+    hasSparedStep: boolean;
     ask(kind: RequestKind, name: string, second?: unknown, third?: unknown): Promise<unknown>;
     beginThrottle(thrown: unknown): EarlyThrottle | undefined;
     warnOnce(subject: string, text: string): void;

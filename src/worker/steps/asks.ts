@@ -26,10 +26,11 @@ import type { Step } from './journal-link.js';
 import { messageOf } from './messages.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
 import { errorOfOutcome } from './step-errors.js';
-import { patchName, replyName, statusName, undoName } from './step-keys.js';
+import { patchName, replyName, restartName, statusName, undoName } from './step-keys.js';
 import {
   callStep,
   checkedSignalNames,
+  checkKeep,
   checkStepName,
   replyStep,
   type StepWork,
@@ -46,7 +47,7 @@ import { Verdict } from './verdict.js';
 
 const { StepKind } = taskd;
 
-const taskCallNames = { ...submitNames, cancellable: true, ...undoNames } as const;
+const taskCallNames = { ...submitNames, cancellable: true, keep: true, ...undoNames } as const;
 
 export class Asks {
   readonly verdict: Verdict<Ask>;
@@ -60,6 +61,7 @@ export class Asks {
   #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
   #listWaits = 0;
   #statuses = 0;
+  #restarts = 0;
   /** The requests that came before the journal was read. */
   #early: (() => void)[] = [];
   #hands = 0;
@@ -109,6 +111,11 @@ export class Asks {
       this.#refuse(ask, error, `${kind} has stored nothing`);
     }
     return ask.promise;
+  }
+
+  /** For a call of `restart` after a cancel. Like a sleep, it never begins, and each execution gets the cancel there. */
+  addCancelledRestart(): Promise<unknown> {
+    return this.add('sleep', restartName(++this.#restarts), 0, undefined);
   }
 
   /** Asks for the undo of the step or call `name`, whose mark has the id `mark`. */
@@ -264,6 +271,7 @@ export class Asks {
     ask.classes = partsOf(task).classes;
     checkSubmitOptions(options, `call "${ask.name}"`, taskCallNames);
     this.#declareUndo(ask, options);
+    checkKeep(ask.name, options);
     const given = { ...options, ...(task.app !== attempt.app && { app: task.app }) };
     const bytes = encodeArguments(task, args, codec);
     const parent = spans?.active;
@@ -333,7 +341,8 @@ export class Asks {
     ask.slot = slot;
     if (ask.isAwaited) core.awaited(slot);
     this.onEntered?.(ask);
-    if (core.isCancelHanded && isCancellable && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
+    if (!isCancellable) attempt.flow.hasSparedStep ||= !ask.isNote;
+    else if (core.isCancelHanded && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
       attempt.flow.noteRefusal(kind, name, slot.isCancelled);
     }
   }

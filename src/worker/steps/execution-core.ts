@@ -14,6 +14,7 @@
  *   the processor goes on, the failure is stored first, with the place that it had among the outcomes.
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - A step with `uses` stays NEW while it pays. Once it is paid, all rules for beginning apply to it again.
+ * - A try that has timed out is *late* until its function ends or is given up. Meanwhile, the execution counts as busy.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  * - A step with an undo stores a mark before each try, after it has paid. If the try then may not begin, or has had no
  *   effect, the mark is taken back before the processor gets an outcome. No such step begins in a cancelled run.
@@ -24,13 +25,14 @@ import {
   firstLine,
   hasPassed,
   isSpared,
+  isStrict,
   type OpenWork,
   placeOf,
   type Redo,
   repeats,
   toRedo,
 } from '../../model/flow-rules.js';
-import { beginsWait } from '../../model/step-kinds.js';
+import { beginsWait, lateTryEnd } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
@@ -94,6 +96,8 @@ export class Slot<A> implements Due {
   /** The failure of the try that was running when the run was cancelled. */
   lateFailure: Step | undefined;
   failedTries = 0;
+  /** True while its next try must wait for a late one. */
+  awaitsLateTry = false;
   /** The entry that has opened its wait. */
   wait: JournalEntry | undefined;
   childRun = '';
@@ -147,8 +151,8 @@ export type Action<A> =
 
 const suspendReady = { kind: 'suspend', isReady: true } as const;
 
-function canBegin({ state, payment }: Slot<unknown>): boolean {
-  return state === 'new' && (payment === undefined || payment === 'paid');
+function canBegin({ state, payment, awaitsLateTry }: Slot<unknown>): boolean {
+  return state === 'new' && !awaitsLateTry && (payment === undefined || payment === 'paid');
 }
 
 function isCancellable({ kind, wait, ask }: Slot<Manner>): boolean {
@@ -179,8 +183,8 @@ export class ExecutionCore<A extends Manner> {
   isDraining = false;
   /** Set this too if the execution must not linger. */
   isHeld = false;
-  /** See `StepDefaults.strictCancel`. */
-  isStrict = false;
+  /** Set this if the processor has failed for good, and its run may be undone next. */
+  hasFailedForGood = false;
   /** True once the cancel was thrown into the processor. */
   isCancelHanded = false;
   cancelMode: CancelMode = 'cancelling';
@@ -224,6 +228,10 @@ export class ExecutionCore<A extends Manner> {
   readonly #committing = new Set<string>();
   /** The id of the first entry with the cancel, or 0. */
   #cancelId = 0;
+  /** The number of slots with `awaitsLateTry`. */
+  #recentLateTries = 0;
+  /** The number of late tries of steps with an undo, however old they are. */
+  #markedLateTries = 0;
   #asks = 0;
   #orders = 0;
   #hasAwaitedSinceHand = true;
@@ -247,15 +255,18 @@ export class ExecutionCore<A extends Manner> {
     return this.known < this.#length;
   }
 
-  /** True if a step executes or is being stored. */
+  /** True if a step executes or is being stored, or if a late try must be waited for. */
   get isBusy(): boolean {
-    return this.executing.size + this.#outbox.length + this.#earlyOwn + (this.#marked?.size ?? 0) > 0;
+    if (this.#markedLateTries > 0 && (this.isStopped ? this.isCancelling : this.hasFailedForGood)) return true;
+    return (
+      this.executing.size + this.#outbox.length + this.#earlyOwn + (this.#marked?.size ?? 0) + this.#recentLateTries > 0
+    );
   }
 
   /** True if the processor has reacted to all its outcomes, and no step that is not cancellable is left. */
   get isAtRest(): boolean {
     if (!this.isLoaded || this.#hasJustHanded || this.#outcomes.size > 0 || this.#spared.size > 0) return false;
-    if (this.isBehind || this.#outbox.length + this.#earlyOwn > 0) return false;
+    if (this.isBehind || this.#outbox.length + this.#earlyOwn + this.#recentLateTries > 0) return false;
     return this.cancelMode !== 'cancelling' || this.#awaited.size === 0;
   }
 
@@ -278,7 +289,7 @@ export class ExecutionCore<A extends Manner> {
 
   /** True if a wait may close while the execution is not idle. */
   get shouldWatch(): boolean {
-    return this.#byWait.size > 0 && (this.executing.size > 0 || this.#hasLosers);
+    return this.#byWait.size > 0 && (this.executing.size + this.#recentLateTries > 0 || this.#hasLosers);
   }
 
   /** True until the turn after the start or the latest outcome. The processor can't have done slow work since. */
@@ -358,10 +369,31 @@ export class ExecutionCore<A extends Manner> {
     this.isDraining = this.isHeld = true;
   }
 
-  /** The slot's try has had no effect, and no other entry says so. */
-  unmark(slot: Slot<A>): void {
+  /** The slot's try has had no effect or `isLate`, and no other entry says so. */
+  unmark(slot: Slot<A>, isLate = false): void {
     slot.mark = 'removing';
-    this.#outbox.push({ kind: StepKind.STEP_KIND_UNMARK, name: slot.name });
+    this.#outbox.push({ kind: StepKind.STEP_KIND_UNMARK, name: slot.name, ...(isLate && { isLate, isUnknown: true }) });
+  }
+
+  /** The slot's try has timed out, and its function still executes. */
+  lateTryBegan(slot: Slot<A>): void {
+    slot.awaitsLateTry = true;
+    this.#recentLateTries++;
+    if (slot.hasUndo) this.#markedLateTries++;
+  }
+
+  /** The slot's next try, a suspension and the run's end no longer wait for its late try. Only an undoing still does. */
+  lateTryReleased(slot: Slot<A>): void {
+    slot.awaitsLateTry = false;
+    this.#recentLateTries--;
+    if (slot.state === 'new' && !this.#toBegin.includes(slot)) this.#toBegin.push(slot);
+  }
+
+  /** The function of a late try has ended. */
+  lateTryEnded(slot: Slot<A>): void {
+    if (!slot.hasUndo) return;
+    this.#markedLateTries--;
+    this.#outbox.push(lateTryEnd(slot.name));
   }
 
   /** Takes back the marks of the tries that may not begin. `isOver`: none may. */
@@ -584,7 +616,7 @@ export class ExecutionCore<A extends Manner> {
   #cancelRefused(): void {
     for (const slot of this.#toBegin) {
       const isOpen = slot.state === 'new' || slot.state === 'open';
-      if (isOpen && cancelRefuses(workOf(slot), this.#cancelId, this.isStrict)) this.#cancel(slot);
+      if (isOpen && cancelRefuses(workOf(slot), this.#cancelId, isStrict(this.#start))) this.#cancel(slot);
     }
   }
 
@@ -623,6 +655,7 @@ export class ExecutionCore<A extends Manner> {
     const { id, step } = entry;
     if (id !== 0) {
       this.storedCount++;
+      if (step.endsLateTry) return;
       if (!this.isLoaded) this.#lastStored = this.known;
     }
     const kind = waitKinds[step.insteadOf || step.kind!] ?? 'step';

@@ -11,10 +11,12 @@
 import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { stepsMax, undoingStepsMax } from '../../model/steps.js';
+import { compensationMsMax, stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import type { Timer } from '../../runtime/clock.js';
 import { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
+import { failureReport } from '../attempts/report.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, ExecutingAttempt, RequestKind, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
@@ -33,6 +35,8 @@ import { cancelled } from './verdict.js';
 const storeCountMax = 1_024;
 /** This long after a processor has thrown, its waits reject, because a step that still executes may be awaiting one. */
 const strandedMs = 10_000;
+/** A failed attempt stops waiting for late tries this long before it would time out. */
+const beforeTimeoutMs = 1_000;
 const limitCodes = [ErrorCode.QUOTA, ErrorCode.TOO_LARGE];
 /** The refusals that concern one step, so that the processor may handle them. */
 const stepCodes: readonly ErrorCode[] = [...limitCodes, ErrorCode.INVALID, ErrorCode.FORBIDDEN, ErrorCode.NOT_FOUND];
@@ -64,10 +68,9 @@ export class Execution {
   #onQuiet: (() => void) | undefined;
 
   constructor(attempt: ExecutingAttempt) {
-    const { link, start, defaults } = attempt.flow;
+    const { link, start } = attempt.flow;
     const { clock } = attempt.stepHost!;
     const core = (this.#core = new ExecutionCore<Ask>(start, () => this.#mayBegin()));
-    core.isStrict = defaults.strictCancel === true;
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
     const spans = (core.observer = span && new StepSpans(attempt, span, start, clock));
     this.#shared = {
@@ -124,6 +127,7 @@ export class Execution {
   ask(kind: RequestKind, name: string, second: unknown, third: unknown): Promise<unknown> {
     if (this.#state === 'running') {
       if (kind === 'setStatus' || kind === 'reply') return this.#asks.addNote(kind, name, second, third as number);
+      if (kind === 'restart') return this.#asks.addCancelledRestart();
       return kind === 'patched' ? this.#asks.patched(name) : this.#asks.add(kind, name, second, third);
     }
     if (this.#state === 'suspended') {
@@ -241,15 +245,30 @@ export class Execution {
       for (const { slot, reject } of this.#shared.unsettled)
         if (slot?.state === 'new' || slot?.state === 'open' || slot?.state === 'throttled') reject(error);
     });
+    const undoingTimer = this.tries.hasLateTries ? this.#awaitLateTries(thrown) : undefined;
     await new Promise<void>((resolve) => {
       this.#onQuiet = resolve;
       this.#plan();
     });
     timer.cancel();
+    undoingTimer?.cancel();
     if (thrown instanceof Undone) return { error: thrown };
     if (!this.#core.isStopped && this.#shared.broken === undefined) this.#asks.warnOfLostNotes();
     const throttle = this.#shared.broken === undefined ? this.tries.longestThrottle() : undefined;
     return { error: throttle ?? this.#asks.verdict.judged(this.#shared.broken ?? thrown) };
+  }
+
+  /** If the run fails for good, its undos wait for late tries. The attempt's timeout must not replace its error. */
+  #awaitLateTries(thrown: unknown): Timer | undefined {
+    const { attempt, clock, broken } = this.#shared;
+    const { nonRetryable, throttle } = failureReport(this.#asks.verdict.judged(broken ?? thrown));
+    if (throttle != null || !(nonRetryable || attempt.attempt >= attempt.attemptsMax)) return undefined;
+    const leftMs = (attempt.deadline ?? Number.POSITIVE_INFINITY) - beforeTimeoutMs - clock.wallMs();
+    this.#core.hasFailedForGood = true;
+    return clock.timer(Math.max(0, Math.min(compensationMsMax, leftMs)), () => {
+      this.#core.hasFailedForGood = false;
+      this.#plan();
+    });
   }
 
   #plan(): void {

@@ -15,8 +15,12 @@ export interface StepTry extends PartScope {
   paid?: PaidCall;
   /** Set once the step's function has read it. */
   signal?: AbortSignal;
+  /** Set once the step's function has noticed the abort of the attempt's signal. */
+  hasNoticedStop?: true;
   /** Set once the step's `timeoutMs` is over. */
   timeout?: Error;
+  /** True from then until its function has ended. */
+  isLate?: boolean;
 }
 
 interface EmittingAttempt {

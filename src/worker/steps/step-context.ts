@@ -12,7 +12,11 @@ export interface StepInfo {
    * to the system that the step changes, because a step is repeated if its worker dies before the result is stored.
    */
   readonly idempotencyKey: string;
-  /** Aborted when the attempt should stop, after the step's `timeoutMs`, or when the processor has returned without waiting for this step. */
+  /**
+   * Aborted when the attempt should stop, after the step's `timeoutMs`, or when the processor has returned without waiting
+   * for this step. If the function reads `aborted` or `reason` after that, and then returns, it ends as if it had thrown
+   * the reason.
+   */
   readonly signal: AbortSignal;
   /**
    * Adds a value to the output of this try of the step. Use it instead of the context's `emit` in the callbacks of a
@@ -63,17 +67,20 @@ export interface StepOptions<V = any> extends UndoOptions<V> {
   readonly retry?: Retry;
   /**
    * Limits each try of the step, and of its undo; at most 7 days. The try's signal is then aborted, and it fails with an
-   * error named `TimeoutError`, without waiting for the function. The usual retries follow. What the function returns
-   * later is ignored, so its work may exist without a result. Default: no limit.
+   * error named `TimeoutError` at once. What the function returns later is ignored, so its work may exist without a result.
+   *
+   * The step's next try and the run's end wait for that function for up to 10 s. If the step has an `undo`, the run's
+   * undoing waits for up to an hour. If the function is given up, the step's outcome stays unknown, even if a later try
+   * succeeds. Default: no limit.
    */
   readonly timeoutMs?: number | undefined;
   /**
    * Set this to false for a step that undoes work in a `catch`, such as a refund. Default: true.
    *
-   * A first cancel then doesn't interrupt this step: its signal isn't aborted, and its retries go on. Your code gets
-   * the cancel after all such steps have ended, in the other steps and waits that are open then, or else in the next
-   * one. So the step's function must not await another step or wait. A second cancel ends the run all the same. A step
-   * with `undo` never begins a try after a cancel.
+   * Only such steps begin after a cancel. A cancel doesn't interrupt them either: their signal isn't aborted, and their
+   * retries go on. Your code gets the cancel after all such steps have ended, in the other steps and waits that are open
+   * then, or else in the next one. So the step's function must not await another step or wait. A cancel with `force` ends
+   * the run all the same. A step with `undo` never begins a try after a cancel.
    */
   readonly cancellable?: boolean;
   /**
@@ -144,8 +151,14 @@ export interface ChildRun
   readonly overlap?: 'cancel-previous';
   /** The child's app. The worker's token needs the right to submit to it. Default: the parent's app. */
   readonly app?: string;
-  /** As for a step: with false, a first cancel of the caller lets this child begin and finish. Default: true. */
+  /** As for a step: with false, a cancel of the caller lets this child begin and finish. Default: true. */
   readonly cancellable?: boolean;
+  /**
+   * Set this to true if the child's work should stay when the caller is undone. If a child that has succeeded had steps
+   * with an `undo`, its call needs `keep` or an `undo` of its own. Otherwise a caller that is undone gets
+   * `isUndoIncomplete`, and its `error` names the call. Default: false.
+   */
+  readonly keep?: boolean | undefined;
 }
 
 /** What a step gives if its function returns `R`. `T` and `L` are as in `TaskContext`. */

@@ -53,3 +53,8 @@ function fitted(before: string, name: string, after: string): string {
   const whole = before + name + after;
   return whole.length <= stepNameLengthMax ? whole : before + uuidV8(name) + after;
 }
+
+/** The entry in which a call of `restart` has got the cancel. `number` counts such calls from 1. */
+export function restartName(number: number): string {
+  return waitName('taskd.restart', number);
+}

@@ -55,7 +55,7 @@ const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
 const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true, until: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
-const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true, ...undoNames };
+const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true, keep: true, ...undoNames };
 const once = 'leave it out, because a call submits its child only once';
 const ownChild = 'each call has a child of its own, so use runs.submit in a step';
 const childRemedies = { idempotencyKey: once, idempotencyMs: once, debounce: ownChild };
@@ -206,19 +206,29 @@ export function taskChild(name: string, submission: Submission): ChildRun {
   throw invalid(`${problem}: give the call the options { ${off} }, or use client.submit in a step`);
 }
 
-/** `cancellable` also counts where a step has it, because ignoring it there would leave work undone. */
+/** Throws INVALID if the `keep` of a call is wrong. */
+export function checkKeep(name: string, options: Pick<ChildRun, 'keep' | 'undo'> | undefined): void {
+  checkBoolean(options?.keep, `keep of call "${name}"`);
+  if (!options?.keep || options.undo === undefined) return;
+  throw invalid(`call "${name}" has keep and undo, but its child's work either stays or is undone: leave one out`);
+}
+
+/** `cancellable` and `keep` also count where a step has its options, because ignoring them there would be a trap. */
 export function callStep(
   name: string,
   run: ChildRun,
-  options: StepOptions | undefined,
+  options: Pick<ChildRun, 'cancellable' | 'keep' | 'undo'> | undefined,
   clock: Clock,
   format: PayloadFormat,
 ): Step {
   checkOptions(run, `the run of call "${name}"`, childOptions, childRemedies);
-  const { app, cancellable = options?.cancellable, undo: _undo, undoRetry: _undoRetry, ...submission } = run;
+  const { app, cancellable = options?.cancellable, keep = options?.keep, undo = options?.undo, ...rest } = run;
+  const { undoRetry: _undoRetry, ...submission } = rest;
+  checkKeep(name, { keep, undo });
   checkBoolean(cancellable, `cancellable of call "${name}"`);
   if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
   if (app !== undefined) checkName(app, `the app of call "${name}"`);
   const child = runSubmit(0, submission, clock, format);
-  return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child, isSpared: cancellable === false || null };
+  const isSpared = cancellable === false || null;
+  return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child, isSpared, ...(keep && { keepsWork: true }) };
 }

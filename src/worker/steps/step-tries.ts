@@ -1,6 +1,7 @@
 /** Calls the functions of an execution's steps, and turns what they return or throw into entries of the journal. */
 
-import { isRetryError, retryErrorKey } from '../../base/thrown.js';
+import { abortAndWatch, peekReason, wasNoticed } from '../../base/noticed-signal.js';
+import { isRetryError, meansThrow } from '../../base/thrown.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, isRawBytes, ways } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -50,13 +51,20 @@ export class StepTries {
     return this.#throttle;
   }
 
+  /** True if the function of a try that has timed out still executes. */
+  get hasLateTries(): boolean {
+    return this.#timeouts?.hasLateTries === true;
+  }
+
   /**
-   * Call this when the processor has returned. A report ends all payments, so it must wait for the paid tries that have
-   * lost a race. Undefined if none executes.
+   * Call this when the processor has returned. A report ends all payments and frees the run's key, so it must wait for
+   * late tries, and for the paid tries that have lost a race. Undefined if none executes.
    */
-  paidEnded(): Promise<void> | undefined {
-    if (this.#paidTries === 0) return undefined;
-    return wokenWithin(this.#shared.clock, paidGraceMs, (wake) => void (this.#onPaidEnded = wake));
+  leftoversEnded(): Promise<unknown> | undefined {
+    const late = this.#timeouts?.lateEnded();
+    if (this.#paidTries === 0) return late;
+    const paid = wokenWithin(this.#shared.clock, paidGraceMs, (wake) => void (this.#onPaidEnded = wake));
+    return Promise.all([late, paid]);
   }
 
   /**
@@ -87,11 +95,11 @@ export class StepTries {
     const ended = (value: unknown, failure?: { readonly error: unknown }): void => {
       const ranMs = Math.round(clock.monotonicMs() - beganMs);
       this.#timeouts?.ended(begun);
+      if (this.abortReason !== undefined && failure === undefined) failure = this.#earlyReturn(begun, value);
       const isUnknown = ask.undo !== undefined && this.#mayHaveWorked(begun, value, failure);
-      if (work.uses !== undefined) {
-        link.payments().end(ask.name);
-        if (--this.#paidTries === 0) this.#onPaidEnded?.();
-      }
+      if (begun.isLate) this.#follow(ask, work, begun);
+      else if (work.uses !== undefined) link.payments().end(ask.name);
+      if (work.uses !== undefined && --this.#paidTries === 0) this.#onPaidEnded?.();
       // The function may have caught the rejection of its call, so its value may not be the real one.
       failure ??= this.#shared.broken ? { error: this.#shared.broken } : attempt.output?.takeUnseen();
       try {
@@ -101,6 +109,7 @@ export class StepTries {
         this.#tryFailed(ask, work, thrown, {
           ranMs,
           ...(isUnknown && { isUnknown }),
+          ...(isUnknown && begun.isLate && { isLate: true }),
           ...(ask.undoes && { undoes: ask.undoes }),
         });
         this.prepare(ask, work);
@@ -116,11 +125,23 @@ export class StepTries {
     });
   }
 
+  /** A late try keeps its share of a concurrency for as long as the step's next try waits for it. */
+  #follow(ask: Ask, { uses }: StepWork, begun: StepTry): void {
+    this.#timeouts!.follow(ask, begun, () => uses && this.#shared.link.payments().end(ask.name));
+  }
+
+  /** The failure that replaces the value of a function that has noticed its abort, because its work may be half done. */
+  #earlyReturn(begun: StepTry, value: unknown): { readonly error: unknown } | undefined {
+    return (begun.hasNoticedStop || wasNoticed(begun.signal)) && !meansThrow(value)
+      ? { error: this.abortReason }
+      : undefined;
+  }
+
   /** False if the function has failed by itself, which means that it has had no effect. */
   #mayHaveWorked(begun: StepTry, value: unknown, failure: { readonly error: unknown } | undefined): boolean {
     if (failure === undefined) return !meansThrow(value);
     if (isRetryError(failure.error, 'NonRetryable')) return false;
-    const isInterrupted = begun.signal?.aborted || this.#shared.attempt.isInterrupted;
+    const isInterrupted = peekReason(begun.signal) !== undefined || this.#shared.attempt.isInterrupted;
     return isInterrupted || begun.timeout !== undefined || failure.error instanceof AttemptStopped;
   }
 
@@ -134,7 +155,7 @@ export class StepTries {
       // The controller may belong to the next try by now.
       if (begun.timeout !== undefined) return (begun.signal ??= AbortSignal.abort(begun.timeout));
       ask.controller ??= new AbortController();
-      if (this.abortReason !== undefined && !this.#isSpared(ask)) ask.controller.abort(this.abortReason);
+      if (this.abortReason !== undefined && !this.#isSpared(ask)) abortAndWatch(ask.controller, this.abortReason);
       return (begun.signal = ask.controller.signal);
     };
     const { attempt } = this.#shared;
@@ -158,12 +179,15 @@ export class StepTries {
     }
   }
 
-  /** `fields` are added to the try's entry. */
-  #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, fields: Step): void {
+  /** The fields of `stored` are added to the try's entry. */
+  #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, stored: Step): void {
     const slot = ask.slot!;
-    const failure = { ...failureStep(slot.name, thrown, this.#shared.attempt.classes), ...fields };
+    const failure = { ...failureStep(slot.name, thrown, this.#shared.attempt.classes), ...stored };
+    // A failure that is stored only later must not count the late try again.
+    const { isLate, ...fields } = stored;
     const unmark = (): void => {
-      if (slot.hasUndo && !fields.isUnknown) this.#core.unmark(slot);
+      if (isLate) this.#core.unmark(slot, true);
+      else if (slot.hasUndo && !fields.isUnknown) this.#core.unmark(slot);
     };
     const retryEntry = ({ delayMs }: { delayMs: number }): Step => {
       return { ...failure, kind: StepKind.STEP_KIND_RETRY, delayMs, idempotencyKey: this.#keyOf(slot) };
@@ -224,7 +248,7 @@ export class StepTries {
   abort(reason: Error): void {
     this.abortReason ??= reason;
     for (const { ask } of [...this.#core.executing])
-      if (!this.#isSpared(ask!)) ask!.controller?.abort(this.abortReason);
+      if (ask!.controller !== undefined && !this.#isSpared(ask!)) abortAndWatch(ask!.controller, this.abortReason);
   }
 
   #isSpared(ask: Ask): boolean {
@@ -234,11 +258,6 @@ export class StepTries {
 
 async function callAsync(fn: StepWork['fn'], info: Parameters<StepWork['fn']>[0]): Promise<unknown> {
   return await fn(info);
-}
-
-/** `return new NonRetryable(…)` means `throw`, as in a processor. */
-function meansThrow(returned: unknown): boolean {
-  return typeof returned === 'object' && returned !== null && retryErrorKey in returned;
 }
 
 export function resultsOf(name: string): string {

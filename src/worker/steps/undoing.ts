@@ -57,7 +57,6 @@ export class Undoing {
   constructor(shared: Shared, asks: Asks) {
     this.#shared = shared;
     this.#asks = asks;
-    shared.core.isStrict = true;
     shared.core.cancelMode = 'seeking';
     asks.onEntered = (ask) => this.#entered(ask);
     shared.attempt.defer(() => this.#timer?.cancel());

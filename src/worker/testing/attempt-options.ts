@@ -105,7 +105,6 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   signals: true,
   children: true,
   stepRetry: true,
-  strictCancel: true,
   retries: true,
   budgets: true,
   drive: true,

@@ -50,7 +50,7 @@ function endOf(
   if (run.state === RunState.SUCCEEDED)
     return { outcome: 'succeeded', value: resultValue(result, runs.of(run.run).format) };
   const own = ownEnding(run, runs.of(run.run).endings.get(run.run), hasMarks, text);
-  const error = hasMarks && run.undoLeft !== undefined ? new Error(text, { cause: own.error }) : own.error;
+  const error = run.undoLeft !== undefined ? new Error(text, { cause: own.error }) : own.error;
   if (run.state === RunState.CANCELLED) return { outcome: 'cancelled', error };
   if (run.state === RunState.TIMED_OUT) return { outcome: 'timed-out', error };
   const hasUndoFailed = steps.some(({ undoes, state }) => undoes !== undefined && state === 'failed');

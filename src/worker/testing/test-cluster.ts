@@ -306,7 +306,8 @@ export class TestCluster implements AttemptParts {
     else {
       // No other worker could accept arguments that this one refuses.
       const facts = { run: lease.run, token: lease.token, accepted: attempt.accepted ?? null, refusesArguments: null };
-      this.shard.report({ ...ending.report, ...facts, ...(verdict === 'final' && lastFailure) });
+      const refusedStep = attempt.refusedStep ?? null;
+      this.shard.report({ ...ending.report, ...facts, refusedStep, ...(verdict === 'final' && lastFailure) });
     }
     this.decide();
   }

@@ -38,7 +38,7 @@ export type Feature =
   | 'cancel' | 'retryNow' | 'replay' | 'purge' | 'erase' | 'backfill' | 'bulk cancel' | 'fromStep' | 'remove job'
   | 'pause' | 'paused worker' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
-  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'strictCancel' | 'tasks' | 'setSlots'
+  | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'tasks' | 'setSlots'
   | 'reads' | 'lagging owner' | 'late leases' | 'mailbox' | 'undo' | 'deploys';
 
 interface Row {
@@ -122,7 +122,6 @@ export const table: Readonly<Record<Feature, Row>> = {
   'children that undo': { of: 'run', chance: 0.1, needs: ['children'] },
   tasks: { of: 'cluster', chance: 0.4 },
   setSlots: { of: 'cluster' },
-  strictCancel: { of: 'cluster', needs: ['steps'] },
   'step retries': { of: 'run', needs: ['steps', 'failures'] },
   'large values': { of: 'run', chance: 0.1 },
   batch: { of: 'run', excludes: ['steps'] },

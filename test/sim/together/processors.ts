@@ -73,7 +73,7 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
   };
   const place = workerId === 'worker-1' ? { tags: ['large'], zone: 'zone-1' } : { zone: 'zone-2' };
   const slots = ledger.dice.for(workerId).pick(1, 2, 4, 8);
-  const options = { servers, runtime, workerId, slots, strictCancel: ledger.has('strictCancel'), ...place };
+  const options = { servers, runtime, workerId, slots, ...place };
   const tasksOf = (app: string) =>
     Object.entries(processors).map(([name, form]) =>
       declare({ app, name, retry: usualRetry, ...((typeof form === 'function' ? { run: form } : form) as object) }),
@@ -239,10 +239,8 @@ class Execution {
 
   async #undo(context: TaskContext): Promise<void> {
     const { recipe, did } = this.#call.run;
-    if (this.#ledger.has('strictCancel')) {
-      const problem = `steps: ${this.#call.run} begins a cancellable step after its cancel`;
-      await context.step('queued', () => this.#ledger.broken(problem)).catch(() => {});
-    }
+    const problem = `steps: ${this.#call.run} begins a cancellable step after its cancel`;
+    await context.step('queued', () => this.#ledger.broken(problem)).catch(() => {});
     await this.#step(context, 'undo');
     if (recipe!.undoer === undefined) return;
     await this.#callChild(context, recipe!.undoer).catch((error: unknown) => {
@@ -253,7 +251,7 @@ class Execution {
 
   async #callChild(context: TaskContext, child: Recipe): Promise<void> {
     const task = taskOf(child, this.#call.task.number);
-    const cancellable = !this.#ledger.has('strictCancel') || child !== this.#call.run.recipe!.undoer;
+    const cancellable = child !== this.#call.run.recipe!.undoer;
     const settings = { ...(child.settings as ChildRun), app: child.app, arguments: task, cancellable };
     const value = await context.call(child.name, settings);
     const { parts, broadcast, summary } = child.settings;

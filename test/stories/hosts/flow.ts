@@ -1,5 +1,6 @@
 /** Interprets the code of a story with the public API. clients/python/tests/story_flow.py does the same in Python. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { peekReason } from '../../../src/base/noticed-signal.js';
 import {
   AttemptStopped,
   NonRetryable,
@@ -27,7 +28,6 @@ import {
 
 /** The processors besides `flow`, and their options. */
 export const processorOptions = {
-  strictCancel: { strictCancel: true },
   stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
 } as const;
 
@@ -97,7 +97,7 @@ class Flow {
     const spared = 'cancellable' in op ? { cancellable: false } : {};
     if ('step' in op) {
       const retry = op.tries === undefined ? {} : { retry: { attemptsMax: op.tries, delaysMs: [hourMs / 3] } };
-      return context.step(op.step, ({ idempotencyKey }) => this.#inStep(op, idempotencyKey), {
+      return context.step(op.step, (info) => this.#inStep(op, info), {
         ...retry,
         ...spared,
         ...this.#undoOf(op.step, op.undo),
@@ -122,7 +122,7 @@ class Flow {
       const script = { ...this.#script, code: op.child, isChild: true, isSpared: op.cancellable === false };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
       const options = { retry, ...spared, ...this.#undoOf(op.call, op.undo), ...(op.app && { app: op.app }) };
-      return context.call(op.call, { processor: 'flow', arguments: script, ...options });
+      return context.call(op.call, { processor: 'flow', arguments: script, keep: op.keepsWork, ...options });
     }
     if ('patched' in op) return context.patched(op.patched);
     if ('emit' in op) return this.#emit(this.#notes.count('reached', op.emit) > 1 ? (op.later ?? op.emit) : op.emit);
@@ -147,19 +147,22 @@ class Flow {
   #undoOf(name: string, op: Undo | undefined): UndoOptions {
     if (op === undefined) return {};
     const step = `undo ${name}`;
-    const undo = (result: unknown, { idempotencyKey }: StepInfo): Promise<unknown> => {
+    const undo = (result: unknown, info: StepInfo): Promise<unknown> => {
       this.#notes.add('reached', step);
       this.#notes.add('got', step, result);
-      return this.#inStep({ ...op, step }, idempotencyKey);
+      return this.#inStep({ ...op, step }, info);
     };
     return { undo, undoRetry: op.tries === undefined ? undefined : { attemptsMax: op.tries, delaysMs: [hourMs / 3] } };
   }
 
-  async #inStep(op: Step, key: string): Promise<unknown> {
-    this.#notes.add('did', op.step, key);
+  async #inStep(op: Step, info: StepInfo): Promise<unknown> {
+    this.#notes.add('did', op.step, info.idempotencyKey);
     const calls = this.#notes.count('did', op.step);
     // Real time: a step's time limit is its worker's, and doesn't follow the story's clock.
-    if (calls <= (op.timesOut ?? 0)) await delay(2_000, undefined, { ref: false });
+    if (calls <= (op.timesOut ?? 0)) {
+      await delay((op.lateSeconds ?? 2) * 1_000, undefined, { ref: false });
+      if (op.lateSeconds !== undefined) this.#notes.add('did', `${op.step} ends late`);
+    }
     await this.#run(op.does);
     if (op.used !== undefined) await this.#context.used(op.used);
     for (const [index, event] of this.#script.events.entries()) {
@@ -167,7 +170,8 @@ class Flow {
       await poll(() => this.#notes.count('happened', index) > 0);
       // Only a cancel with force reaches an undo.
       const isReached = 'cancel' in event && (event.force === true || !op.step.startsWith('undo '));
-      if (isReached && !this.#script.isSpared) await poll(() => this.#context.signal.aborted);
+      if (isReached && !this.#script.isSpared) await poll(() => peekReason(this.#context.signal) !== undefined);
+      if (op.returnsEarly && info.signal.aborted) return 'half';
     }
     failIfDue(op, calls);
     return 'returns' in op ? op.returns : op.step;

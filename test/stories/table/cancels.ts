@@ -28,13 +28,33 @@ export const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['book', 'charge', 'release'], got: { charge: 'throws the cancel' } },
   },
   {
-    name: 'after a cancel, new steps and calls work',
-    code: booking(
-      [{ waitFor: 'paid' }],
-      [{ step: 'note' }, { call: 'refund', child: [{ step: 'pay back' }] }, release],
-    ),
+    name: 'a refund that lacks cancellable: false is refused, and the run names it',
+    code: booking([{ waitFor: 'paid' }], [{ step: 'refund' }]),
     events: [{ waitingAt: 'paid', cancel: true }],
-    expect: { state: 'CANCELLED', did: ['book', 'note', 'pay back', 'release'] },
+    expect: { state: 'CANCELLED', did: ['book'], isUndoIncomplete: true, left: ['refund'] },
+  },
+  {
+    name: 'a loop that catches the cancel begins no further step or call',
+    code: [
+      { try: [{ step: 'mail 1' }], catch: [] },
+      { try: [{ step: 'mail 2' }], catch: [] },
+      { try: [{ call: 'mail 3', child: [{ step: 'send' }] }], catch: [] },
+      { try: [{ step: 'mail 4' }], catch: [] },
+    ],
+    events: [{ during: 'mail 1', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['mail 1'], isUndoIncomplete: true, left: ['mail 3'] },
+  },
+  {
+    name: 'the step that gets the cancel does not count as refused',
+    code: [{ step: 'book' }, { step: 'ship' }],
+    events: [{ during: 'book', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book'], isUndoIncomplete: false },
+  },
+  {
+    name: 'a cancel just before a restart is thrown by the restart',
+    code: booking([{ step: 'charge' }, { restart: [{ step: 'next round' }] }]),
+    events: [{ during: 'charge', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'charge', 'release'], restarts: 0, isUndoIncomplete: false },
   },
   {
     name: 'after a cancel, new sleeps and waits throw',
@@ -69,6 +89,12 @@ export const cancels: readonly Story[] = [
     code: booking([{ step: 'ship' }]),
     events: [{ during: 'ship', cancel: true }],
     expect: { state: 'SUCCEEDED', did: ['book', 'ship'], result: 'ship' },
+  },
+  {
+    name: 'a last step that notices the cancel and returns has not succeeded',
+    code: booking([{ step: 'ship', returnsEarly: true }]),
+    events: [{ during: 'ship', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['book', 'ship', 'release'] },
   },
   {
     name: 'a cancel passes over the steps that are not cancellable',
@@ -177,8 +203,7 @@ export const cancels: readonly Story[] = [
     },
   },
   {
-    name: 'strictCancel begins only the steps that are not cancellable, and the log names the first other one',
-    option: 'strictCancel',
+    name: 'after a cancel, only the steps that are not cancellable begin, and the log names the first other one',
     code: booking([{ waitFor: 'paid' }], [{ try: [{ step: 'mail' }], catch: [release] }, { step: 'survey' }]),
     events: [{ waitingAt: 'paid', cancel: true }],
     expect: {
@@ -186,11 +211,11 @@ export const cancels: readonly Story[] = [
       did: ['book', 'release'],
       got: { mail: 'throws the cancel', survey: 'throws the cancel' },
       warnsOf: ['mail'],
+      isUndoIncomplete: false,
     },
   },
   {
-    name: 'strictCancel begins only the calls that are not cancellable',
-    option: 'strictCancel',
+    name: 'after a cancel, only the calls that are not cancellable begin',
     code: booking(
       [{ waitFor: 'paid' }],
       [
@@ -202,15 +227,13 @@ export const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['book', 'pay back'], got: { refund: 'pay back', survey: 'throws the cancel' } },
   },
   {
-    name: 'strictCancel changes nothing without a cancel',
-    option: 'strictCancel',
+    name: 'after a failure, the steps of a catch begin as usual',
     code: booking([{ step: 'charge', fails: 1 }], [{ step: 'mail' }]),
     expect: { state: 'DEAD', did: ['book', 'charge', 'mail'] },
   },
   ...[{}, { settled: true } as const].map(
     (how): Story => ({
-      name: `strictCancel stops queued steps that are awaited with ${'settled' in how ? 'allSettled' : 'all'}`,
-      option: 'strictCancel',
+      name: `a cancel stops queued steps that are awaited with ${'settled' in how ? 'allSettled' : 'all'}`,
       code: booking([{ all: [1, 2, 3, 4, 5].map((n) => ({ step: `mail ${n}` })), queued: true, ...how }]),
       events: [{ during: 'mail 2', cancel: true }],
       expect: { state: 'CANCELLED', did: ['book', 'mail 1', 'mail 2', 'release'] },

@@ -1,5 +1,9 @@
 /** Children: docs/guide/steps.md. */
-import type { Story } from '../story.js';
+import type { Step, Story } from '../story.js';
+
+const room: Step = { step: 'room', undo: {} };
+const charge: Step = { step: 'charge', undo: {} };
+const fail: Step = { step: 'confirm', fails: 'always' };
 
 export const children: readonly Story[] = [
   {
@@ -30,6 +34,31 @@ export const children: readonly Story[] = [
       { sleep: 'pause', hours: 1 },
     ],
     expect: { state: 'SUCCEEDED', did: ['card', 'invoice'], got: { pay: 'throws StepFailed of Declined' } },
+  },
+  {
+    name: 'a caller that is undone names a call whose child keeps work that has an undo',
+    code: [room, { call: 'pay', child: [charge] }, fail],
+    expect: { state: 'DEAD', did: ['room', 'charge', 'confirm', 'undo room'], isUndoIncomplete: true, left: ['pay'] },
+  },
+  {
+    name: "a call with keep leaves its child's work, and the caller's undoing is complete",
+    code: [room, { call: 'pay', child: [charge], keepsWork: true }, fail],
+    expect: { state: 'DEAD', did: ['room', 'charge', 'confirm', 'undo room'], isUndoIncomplete: false },
+  },
+  {
+    name: "a call's own undo answers for its child's work",
+    code: [{ call: 'pay', child: [charge], undo: {} }, fail],
+    expect: { state: 'DEAD', did: ['charge', 'confirm', 'undo pay'], isUndoIncomplete: false },
+  },
+  {
+    name: 'a call cannot have both keep and an undo',
+    code: [{ call: 'pay', child: [charge], keepsWork: true, undo: {} }],
+    expect: { state: 'DEAD', did: [] },
+  },
+  {
+    name: "a caller without undos inherits its child's incomplete undoing",
+    code: [{ call: 'pay', child: [{ step: 'charge', undo: { fails: 'always', error: 'NonRetryable' } }, fail] }],
+    expect: { state: 'DEAD', isUndoIncomplete: true, left: ['pay'] },
   },
   {
     name: 'a child has its own attempts',

@@ -24,7 +24,9 @@ export const payments: readonly Story[] = [
   {
     name: 'a cancel reaches a retry that waits for its budget',
     budgets: { daily: { hours: 24 } },
-    code: [{ try: [{ step: 'ask', uses: { daily: 1 }, tries: 3, fails: 1 }], catch: [{ step: 'undo' }] }],
+    code: [
+      { try: [{ step: 'ask', uses: { daily: 1 }, tries: 3, fails: 1 }], catch: [{ step: 'undo', cancellable: false }] },
+    ],
     events: [{ hour: 3, cancel: true }],
     expect: { state: 'CANCELLED', did: ['ask', 'undo'], got: { ask: 'throws the cancel' } },
   },

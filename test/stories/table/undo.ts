@@ -165,7 +165,7 @@ const cancels: readonly Story[] = [
   },
   {
     name: 'undo: a run that is cancelled before its first mark begins no step with an undo',
-    code: [{ try: [paid], catch: [{ step: 'mail' }, room] }],
+    code: [{ try: [paid], catch: [{ step: 'mail', cancellable: false }, room] }],
     events: [cancel],
     expect: { state: 'CANCELLED', did: ['mail'], isUndoIncomplete: false },
   },
@@ -332,6 +332,36 @@ const times: readonly Story[] = [
     name: 'undo: a later success makes a step known again',
     code: [{ ...charge, timesOut: 1, tries: 2 }, fail],
     expect: { state: 'DEAD', did: ['charge', 'charge', 'confirm', 'undo charge'], isUndoIncomplete: false },
+  },
+  {
+    name: "late tries: a step's next try waits for the function that has timed out",
+    code: [{ try: [{ step: 'fetch', timesOut: 1, lateSeconds: 2, tries: 2 }], catch: [] }],
+    expect: { state: 'SUCCEEDED', did: ['fetch', 'fetch ends late', 'fetch'], attempt: 1 },
+  },
+  {
+    name: "late tries: the code goes on at once, and the run's next attempt waits for the function",
+    attempts: 2,
+    code: [{ try: [{ step: 'fetch', timesOut: 1, lateSeconds: 3 }], catch: [{ effect: 'caught' }], rethrow: true }],
+    expect: { state: 'SUCCEEDED', did: ['fetch', 'caught', 'fetch ends late', 'fetch'] },
+  },
+  {
+    name: "late tries: a child's end waits for the function",
+    code: [
+      { call: 'crawl', child: [{ try: [{ step: 'fetch', timesOut: 1, lateSeconds: 2 }], catch: [] }] },
+      { step: 'index' },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['fetch', 'fetch ends late', 'index'] },
+  },
+  {
+    name: 'late tries: the undoing waits for the function',
+    code: [room, { ...charge, timesOut: 1, lateSeconds: 2 }],
+    expect: { state: 'DEAD', did: ['room', 'charge', 'charge ends late', 'undo room'], left: ['charge'] },
+  },
+  {
+    name: 'undo: a step that notices the cancel and returns has not succeeded',
+    code: [room, { ...charge, returnsEarly: true }],
+    events: [{ during: 'charge', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['room', 'charge', 'undo room'], left: ['charge'] },
   },
   {
     name: "undo: the run's time limit undoes its steps",

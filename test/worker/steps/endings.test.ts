@@ -129,7 +129,9 @@ t.test('a step that fails after the cancel keeps its error as the cause, and is 
     const seen: string[] = [];
     const charge = () => ++tries && elapse(journal.clock, 20_000).then(() => Promise.reject(new Error('declined')));
     const flow: Flow = ({ step }) =>
-      step('charge', charge, options).catch(({ name, cause }) => step('undo', () => seen.push(name, cause.message)));
+      step('charge', charge, options).catch(({ name, cause }) =>
+        step('undo', () => seen.push(name, cause.message), { cancellable: false }),
+      );
     (await journal.run(flow)).attempt.stop('cancelled');
     await journal.clock.advance(20_000);
     journal.close('charge');

@@ -222,8 +222,9 @@ t.test('a stopped attempt stores the step that ends, and begins no other', async
   t.same([journal.listed, executed.isReady], [['RESULT a'], true]);
 });
 
-t.test('a cancelled run compensates', async (t) => {
+t.test('a run that was under way before the upgrade compensates with ordinary steps and calls', async (t) => {
   const journal = new FakeJournal();
+  journal.beginsStepsAfterCancel = true;
   const errors: unknown[] = [];
   const flow: Flow = async ({ step, waitFor, sleep, call }) => {
     await step('charge', () => 1);

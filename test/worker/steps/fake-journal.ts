@@ -48,6 +48,7 @@ export class FakeJournal {
   busyMs = 0;
   isCancelled = false;
   isUndoing = false;
+  beginsStepsAfterCancel = false;
   isDraining = false;
   /** If false, lingering ends at once. */
   lingers = false;
@@ -87,6 +88,7 @@ export class FakeJournal {
       originMs,
       isCancelled: isCancelled || isUndoing,
       isUndoing,
+      beginsStepsAfterCancel: this.beginsStepsAfterCancel,
       busyMs,
       ...(entries.length > 0 && { seenEntries }),
     };

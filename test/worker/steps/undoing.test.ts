@@ -69,7 +69,7 @@ t.test("a result that can't be stored leaves the try unknown", async (t) => {
   }
 });
 
-t.test('timeoutMs aborts the try and fails it at once, and its late result is ignored', async (t) => {
+t.test('timeoutMs aborts the try and fails it, and its late result is ignored', async (t) => {
   const journal = new FakeJournal();
   let late = (_: string): void => {};
   let signal: AbortSignal | undefined;
@@ -77,12 +77,13 @@ t.test('timeoutMs aborts the try and fails it at once, and its late result is ig
     step('a', (info) => new Promise((resolve) => ([signal, late] = [info.signal, resolve])), { timeoutMs: 500 }),
   );
   await journal.clock.advance(499);
-  t.equal(executed.report, undefined);
+  t.equal(signal?.aborted, false);
   await journal.clock.advance(1);
   const error = { name: 'TimeoutError', message: 'step "a" has not ended within its timeoutMs of 500' };
-  t.match([executed.report?.error, signal?.reason], [/^TimeoutError: step "a"/, error]);
+  t.match(signal?.reason, error);
   late('late');
   await journal.clock.settle();
+  t.match(executed.report?.error, /^TimeoutError: step "a"/);
   t.strictSame(journal.listed, []);
 });
 

@@ -132,14 +132,11 @@ for (const app of ['a', 'other']) {
           await worker({ refund }, { app: 'other' });
           await worker({
             refund,
-            p: {
-              strictCancel: true,
-              async run(_, { call, step }) {
-                await call('refund', { app, processor: 'refund', cancellable: false });
-                for (const name of ['gets the cancel', 'first', 'second'])
-                  await step(name, () => done.push(name)).catch(String);
-                await call('again', { app, processor: 'refund', cancellable: false });
-              },
+            async p(_, { call, step }) {
+              await call('refund', { app, processor: 'refund', cancellable: false });
+              for (const name of ['gets the cancel', 'first', 'second'])
+                await step(name, () => done.push(name)).catch(String);
+              await call('again', { app, processor: 'refund', cancellable: false });
             },
           });
           const { id } = await client.runs.submit('a', { processor: 'p' });
