@@ -113,6 +113,13 @@ t.test('a flow that catches the timeout of its attempt around a step does not su
   t.match(await runProcessor(flow, 0, { timeoutMs: 200 }), { outcome: 'timed-out' });
 });
 
+t.test("a step that returns early because of the context's signal is not stored as done", async (t) => {
+  const flow = (_: unknown, context: TaskContext): unknown => context.step('load', () => early(_, context));
+  const { outcome, steps = [] } = await runProcessor(flow, 0, { timeoutMs: 200 });
+  t.equal(outcome, 'timed-out');
+  t.notMatch(JSON.stringify(steps), /half/);
+});
+
 t.test('a batch that has seen the timeout of one run fails all that have timed out, whatever it returns', async (t) => {
   const batch = { size: 2, waitMs: 60_000 };
   const outcomes = (list: (first: Context) => unknown) => {
