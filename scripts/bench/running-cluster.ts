@@ -51,7 +51,7 @@ export function withOwnApp<T>(server: string, load: Load<T>, lastingApp?: string
     } finally {
       // Two steps, because a cluster that is compatible with an old release can't erase.
       if (await removed(`the app ${app}`, apps.remove(app), `apps rm ${app} --erase --yes`)) {
-        await apps.remove(app, { erase: true }).catch((error: Error) => {
+        await apps.remove(app, { erase: true, force: true }).catch((error: Error) => {
           tell(`the runs of ${app} stay in the history until they expire: ${error.message}`);
         });
       }

@@ -68,6 +68,7 @@ import { takeoverMutants } from './takeover.js';
 import { togetherMutants } from './together.js';
 import { topicsMutants } from './topics.js';
 import { undoMutants } from './undo.js';
+import { sparedUndoingMutants, summaryMutants } from './whole-work.js';
 import { wipeMutants } from './wipe.js';
 
 const lists: readonly MutantList[] = [
@@ -88,6 +89,8 @@ const lists: readonly MutantList[] = [
   historyMutants,
   ...indexerMutants,
   erasureMutants,
+  sparedUndoingMutants,
+  summaryMutants,
   registryMutants,
   schedulerCoreMutants,
   schedulerOutagesMutants,

@@ -50,6 +50,8 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['slow-encoding', standstillWith('encoding', 'records')],
   ['slow-copying', standstillWith('copying', 'records')],
   ['move-in-checkpoint', standstillWith('checkpoint', 'move')],
+  ['summaries', testsIn('roles/scheduler/core/runs/summaries.test.js')],
+  ['spared-undoings', testsIn('client/jobs/spared-undoings.long.test.js')],
   ['sliced-tests', testsIn('roles/scheduler/core/sliced-work.test.js')],
   ['standstill-tests', testsIn('roles/scheduler/shard/standstill.test.js')],
   ['stale-index-tests', testsIn('server/kafka/stale-indexes.long.test.js')],

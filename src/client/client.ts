@@ -156,7 +156,7 @@ export type { Period } from './jobs/jobs.js';
 export type { Chart, ChartOptions, ChartPoint } from './jobs/run-chart.js';
 export type { LabelConditions, RunConditions } from './jobs/run-conditions.js';
 export type { CountBy, CountGroup, CountOptions, RunCount } from './jobs/run-count.js';
-export type { Erased } from './jobs/run-eraser.js';
+export type { Erased, EraseOptions } from './jobs/run-eraser.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
 export type { RunDiscard, RunOutput, WatchOptions } from './jobs/run-output.js';

@@ -219,6 +219,9 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
     broadcast && (worker !== '' || strategy !== '') && 'a broadcast goes to all workers: omit worker and strategy',
     map && isOfJob && "a job can't be a map: call runs.map in its processor",
     summary !== '' && !hasParts(policy) && 'a summary runs after the parts of a run: give parts or broadcast too',
+    policy.allowFailures &&
+      summary === '' &&
+      'allowFailures lets a summary run after failed parts: give it beside summary, or omit it',
     strategy === 'consistent-hash' && key === '' && !isOfJob && 'consistent-hash chooses by key: give a key too',
     laterProblem(policy, runSettings),
     orderProblem(policy, isOfJob),

@@ -130,6 +130,7 @@ export function runOf(view: taskd.RunView): Run {
   if (view.unreadSignals) run.unreadSignals = view.unreadSignals;
   if (view.restarts) run.restarts = view.restarts;
   if (view.hasMarks) run.hasUndo = true;
+  if (view.mayUndo) run.mayUndo = true;
   if (view.isUndoIncomplete) run.isUndoIncomplete = true;
   if (view.outputCount) run.outputCount = view.outputCount;
   if (view.hasSupersededCaller) run.hasSupersededCaller = true;

@@ -303,11 +303,18 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     help: 'run one part on each connected worker',
     httpHelp: 'True: run one part on each connected worker' },
   /**
-   * Name of a processor that runs once all parts have ended, whether or not they succeeded. It runs again when the replay
-   * of the last dead part has succeeded.
+   * Name of a processor that runs once all parts have succeeded. If a part doesn't succeed, the parent becomes a dead
+   * letter instead. Its replay runs the failed parts again, and then the summary.
    */
   summary: { of: 'RunPolicy', group: 'parts', kind: 'name', placeholder: '<processor>',
-    help: 'the processor that runs when all parts have ended' },
+    help: 'the processor that runs when all parts have succeeded' },
+  /**
+   * The `summary` runs once all parts have ended, even if some have failed or were cancelled. `context.parts.failed` counts
+   * those. The summary runs again when the replay of the last dead part has succeeded. Default: false.
+   */
+  allowFailures: { of: 'RunPolicy', group: 'parts', kind: 'flag',
+    help: 'run the summary even if some parts have not succeeded',
+    httpHelp: 'True: run the summary even if some parts have not succeeded' },
 
   timeoutMs: { of: 'Work', group: 'attempts', kind: 'duration', min: 0, max: 7 * dayMs,
     help: 'time limit for one attempt' },

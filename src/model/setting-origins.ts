@@ -13,6 +13,7 @@ import { isSet } from './setting-catalogue.js';
 export const inheritable = [
   'attemptsMax', 'delaysMs', 'timeoutMs', 'priority', 'key', 'concurrency', 'rate', 'share', 'ordered', 'labels', 'uses',
   'strategy', 'tags', 'worker', 'workerZone', 'parts', 'broadcast', 'summary', 'overlap', 'startWithinMs', 'finishWithinMs',
+  'allowFailures',
 ] as const;
 export type Inheritable = (typeof inheritable)[number];
 

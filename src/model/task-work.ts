@@ -20,7 +20,7 @@ import type { PayloadCodec } from './payload.js';
 /** These need a key, so they wait with it until a worker has computed it. */
 const needingKey = ['concurrency', 'rate', 'share', 'ordered', 'overlap', 'strategy'];
 /** A map is one submission of many runs, so it can't apply these to each. */
-const ofSingleRuns = ['idempotencyKey', 'idempotencyMs', 'debounce', 'overlap', 'delayMs', 'summary'];
+const ofSingleRuns = ['idempotencyKey', 'idempotencyMs', 'debounce', 'overlap', 'delayMs', 'summary', 'allowFailures'];
 const notInMaps = ['parts', 'broadcast'];
 
 const noSettings: Fields = {};

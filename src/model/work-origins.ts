@@ -11,6 +11,7 @@ interface Defaultable {
   readonly priority?: unknown;
   readonly ordered?: unknown;
   readonly broadcast?: unknown;
+  readonly allowFailures?: unknown;
   readonly tags?: { readonly length: number } | null;
   readonly overlap?: unknown;
 }
@@ -35,7 +36,7 @@ export function withOrigins<W extends object>(work: W, origins: Origins): W {
 
 /** The bits of the settings that are given with their default value. @internal */
 export function defaultBits(work: object): number {
-  const { retry, timeoutMs, priority, ordered, broadcast, tags, overlap } = work as Defaultable;
+  const { retry, timeoutMs, priority, ordered, broadcast, allowFailures, tags, overlap } = work as Defaultable;
   return (
     (retry?.attemptsMax === attemptsDefault ? Bit.attemptsMax : 0) |
     (retry?.delaysMs?.length === 0 ? Bit.delaysMs : 0) |
@@ -43,6 +44,7 @@ export function defaultBits(work: object): number {
     (priority === 0 ? Bit.priority : 0) |
     (ordered === false ? Bit.ordered : 0) |
     (broadcast === false ? Bit.broadcast : 0) |
+    (allowFailures === false ? Bit.allowFailures : 0) |
     (tags?.length === 0 ? Bit.tags : 0) |
     (overlap === 'queue-one' ? Bit.overlap : 0)
   );

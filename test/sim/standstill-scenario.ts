@@ -193,7 +193,7 @@ class Play {
     const { apps, bulk } = shop.client;
     switch (this.#caused) {
       case 'removal':
-        return shop.again(() => apps.remove('old', { erase: true }));
+        return shop.again(() => apps.remove('old', { erase: true, force: true }));
       case 'erasure':
         return shop.again(async () => (await bulk.runs('old', 'erase', { labels: { tenant: 'acme' } })).apply());
       case 'takeover':

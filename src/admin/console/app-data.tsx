@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { undoIncompleteText } from './actions.js';
 import { get, pathOf, send } from './api.js';
+import { ForceSwitch } from './bulk-dialog.js';
 import { Dialog, FormEnd } from './dialog.js';
 import type { AppRetention, BulkRunsResult, Erased, WipeRequest, WipeResult } from './generated/api.js';
 import { Answer } from './list.js';
@@ -136,6 +137,7 @@ export function RemoveApp({ app }: { app: string }): VNode {
 function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): VNode {
   const [typed, setTyped] = useState('');
   const [erases, setErases] = useState(false);
+  const [isForced, setForced] = useState(false);
   const [isBusy, setBusy] = useState(false);
   const [problem, setProblem] = useState('');
   const go = goIfStillHere();
@@ -143,7 +145,8 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
     event.preventDefault();
     setBusy(true);
     try {
-      const erased = await send<Erased | undefined>('DELETE', pathOf(['apps', app], { erase: erases ? 'true' : '' }));
+      const query = { erase: erases ? 'true' : '', force: erases && isForced ? 'true' : '' };
+      const erased = await send<Erased | undefined>('DELETE', pathOf(['apps', app], query));
       const warning = undoIncompleteText(erased?.undoIncomplete);
       notify(`${text(erases ? 'appErased' : 'appRemoved', app)} ${warning}`.trim(), warning !== '');
       go([]);
@@ -160,6 +163,7 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
           <input type="checkbox" checked={erases} onChange={() => setErases(!erases)} />
           {text('eraseAll')}
         </label>
+        {erases && <ForceSwitch {...{ isForced, setForced }} />}
         {erases ? <ErasedCount app={app} /> : <p class="quiet">{text('keepsRunsNote')}</p>}
         <label>
           {text('typeName', app)}

@@ -160,6 +160,16 @@ export function MissedRuns({ tasks = [] }: { tasks: readonly string[] | undefine
   return tasks.length === 0 ? null : <p class="problem">{text('unpreparedTasks', tasks.join(', '))}</p>;
 }
 
+/** Lets an erasure cut undoings off. */
+export function ForceSwitch({ isForced, setForced }: { isForced: boolean; setForced: (is: boolean) => void }): VNode {
+  return (
+    <label class="switch">
+      <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} />
+      {text('eraseForced')}
+    </label>
+  );
+}
+
 /** An erasure covers one app, so this names the others that have matching runs. */
 export function OtherApps({ apps = [] }: { apps: readonly string[] | undefined }): VNode | null {
   return apps.length === 0 ? null : <p class="why">{text('eraseOtherApps', apps.join(', '))}</p>;

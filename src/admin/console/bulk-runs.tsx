@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pathOf } from './api.js';
-import { BulkDialog, Choice, OtherApps } from './bulk-dialog.js';
+import { BulkDialog, Choice, ForceSwitch, OtherApps } from './bulk-dialog.js';
 import type { BulkRunAction, BulkRunsRequest, Run } from './generated/api.js';
 import { pauseByCost, useLoaded } from './loading.js';
 import { plainText } from './plain-text.js';
@@ -65,10 +65,12 @@ function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClos
     action === 'erase' && Object.keys(body).every((name) => ['action', 'labels', 'job'].includes(name));
   const withoutMatches = erasesJobs ? 'eraseRemovedJobs' : undefined;
   const path = pathOf(['apps', app, 'bulk', 'runs']);
+  const [isForced, setForced] = useState(false);
+  const force = action === 'erase' && isForced ? { force: true } : {};
   return (
     <BulkDialog
       title={app === '' ? text('bulk') : text('bulkRuns', app)}
-      request={isReady ? { ...actions[action], path, body, withoutMatches } : undefined}
+      request={isReady ? { ...actions[action], path, body: { ...body, ...force }, withoutMatches } : undefined}
       countsAtOnce
       {...{ onChanged, onClose }}
     >
@@ -91,6 +93,7 @@ function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClos
             )}
           </div>
           {typeof body !== 'string' && <Conditions of={body} labels={filter.label} />}
+          {action === 'erase' && <ForceSwitch {...{ isForced, setForced }} />}
           {isReady && action === 'erase' && !body.labels && <SearchedApps key={app} app={app} filter={filter} />}
         </>
       )}

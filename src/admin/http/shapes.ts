@@ -375,3 +375,10 @@ export const server: z.ZodType = namedObject('Server', {
   ...{ service: text, instanceId: text, addresses: z.array(text), health: text },
   metadata: z.record(text, text),
 });
+
+export const forcedErasure: z.ZodOptional<z.ZodBoolean> = z
+  .boolean()
+  .optional()
+  .describe(
+    'True: also erase the runs that have not undone their steps after 10 s. Default: leave them, and answer 409',
+  );

@@ -1,4 +1,5 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
+import { invalid } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
@@ -26,7 +27,7 @@ import {
 } from './app-pauses.js';
 import { allProcessors, type ProcessorList, processorsOf } from './app-processors.js';
 import type { Controls } from './controls.js';
-import type { Erased } from './run-eraser.js';
+import { completed, type Erased } from './run-eraser.js';
 import type { Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -41,6 +42,8 @@ const wipeMsMax = 600_000;
 export interface RemoveAppOptions {
   /** Also erases all runs of the app and their children, as `runs.erase` does. Default: false. */
   readonly erase?: boolean | undefined;
+  /** With `erase`: the runs are erased at once, and don't undo their steps. Default: false. */
+  readonly force?: boolean | undefined;
 }
 
 /** What `apps.wipe` returns. */
@@ -50,7 +53,7 @@ export interface Wiped {
 }
 
 const retentionNames: OptionNames<Retention> = { succeededMs: true, failedMs: true };
-const removeNames: OptionNames<RemoveAppOptions> = { erase: true };
+const removeNames: OptionNames<RemoveAppOptions> = { erase: true, force: true };
 
 /** An app as `apps.list` returns it: its name, and the shards that store its jobs and runs. */
 export interface AppPlacement {
@@ -331,23 +334,34 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, budgets, pauses and idempotency
    * keys. The app is no longer listed until something is stored under its name again. Its history expires as usual.
    *
-   * With `erase`, its runs are erased instead, and don't undo their steps: the answer lists those that leave work behind.
-   * That also works for an app that was removed before. If the call fails, repeat it.
+   * With `erase`, its runs are erased instead. Unfinished ones first get 10 s to undo their steps. If one needs longer, the
+   * app stays, and the call rejects as `runs.erase` does. An erasure also works for an app that was removed before. If the call fails, repeat it.
    */
   remove(appName: string, options: RemoveAppOptions & { readonly erase: true }): Promise<Erased>;
   remove(appName: string, options?: RemoveAppOptions): Promise<void>;
   async remove(appName: string, options: RemoveAppOptions = {}): Promise<unknown> {
     checkOptions(options, 'apps.remove', removeNames);
-    const { erase = false } = options;
+    const { erase = false, force = false } = options;
     checkBoolean(erase, 'erase');
+    checkBoolean(force, 'force');
+    if (force && !erase) throw invalid('force is an option of the erasure: give erase too, or omit it');
+    let stopped: Erased | undefined;
     const what = erase ? 'the erasure of the app' : 'the deletion of the app';
     const deletedAt = new Map<number, number>();
     await this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
-      const value = taskd.AppDelete.encode({ appId: app.appId, ...(erase && { erase }) }).finish();
+      const value = taskd.AppDelete.encode({
+        appId: app.appId,
+        ...(erase && { erase }),
+        ...(force && { force }),
+      }).finish();
       const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app), deadline);
       const extras = await Promise.all(
         extraShards.map((shard) => this.#schedulers.locateIn(appName, shard, { deadline })),
       );
+      if (erase && !force) {
+        stopped = completed(await this.#runs.erasing((eraser) => eraser.awaitUndoingsOf(appName)));
+        deadline.renew();
+      }
       await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
       for (const place of [...extras.map((extra) => extra.app), app]) {
@@ -356,7 +370,12 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
         if (erase) await this.#log.obeyed(place, what, stored, deadline);
       }
     });
-    return erase ? this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt)) : undefined;
+    if (!erase) return undefined;
+    const rest = await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt), { force });
+    return completed({
+      ...rest,
+      undoIncomplete: [...new Set([...(stopped?.undoIncomplete ?? []), ...rest.undoIncomplete])],
+    });
   }
 
   /**

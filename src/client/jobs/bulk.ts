@@ -14,9 +14,10 @@ import type { Clock } from '../../runtime/clock.js';
 import { type Paging, pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
+import { isUnfinished, type Target, targetOf } from './erased-tree.js';
 import type { Jobs } from './jobs.js';
 import { conditionNames, type RunConditions, runFilterOf } from './run-conditions.js';
-import { type Erased, isUnfinished, type Target, targetOf } from './run-eraser.js';
+import { completed, type ErasureOutcome, type RunEraser } from './run-eraser.js';
 import type { Runs } from './runs.js';
 import { comparePositions, formatSearchCursor, parseSearchCursor, type RunPosition } from './search-merge.js';
 
@@ -61,6 +62,8 @@ export interface ApplyOptions {
   readonly perSecond?: number;
   /** If this signal is aborted, `apply` finishes the changes in progress, starts no more, and resolves. */
   readonly signal?: { readonly aborted: boolean };
+  /** For an erasure: as in `runs.erase`. */
+  readonly force?: boolean | undefined;
   /** For replays: as in `runs.submit`. */
   readonly traceparent?: string | undefined;
 }
@@ -86,7 +89,11 @@ export interface Selection {
 }
 
 /** Changes the jobs or runs of a selection from index `from` up to `to`. `errors` has those of the ones that failed. */
-type Step = (from: number, to: number, options: ApplyOptions) => Promise<{ errors?: unknown[] } & Partial<Erased>>;
+type Step = (
+  from: number,
+  to: number,
+  options: ApplyOptions,
+) => Promise<{ errors?: unknown[]; spared?: number } & Partial<ErasureOutcome>>;
 
 interface Selected {
   readonly target: Target;
@@ -98,7 +105,13 @@ type RunSource = Pick<Runs, 'list' | 'matching' | 'otherAppsWith' | 'cancelIn' |
 
 const jobSelectorNames: OptionNames<JobSelector> = { name: true, processor: true };
 const runSelectorNames: OptionNames<RunSelector> = { ...conditionNames, newerThan: true, diedUntilMs: true };
-const applyNames: OptionNames<ApplyOptions> = { onProgress: true, perSecond: true, signal: true, traceparent: true };
+const applyNames: OptionNames<ApplyOptions> = {
+  force: true,
+  onProgress: true,
+  perSecond: true,
+  signal: true,
+  traceparent: true,
+};
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
 const statesFor: Readonly<Record<RunAction, readonly RunState[]>> = {
   cancel: cancellable,
@@ -154,8 +167,9 @@ export class Bulk {
    *
    * `erase` selects runs in any state, also in the history, and needs at least one condition. It erases them as
    * `runs.erase` does, so it also reaches their children and parts, which `ids` lists only if they match. If it
-   * selects only by `labels` or `job`, it also erases the removed jobs that match from the audit trail. If `apply` fails,
-   * select and apply again. With `failure`, it selects only the group's dead letters, unless `states` names others.
+   * selects only by `labels` or `job`, it also erases the removed jobs that match from the audit trail. If some runs
+   * still undo their steps, `apply` erases the others, and rejects with CONFLICT. If `apply` fails, select and apply again.
+   * With `failure`, it selects only the group's dead letters, unless `states` names others.
    * With `labels`, the result of `apply` names the other apps that still have runs with them.
    */
   async runs(app: string, action: RunAction, selector: RunSelector = {}): Promise<Selection> {
@@ -219,9 +233,13 @@ export class Bulk {
 
   #erasure(app: string, found: readonly Selected[], filter: taskd.RunFilter.$Properties, hasJobs: boolean): Selection {
     const ids = found.map(({ target }) => target.id);
-    const ofRuns = this.#selection(ids, erasedRunsMax, (from, to) => {
+    const ofRuns = this.#selection(ids, erasedRunsMax, async (from, to, { force }) => {
       const step = found.slice(from, to);
-      return this.#runs.erasing((eraser) => eraser.erase(() => this.#current(step, filter)));
+      let spared = 0;
+      const erase = async (eraser: RunEraser): Promise<void> => {
+        spared = await eraser.erase(() => this.#current(step, filter));
+      };
+      return { ...(await this.#runs.erasing(erase, { force })), spared };
     });
     if (!hasJobs) return ofRuns;
     const combinations = (filter.labelChoices ?? []).reduce((product, { values }) => product * values!.length, 1);
@@ -276,6 +294,7 @@ export class Bulk {
 
   #oneByOne(ids: readonly string[], change: (id: string, options: ApplyOptions) => Promise<unknown>): Selection {
     return this.#selection(ids, parallelMax, async (from, to, options) => {
+      if (options.force) throw invalid('force is an option of the action erase: omit it');
       const outcomes = await Promise.allSettled(ids.slice(from, to).map((id) => change(id, options)));
       return { errors: outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : [])) };
     });
@@ -288,26 +307,33 @@ export class Bulk {
   async #apply(total: number, stepMax: number, change: Step, options: ApplyOptions): Promise<BulkProgress> {
     checkOptions(options, 'apply', applyNames);
     checkFunction(options.onProgress, 'onProgress');
+    checkBoolean(options.force, 'force');
     checkInteger(options.perSecond, 'perSecond', 1, Number.MAX_SAFE_INTEGER);
     const { onProgress, signal, perSecond = Number.POSITIVE_INFINITY } = options;
     const progress: { -readonly [K in keyof BulkProgress]: BulkProgress[K] } = { total, done: 0, skipped: 0 };
     const step = Math.min(pageSize(this.#paging, stepMax), perSecond);
+    const undoing = new Set<string>();
     let nextMs = 0;
-    for (let from = 0; from < total; from += step) {
+    let from = 0;
+    for (; from < total; from += step) {
       const waitMs = nextMs - this.#clock.monotonicMs();
       if (waitMs > 0) await elapse(this.#clock, waitMs);
       if (signal?.aborted) break;
       nextMs = this.#clock.monotonicMs() + (1_000 * step) / perSecond;
       const to = Math.min(from + step, total);
-      const { errors = [], undoIncomplete = [] } = await change(from, to, options);
+      const { errors = [], undoIncomplete = [], spared = 0, ...outcome } = await change(from, to, options);
+      for (const id of outcome.undoing ?? []) undoing.add(id);
       if (undoIncomplete.length > 0)
         progress.undoIncomplete = [...new Set(progress.undoIncomplete?.concat(undoIncomplete) ?? undoIncomplete)];
       const failures = errors.filter((error) => !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND));
-      progress.done += to - from - errors.length;
+      progress.done += to - from - errors.length - spared;
       progress.skipped += errors.length - failures.length;
       await onProgress?.({ ...progress });
       if (failures.length > 0) throw failures[0];
     }
+    // A call that was stopped has runs left anyway. But if it has erased none, its caller must not just try again.
+    if (from >= total || progress.done === 0)
+      completed({ undoing: [...undoing], undoIncomplete: progress.undoIncomplete ?? [] });
     return progress;
   }
 }

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
 import { inEnglish } from '../../base/reason-sentences.js';
 import { needing } from '../../link/needed-right.js';
@@ -34,6 +35,11 @@ export interface DeadReplayOptions {
    * the replay keeps all finished steps.
    */
   readonly fromStep?: string | undefined;
+  /**
+   * If true, a parent's summary runs even if parts fail again, or were cancelled, purged or erased. For a run
+   * without a summary, the call rejects with INVALID. Default: the dead letter's setting.
+   */
+  readonly allowFailures?: boolean | undefined;
   /** As in `runs.submit`. */
   readonly traceparent?: string | undefined;
 }
@@ -42,6 +48,7 @@ const replayNames: OptionNames<DeadReplayOptions> = {
   arguments: true,
   labels: true,
   fromStep: true,
+  allowFailures: true,
   traceparent: true,
 };
 
@@ -106,15 +113,16 @@ export class DeadLetters {
    * the descendants of a run that has undone its steps, unless it only goes on undoing.
    *
    * The replay of a parent runs its failed parts again, except those that were cancelled or purged. When the replay of
-   * a parent's last dead part succeeds, the scheduler replays the parent too, unless that was cancelled or purged. This
-   * repeats a summary that has run without the part.
+   * a parent's last dead part succeeds, the scheduler replays the parent too, unless that was cancelled or purged. With
+   * `allowFailures`, this repeats a summary that has run without the part.
    *
    * Rejects with NOT_FOUND if the run has no step with the name `fromStep`.
    */
   async replay(id: string, options: DeadReplayOptions = {}): Promise<{ readonly id: string }> {
     const { shard, run } = parseRunId(id);
     checkOptions(options, 'dead.replay', replayNames, { args: 'did you mean arguments?' });
-    const { fromStep: name } = options;
+    const { fromStep: name, allowFailures } = options;
+    checkBoolean(allowFailures, 'allowFailures');
     const { codec, payloads } = this.#encoding;
     const given = startFields(options, codec);
     const deadline = this.#schedulers.changeDeadline();
@@ -127,7 +135,7 @@ export class DeadLetters {
       const app = await this.#schedulers.app(letter.app, { deadline });
       const fromStep = name === undefined ? null : await this.#runs.stepId(id, name, deadline);
       const fields = needsArtifact(given) ? await payloads.stored(app, given, deadline) : given;
-      const value = taskd.RunReplay.encode({ ...fields, run, fromStep }).finish();
+      const value = taskd.RunReplay.encode({ ...fields, run, fromStep, allowFailures: allowFailures || null }).finish();
       const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_REPLAY, value, deadline);
       return { stored, app };
     }, deadline);

@@ -4,6 +4,7 @@
  * 1. Find the descendants, and check the right and the replay rules in all their apps and shards. Nothing has changed yet.
  * 2. Cancel the runs that have begun, and wait a limited time while they compensate. Find the descendants again.
  * 3. Erase the descendants, then the runs. If that is interrupted, the same selector still leads to what is left.
+ *    Without `force`, spare each tree in which a run still undoes its steps.
  * 4. Erase the children that unfinished runs have created since they were last looked for.
  * 5. Ask the runs that were still at work whether the erasure has cut their undoing off.
  *
@@ -16,19 +17,22 @@ import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { type App, appFields } from '../../link/schedulers.js';
 import { erasedRunsMax } from '../../model/erasure.js';
-import { finalStates, type Run, type RunState } from '../../model/run.js';
+import type { Erased } from '../../model/generated/answers/outcomes.js';
+import { type Run, runStates } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings } from '../../net/wire/methods.js';
 import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
+import { ErasedTree, formerIds, isUnfinished, type Target, targetOf } from './erased-tree.js';
 import type { OwnRuns } from './own-runs.js';
+import { runFilterOf } from './run-conditions.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 
-export type { Erased } from '../../model/generated/answers/outcomes.js';
+export type { Erased };
 
 /** How long cancelled runs may compensate. */
 const compensationMsMax = 10_000;
@@ -36,57 +40,55 @@ const pollMsMin = 20;
 const pollMsMax = 1_000;
 /** Maximum number of runs that are read at the same time. */
 const readsMax = 200;
+const namedRunsMax = 100;
 
-/** What an erasure needs to know of a run. It may hold a million of these. @internal */
-export interface Target {
-  readonly id: string;
-  readonly app: string;
-  readonly state: RunState;
-  readonly parent: string | undefined;
-  readonly replayOf: string | undefined;
-  readonly originals?: readonly string[] | undefined;
-  /** The run may have done something that it would undo if it were cancelled. */
-  readonly hasBegun: boolean;
-  readonly isErased: boolean;
-  readonly isUndoIncomplete?: true;
+/** The options of `runs.erase`. */
+export interface EraseOptions {
+  /**
+   * True: a run that has not undone its steps after 10 s is erased all the same, so its effects may remain. Default: the
+   * call leaves that run, and rejects with CONFLICT.
+   */
+  readonly force?: boolean | undefined;
 }
 
-/** @internal */
-export function targetOf({
-  id,
-  app,
-  state,
-  part,
-  parts,
-  caller,
-  replayOf,
-  originals,
-  startedMs,
-  isErased,
-  isUndoIncomplete,
-}: Run): Target {
-  const isWaiting = state === 'SCHEDULED' || state === 'READY';
-  const hasBegun = !isWaiting || startedMs > 0 || parts !== undefined || replayOf !== undefined;
-  const parent = part?.parent ?? caller;
-  const target = { id, app, state, parent, replayOf, originals, hasBegun, isErased: isErased === true };
-  return isUndoIncomplete ? { ...target, isUndoIncomplete } : target;
+/** What an erasure has done so far. @internal */
+export interface ErasureOutcome extends Erased {
+  /** The runs that were spared, because they still undo their steps, or do that for a caller. */
+  readonly undoing: readonly string[];
 }
 
-/** @internal */
-export const isUnfinished = ({ state }: Pick<Run, 'state'>): boolean => !finalStates.has(state);
+/** Throws CONFLICT if the erasure has spared runs. @internal */
+export function completed({ undoing, undoIncomplete }: ErasureOutcome): Erased {
+  if (undoing.length === 0) return { undoIncomplete };
+  // A later erasure no longer selects these.
+  const note = undoIncomplete.length === 0 ? '' : `. Erased with an incomplete undoing: ${namedRuns(undoIncomplete)}`;
+  const problem = `the erasure is not complete, because it would cut off the undoing of ${namedRuns(undoing)}`;
+  throw new TaskdError(ErrorCode.CONFLICT, `${problem}: repeat it later, or with force to skip that undoing${note}`);
+}
+
+function namedRuns(ids: readonly string[]): string {
+  const more = ids.length > namedRunsMax ? ` and ${ids.length - namedRunsMax} more` : '';
+  return ids.slice(0, namedRunsMax).join(', ') + more;
+}
+
+type Read = () => Promise<readonly Target[]>;
 
 /** One erasure, for the length of one call or one step of a bulk action. @internal */
 export class RunEraser {
   readonly deadline: Deadline;
   /** See `Erased`. */
   readonly undoIncomplete: Set<string> = new Set<string>();
+  /** See `ErasureOutcome`. */
+  readonly undoing: Set<string> = new Set<string>();
+  readonly #isForced: boolean;
   readonly #sources: RunSources;
   readonly #log: ShardLog;
   readonly #own: OwnRuns;
   /** The shards in which this erasure may write, by shard and app. */
   readonly #places = new Map<string, App>();
 
-  constructor(sources: RunSources, log: ShardLog, own: OwnRuns) {
+  constructor(sources: RunSources, log: ShardLog, own: OwnRuns, { force = false }: EraseOptions) {
+    this.#isForced = force;
     this.deadline = sources.schedulers.changeDeadline();
     this.#sources = sources;
     this.#log = log;
@@ -108,42 +110,126 @@ export class RunEraser {
     }
   }
 
-  /** `read` returns the runs to erase, in their current state. It is called again while they compensate. */
-  async erase(read: () => Promise<readonly Target[]>): Promise<void> {
-    const { clock } = this.#sources;
-    let runs = await read();
-    for (const run of runs) await this.#placeOf(run);
-    let descendants = await this.#descendants(runs);
-    for (const run of descendants) await this.#placeOf(run);
-
-    const unfinished = runs.concat(descendants).filter(isUnfinished);
-    const begun = new Set(unfinished.filter((run) => run.hasBegun).map((run) => run.id));
-    if (begun.size > 0) {
-      // These have nothing to undo, and must not start during the wait.
-      await this.#write(runs.filter((run) => !run.hasBegun));
-      // A parent cancels its own children, except those with which it compensates.
-      await this.#cancel(unfinished.filter(({ id, parent = '' }) => begun.has(id) && !begun.has(parent)));
-      const endMs = clock.monotonicMs() + compensationMsMax;
-      for (let polls = 0, isBusy = true; isBusy && clock.monotonicMs() < endMs; polls++) {
-        await elapse(clock, Math.min(doubledMs(pollMsMin, pollMsMax, polls), endMs - clock.monotonicMs()));
-        this.deadline.renew();
-        runs = await read();
-        descendants = await this.#descendants(runs);
-        isBusy = runs.concat(descendants).some((run) => begun.has(run.id) && isUnfinished(run));
-      }
+  /**
+   * `read` returns the runs to erase, in their current state. It is called again while they compensate. Resolves with the
+   * number of those that are spared.
+   */
+  async erase(read: Read): Promise<number> {
+    try {
+      return await this.#erase(read, ({ hasBegun }) => hasBegun);
+    } catch (error) {
+      if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
+      // A run has stored its first step since it was read.
+      return this.#erase(read, () => true);
     }
+  }
 
+  async #erase(read: Read, mayHaveBegun: (run: Target) => boolean): Promise<number> {
+    const first = await this.#look(read);
+    const serving = await this.#servingUndoings(first);
+    const mustWait = serving.size > 0 || first.unfinished.some(mayHaveBegun);
+    const tree = mustWait ? await this.#stop(first, read, serving, mayHaveBegun) : first;
+
+    const undoing = this.#isForced ? [] : tree.unfinished.filter((run) => run.mayUndo || serving.has(run.id));
+    for (const { id } of undoing) this.undoing.add(id);
+    // An undoing needs the runs below it, and a later erasure finds it by the runs above it.
+    const tops = tree.topsOf(undoing);
+    const spared = new Set(tops.concat(await this.#descendants(tops)).flatMap((run) => [run.id, ...formerIds(run)]));
+    const isErased = ({ id }: Target): boolean => !spared.has(id);
+    const [runs, descendants] = [tree.runs.filter(isErased), tree.descendants.filter(isErased)];
     await this.#write(descendants);
     await this.#write(runs);
 
     const erased = new Map(runs.concat(descendants).map((run) => [run.id, run]));
-    for (let parents = unfinished.concat(descendants.filter(isUnfinished)); parents.length > 0; ) {
-      const late = (await this.#descendants(parents)).filter((run) => !erased.has(run.id));
+    for (
+      let parents = first.unfinished.concat(descendants.filter(isUnfinished)).filter(isErased);
+      parents.length > 0;
+    ) {
+      const late = (await this.#descendants(parents)).filter((run) => !erased.has(run.id) && isErased(run));
       await this.#write(late);
       for (const run of late) erased.set(run.id, run);
       parents = late.filter(isUnfinished);
     }
     await this.#noteUndoings([...erased.values()]);
+    return tree.runs.length - runs.length;
+  }
+
+  async #look(read: Read): Promise<ErasedTree> {
+    const runs = await read();
+    for (const run of runs) await this.#placeOf(run);
+    const descendants = await this.#descendants(runs);
+    for (const run of descendants) await this.#placeOf(run);
+    return new ErasedTree(runs, descendants);
+  }
+
+  /** Stops the unfinished runs, except those in `serving`, and waits a limited time for all of them. */
+  async #stop(
+    tree: ErasedTree,
+    read: Read,
+    serving: ReadonlySet<string>,
+    mayHaveBegun: (run: Target) => boolean,
+  ): Promise<ErasedTree> {
+    const { clock } = this.#sources;
+    const handled = new Set(serving);
+    let endMs: number | undefined;
+    for (let polls = 0; tree.unfinished.length > 0 && (endMs === undefined || clock.monotonicMs() < endMs); polls++) {
+      // A parent cancels its own children, except those with which it compensates.
+      const roots = tree.roots.filter(({ id }) => !handled.has(id) && handled.add(id));
+      // These have nothing to undo, and must not start during the wait.
+      const idle = new Set(roots.filter((run) => !mayHaveBegun(run) && tree.isSelected(run)));
+      await this.#write([...idle]);
+      await this.#cancel(roots.filter((run) => !idle.has(run)));
+      endMs ??= clock.monotonicMs() + compensationMsMax;
+      await elapse(clock, Math.min(doubledMs(pollMsMin, pollMsMax, polls), Math.max(0, endMs - clock.monotonicMs())));
+      this.deadline.renew();
+      tree = await this.#look(read);
+    }
+    return tree;
+  }
+
+  /**
+   * Finds the roots below a run that undoes its steps, and that is not being erased. Such a child may be its refund. If it
+   * isn't, it has been cancelled already.
+   */
+  async #servingUndoings({ roots }: ErasedTree): Promise<Set<string>> {
+    const serving = new Set<string>();
+    if (this.#isForced) return serving;
+    const answers = new Map<string, Promise<boolean>>();
+    const undoes = (id: string | undefined): Promise<boolean> | boolean => {
+      if (id === undefined) return false;
+      if (!answers.has(id)) answers.set(id, ask(id));
+      return answers.get(id)!;
+    };
+    const ask = async (id: string): Promise<boolean> => {
+      const run = await new RunLookup(this.#sources, id).find(this.deadline).catch((error: unknown) => {
+        if (!isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.FORBIDDEN)) throw error;
+      });
+      if (run === undefined || !isUnfinished(run)) return false;
+      return (run.mayUndo === true && run.state === 'CANCELLING') || undoes(targetOf(run).parent);
+    };
+    const children = roots.filter(({ parent, isErased }) => parent !== undefined && !isErased);
+    const size = pageSize(this.#sources.schedulers, readsMax);
+    for (let from = 0; from < children.length; from += size) {
+      this.deadline.renew();
+      const page = children.slice(from, from + size);
+      await Promise.all(page.map(async ({ id, parent }) => (await undoes(parent)) && serving.add(id)));
+    }
+    return serving;
+  }
+
+  /** Call this before the runs of an app are erased without `force`. Stops its unfinished runs if an undoing is at stake. */
+  async awaitUndoingsOf(app: string): Promise<void> {
+    const filter = runFilterOf({ app, states: runStates.filter((state) => isUnfinished({ state })) });
+    const read = async (): Promise<Target[]> => {
+      const runs: Target[] = [];
+      for await (const page of searchPages(this.#sources, { filter }, this.deadline)) {
+        for (const found of page.runs) if (!found.run!.isErased) runs.push(targetOf(foundRunOf(found)));
+      }
+      return runs;
+    };
+    const runs = await read();
+    if (runs.some((run) => run.mayUndo) || (await this.#servingUndoings(new ErasedTree(runs, []))).size > 0)
+      await this.erase(read);
   }
 
   /** `erased` has the runs as they were before their erasure. */
@@ -307,7 +393,7 @@ export class RunEraser {
   }
 
   async #store(app: App, erasure: taskd.RunErase.$Properties): Promise<void> {
-    const value = taskd.RunErase.encode({ ...erasure, appId: app.appId }).finish();
+    const value = taskd.RunErase.encode({ ...erasure, appId: app.appId, force: this.#isForced || null }).finish();
     const stored = await this.#log.append(app, taskd.RecordType.RUN_ERASE, value, this.deadline);
     await this.#log.obeyed(app, 'the erasure', stored, this.deadline);
   }

@@ -48,7 +48,7 @@ import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import type { RunConditions } from './run-conditions.js';
 import { type CountOptions, notedPages, type RunCount, runCount } from './run-count.js';
-import { type Erased, RunEraser } from './run-eraser.js';
+import { completed, type Erased, type EraseOptions, type ErasureOutcome, RunEraser } from './run-eraser.js';
 import { RunFolders } from './run-folders.js';
 import {
   type HistoryFilter,
@@ -171,7 +171,7 @@ export interface MapOptions<
   > {
   /** The name of the processor that is called once for each item. */
   readonly processor: P;
-  /** The processor that runs once all items have ended. Its result becomes the result of the whole map. */
+  /** The processor that runs once all items have succeeded. Its result becomes the result of the whole map. */
   readonly summary?: S;
   /** The arguments of `summary`. */
   readonly arguments?: NoInfer<T[S]['args']>;
@@ -187,10 +187,10 @@ export interface TaskMapOptions<A = unknown, B = unknown, R = unknown, L = unkno
   extends Omit<MapOptions, 'processor' | 'summary' | 'arguments' | 'items'> {
   /**
    * The task that is called once for each item. The parts have its settings, except `idempotencyKey`, `debounce`, `overlap`,
-   * `delayMs` and `summary`. A task with `parts` or `broadcast` is refused.
+   * `delayMs`, `summary` and `allowFailures`. A task with `parts` or `broadcast` is refused.
    */
   readonly processor: DeclaredTask<A> | string;
-  /** The task that runs once all items have ended. Its result becomes the result of the whole map. */
+  /** The task that runs once all items have succeeded. Its result becomes the result of the whole map. */
   readonly summary?: DeclaredTask<B, R, unknown, L> | string;
   /** The arguments of `summary`. */
   readonly arguments?: NoInfer<B>;
@@ -208,6 +208,7 @@ const {
 } = submissionNames;
 const submitRemedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
 
+const eraseNames: OptionNames<EraseOptions> = { force: true };
 const mapNames: OptionNames<MapOptions> = { ...sharedNames, items: true };
 
 /** A submission for one of the processors `P`, with the arguments of that processor. */
@@ -552,13 +553,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * result, error, steps, signals, log, output, key or labels. Their ids, times and states stay. The bytes leave the disks within
    * a day, or with `apps.wipe`.
    *
-   * An unfinished run is cancelled first, and has 10 s to undo its steps. `undoIncomplete` in the answer lists the runs
-   * that have not finished that. The token needs `manage` for the app of the run and for those of its children. If the call
+   * An unfinished run is cancelled first, and the call waits for up to 10 s while it undoes its steps. If a run needs
+   * longer, the call erases nothing, and rejects with CONFLICT, which names that run. Repeat it later, or give `force`.
+   *
+   * The token needs `manage` for the app of the run and for those of its children. If the call
    * fails, repeat it. If the run has expired, this erases the descendants that are still kept. Rejects with NOT_FOUND if
    * the run is unknown and has none.
    */
-  async erase(id: string): Promise<Erased> {
-    return this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]));
+  async erase(id: string, options: EraseOptions = {}): Promise<Erased> {
+    checkOptions(options, 'runs.erase', eraseNames);
+    checkBoolean(options.force, 'force');
+    return completed(await this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]), options));
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */
@@ -567,10 +572,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /** Calls `use` with a new eraser, as a command of this client. @internal */
-  async erasing(use: (eraser: RunEraser) => Promise<void>): Promise<Erased> {
-    const eraser = new RunEraser(this.#sources, this.#log, this.#own);
+  async erasing(use: (eraser: RunEraser) => Promise<unknown>, options: EraseOptions = {}): Promise<ErasureOutcome> {
+    const eraser = new RunEraser(this.#sources, this.#log, this.#own, options);
     await this.#schedulers.command(use(eraser).catch((error) => Promise.reject(eraser.deadline.outcomeOf(error))));
-    return { undoIncomplete: [...eraser.undoIncomplete] };
+    return { undoIncomplete: [...eraser.undoIncomplete], undoing: [...eraser.undoing] };
   }
 
   /**

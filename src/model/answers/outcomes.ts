@@ -33,7 +33,7 @@ export const erased: Answer = {
   fields: {
     undoIncomplete: { kind: 'text', isList: true,
       help: 'The ids of the erased runs and descendants whose undoing is incomplete, so that effects may remain',
-      inLibrary: 'They have `isUndoIncomplete`, for example because their undoing took longer than the erasure waits. taskd no longer knows which effects remain.' },
+      inLibrary: 'They have `isUndoIncomplete`, for example because an undo has failed, or `force` has cut their undoing off. taskd no longer knows which effects remain.' },
   },
 };
 

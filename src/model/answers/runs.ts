@@ -94,6 +94,8 @@ export const run: Answer = {
     restarts: { kind: 'tally', unset: 'absent', help: 'How often the flow has restarted, if it has' },
     hasUndo: { kind: 'flag', unset: 'absent',
       help: 'Set while an unfinished run has begun a step or a call with an undo. Only a cancel with "force" skips its undoing' },
+    mayUndo: { kind: 'flag', unset: 'absent', only: 'internal',
+      help: 'Set while an unfinished run has stored steps, so that a cancel lets it undo them' },
     isUndoIncomplete: { kind: 'flag', unset: 'absent',
       help: 'Set if the run has ended without success, and some of its work may not be undone. "error" says which',
       inLibrary: 'An erasure keeps the flag without the names, and sets it at once, even if the run is still CANCELLING.' },

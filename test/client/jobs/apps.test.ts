@@ -111,8 +111,11 @@ t.test('remove ends the split, deletes in the home shard last, and erases only o
     });
     const parents: string[] = [];
     client.runs.erasing = async (use) => {
-      await use({ eraseChildrenOf: async (app: string) => parents.push(app) } as never);
-      return { undoIncomplete: [] };
+      await use({
+        awaitUndoingsOf: async () => {},
+        eraseChildrenOf: async (app: string) => parents.push(app),
+      } as never);
+      return { undoIncomplete: [], undoing: [] };
     };
     await client.apps.remove('shop', options);
     const shards = [4, 5, 3];

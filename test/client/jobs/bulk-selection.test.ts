@@ -37,8 +37,10 @@ function rig(items: object[], errors: Record<string, Error> = {}): Rig {
     return items.map((run, i) => ({ id: String(i), state: 'DEAD', createdMs: 10 * i, endedMs: 0, ...run })).reverse();
   };
   const eraser = {
-    erase: async (targets: () => Promise<Run[]>) =>
-      changes.push((await targets()).map(({ id, state }) => `${id} ${state}`)),
+    erase: async (targets: () => Promise<Run[]>) => {
+      changes.push((await targets()).map(({ id, state }) => `${id} ${state}`));
+      return 0;
+    },
     eraseRemovedJobs: change('eraseRemovedJobs'),
   };
   const jobs = { list: async () => items, pause: change('pause'), resume: change('resume'), remove: change('remove') };

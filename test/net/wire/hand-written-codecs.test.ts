@@ -166,7 +166,16 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
   const { run }: Fields = typeOf('EndedRun').decode(entryOf(view));
   t.strictSame(
     notWritten('RunView', encode('RunView', run), view),
-    ['waitsFor', 'itemsDigest', 'waitReason', 'hasSupersededCaller', 'hasUndoneCaller', 'hasMarks', 'errorCopy'],
+    [
+      'waitsFor',
+      'itemsDigest',
+      'waitReason',
+      'hasSupersededCaller',
+      'hasUndoneCaller',
+      'hasMarks',
+      'errorCopy',
+      'mayUndo',
+    ],
     'a run in the history has none of these',
   );
 
@@ -199,7 +208,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey',
     'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'trailers',
-    'errorCopy',
+    'errorCopy', 'mayUndo',
   ]);
 });
 

@@ -104,7 +104,7 @@ for (const app of ['a', 'b']) {
   }
 }
 
-t.test('an erasure waits 10 s, and lists the runs and descendants that it has cut off', (t) =>
+t.test('an erasure with force waits 10 s, and lists the runs and descendants that it has cut off', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
     const parent = (_: unknown, { call }: TaskContext) => call('c', { app: 'b', processor: 'order' });
     const stuck = async (_: unknown, { step, waitFor }: TaskContext): Promise<void> => {
@@ -122,20 +122,23 @@ t.test('an erasure waits 10 s, and lists the runs and descendants that it has cu
 
     const executing = await submit('stuck');
     const beganMs = now();
-    t.same(await client.runs.erase(executing), { undoIncomplete: [executing] });
+    t.same(await client.runs.erase(executing, { force: true }), { undoIncomplete: [executing] });
     t.equal(Math.round((now() - beganMs) / 1_000), 10);
     t.match(await client.runs.get(executing), { state: 'CANCELLING', isUndoIncomplete: true });
 
     await submit('order', true);
     const child = (await client.runs.steps(await submit('parent')))[0]!.child!.runId!;
-    const { undoIncomplete = [] } = await (
-      await client.bulk.runs('a', 'erase', { labels: { customer: 'c17' } })
-    ).apply();
+    const { undoIncomplete = [] } = await (await client.bulk.runs('a', 'erase', { labels: { customer: 'c17' } })).apply(
+      { force: true },
+    );
     t.ok(undoIncomplete.includes(child));
 
     const { id } = await client.runs.submit('b', { processor: 'order', arguments: true });
     await elapse(1_000);
-    t.same((await client.apps.remove('b', { erase: true })).undoIncomplete.toSorted(), [child, id].toSorted());
+    t.same(
+      (await client.apps.remove('b', { erase: true, force: true })).undoIncomplete.toSorted(),
+      [child, id].toSorted(),
+    );
   }),
 );
 

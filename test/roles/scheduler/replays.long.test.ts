@@ -100,7 +100,13 @@ for (const first of ['fails', 'succeeds', 'still runs']) {
           if (first === 'still runs') await elapse(5_000);
         },
       });
-      const { id } = await client.runs.map('a', { processor: 'p', items: range(2), summary: 'sum', arguments: 'x' });
+      const { id } = await client.runs.map('a', {
+        processor: 'p',
+        items: range(2),
+        summary: 'sum',
+        allowFailures: true,
+        arguments: 'x',
+      });
       await elapse(1_000);
       broken.clear();
       await client.dead.replay((await partIds(client, id))[0]!);
@@ -120,7 +126,13 @@ t.test('neither a purged parent nor the purge of the last dead part causes a rep
     let summaries = 0;
     await worker({ p: partsWith(broken), sum: () => Promise.reject(new NonRetryable(`${++summaries}`)) });
     const submit = async () =>
-      (await client.runs.result((await client.runs.submit('a', { processor: 'p', parts: 2, summary: 'sum' })).id)).id;
+      (
+        await client.runs.result(
+          (
+            await client.runs.submit('a', { processor: 'p', parts: 2, summary: 'sum', allowFailures: true })
+          ).id,
+        )
+      ).id;
     const [purged, kept] = [await submit(), await submit()];
     broken.clear();
     await client.dead.purge(purged);

@@ -215,7 +215,13 @@ t.test('parts know their place, and the summary reads their results', (t) =>
         return { values, parts };
       },
     });
-    const { id } = await client.runs.submit('a', { processor: 'p', arguments: 10, parts: 4, summary: 'sum' });
+    const { id } = await client.runs.submit('a', {
+      processor: 'p',
+      arguments: 10,
+      parts: 4,
+      summary: 'sum',
+      allowFailures: true,
+    });
     t.same((await client.runs.result(id)).value, {
       values: [4, 14, 'DEAD', 34],
       parts: { total: 4, succeeded: 3, failed: 1 },
@@ -253,6 +259,7 @@ t.test('a parent that is retried submits each item of its map once', (t) =>
           processor: 'p',
           items: range(500),
           summary: 'sum',
+          allowFailures: true,
           idempotencyKey: runId,
         });
         if (attempt < 3) throw new Error('again');
@@ -439,7 +446,7 @@ for (const options of [{}, { codec: withNonce }]) {
 t.test('a summary counts a part whose replay is unfinished as failed', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     const failing = await worker({ p: (i: number) => (i === 0 ? Promise.reject(new NonRetryable('no')) : i) });
-    const { id } = await client.runs.map('a', { processor: 'p', items: range(3), summary: 'sum' });
+    const { id } = await client.runs.map('a', { processor: 'p', items: range(3), summary: 'sum', allowFailures: true });
     await elapse(1_000);
     await failing.drain();
     for await (const part of client.runs.parts(id)) if (part.index === 0) await client.dead.replay(part.id!);

@@ -188,19 +188,20 @@ export class Users {
     const candidates = this.orders.filter(({ id, expires }) => id !== undefined && !expires);
     // Half of the time it is one of the newest runs, which may be unfinished.
     const order = candidates.at(-1 - random.below(random.below(2) === 0 ? 3 : candidates.length || 1));
+    const force = random.below(2) === 0;
     if (order !== undefined && random.below(3) > 0) {
-      return { orders: [order], count: 'erased runs', erase: ({ runs }) => runs.erase(order.id!) };
+      return { orders: [order], count: 'erased runs', erase: ({ runs }) => runs.erase(order.id!, { force }) };
     }
     if (order?.app === 'trial') {
       this.#isTrialOpen = false;
       const orders = this.orders.filter(({ app }) => app === 'trial');
-      return { orders, count: 'erased apps', erase: ({ apps }) => apps.remove('trial', { erase: true }) };
+      return { orders, count: 'erased apps', erase: ({ apps }) => apps.remove('trial', { erase: true, force }) };
     }
     const [tenant = ''] = this.#tenants.splice(random.below(this.#tenants.length), 1, `tenant-${this.#tenantsCount++}`);
     return {
       orders: this.orders.filter((each) => each.tenant === tenant),
       count: 'erased tenants',
-      erase: async ({ bulk }) => (await bulk.runs('shop', 'erase', { labels: { tenant } })).apply(),
+      erase: async ({ bulk }) => (await bulk.runs('shop', 'erase', { labels: { tenant } })).apply({ force }),
     };
   }
 

@@ -274,7 +274,7 @@ export class Clients {
   }
 
   #summary(): Policy {
-    return this.#pick([{}, { summary: 'sum' }]);
+    return this.#pick([{}, { summary: 'sum' }, { summary: 'sum', allowFailures: true }]);
   }
 
   #pick<T>(choices: readonly T[]): T {

@@ -23,7 +23,8 @@ const succeededOf = ({ parts }: Family): number =>
 
 /**
  * Each part has one run at a time, and none after its success. A parent is joined once, when all parts have ended. Only
- * then does its summary run. A replayed parent runs its failed parts again, except cancelled and purged ones. A
+ * then does its summary run, and without `allowFailures` only if all have succeeded.
+ * A replayed parent runs its failed parts again, except cancelled and purged ones. A
  * cancelled parent starts nothing more. The part of a broadcast stays with its worker until a record moves it, and only
  * a replay moves to a worker that has another part.
  */
@@ -58,7 +59,7 @@ export class PartsOnce implements Checker {
     if (!this.joined.has(run)) throw new SimFailure(`run ${run.id} ends before its parts`);
     if (run.state === RunState.CANCELLED) return;
     const isSuccess = run.state === RunState.SUCCEEDED;
-    if (run.policy.summary === '' ? isSuccess !== (succeededOf(family) === family.total) : run.leases === 0) {
+    if (this.#hasSummary(run) ? run.leases === 0 : isSuccess !== (this.joined.get(run) === family.total)) {
       throw new SimFailure(`run ${run.id} ends as ${RunState[run.state]}, against its parts or without its summary`);
     }
   }
@@ -85,6 +86,7 @@ export class PartsOnce implements Checker {
     if (index < 0 && (policy.parts > 0 || policy.broadcast || policy.map) && !this.joined.has(run)) {
       throw new SimFailure(`the summary of run ${id} is leased before its parts have ended`);
     }
+    if (this.joined.has(run) && !this.#hasSummary(run)) throw new SimFailure(`run ${id} has a summary without a part`);
     if (run.origin === 'part' && this.#cancelled.has(run.from!)) {
       throw new SimFailure(`run ${id} starts although its parent was cancelled`);
     }
@@ -101,6 +103,12 @@ export class PartsOnce implements Checker {
         : processor !== run.policy.summary && links!.part === run.index;
     if (isRight && links!.parts!.total === family.total) return;
     throw new SimFailure(`run ${run.id} starts ${processor} with ${JSON.stringify(links)}`);
+  }
+
+  /** `parent` must be joined. */
+  #hasSummary(parent: LedgerRun): boolean {
+    const { summary, allowFailures } = parent.policy;
+    return summary !== '' && (allowFailures || this.joined.get(parent) === this.#families.get(parent)!.total);
   }
 
   #move({ run: id, replacement }: taskd.PartOrphaned): void {

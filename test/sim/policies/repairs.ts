@@ -43,7 +43,7 @@ export class Repairs implements Checker {
       if (each.index >= 0 && firstOf(each) === first) latest.set(each.index, each);
     }
     const isDone = ({ state, isPurged }: LedgerRun): boolean =>
-      state === RunState.SUCCEEDED || (run.policy.summary !== '' && (isPurged || state === RunState.CANCELLED));
+      state === RunState.SUCCEEDED || (run.policy.allowFailures && (isPurged || state === RunState.CANCELLED));
     if ([...latest.values()].every(isDone)) this.#repaired.add(parent);
   }
 

@@ -77,6 +77,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   parts: { of: 'run', chance: 0.1, excludes: ['broadcast', 'map'], values: [1, 2, 2] },
   broadcast: { of: 'run', excludes: ['map', 'worker', 'strategy'], values: [true] },
   summary: { of: 'run', needs: ['parts'], values: ['summary'] },
+  allowFailures: { of: 'run', needs: ['summary'], values: [true] },
   timeoutMs: { of: 'run', values: [150, 5_000] },
   startWithinMs: { of: 'run', values: [400, 3_000] },
   finishWithinMs: { of: 'run', chance: 0.2, values: [300, 1_000, 3_000] },

@@ -27,6 +27,7 @@ function hasCause(ledger: Ledger, run: Known): boolean {
   switch (state) {
     case 'SUCCEEDED':
       if (parts !== undefined && !run.has('summary')) return !hasFailedPart;
+      if (hasFailedPart && !run.has('allowFailures') && !ledger.has('erase')) return false;
       return isErased || (run.did.has('return') && (value === undefined || value === resultOf(calls.at(-1)!.task)));
     case 'CANCELLED':
       return mayBeCancelled(ledger, run);

@@ -462,7 +462,9 @@ class Job:
     broadcast: bool = field(default=False, repr=False)
     """True: run one part on each connected worker."""
     summary: str | None = field(default=None, repr=False)
-    """The processor that runs when all parts have ended."""
+    """The processor that runs when all parts have succeeded."""
+    allow_failures: bool = field(default=False, repr=False)
+    """True: run the summary even if some parts have not succeeded."""
     start_within: timedelta | None = field(default=None, repr=False)
     """No attempt starts later than this after the run was first due; it ends as TIMED_OUT."""
     finish_within: timedelta | None = field(default=None, repr=False)
@@ -555,6 +557,7 @@ def job_of(raw: dict[str, Any]) -> Job:
         parts=raw.get("parts"),
         broadcast=raw.get("broadcast", False),
         summary=raw.get("summary"),
+        allow_failures=raw.get("allowFailures", False),
         start_within=duration_of(raw.get("startWithinMs")),
         finish_within=duration_of(raw.get("finishWithinMs")),
         set=raw.get("set"),

@@ -315,13 +315,16 @@ class Client:
         arguments: Any = None,
         labels: Mapping[str, str] | None = None,
         from_step: str | None = None,
+        allow_failures: bool | None = None,
     ) -> str:
         """Starts a dead letter again as a new run, and returns its id. It keeps the finished steps before `from_step`.
 
-        `arguments` replaces those of the dead letter, and `labels` are added to its own.
+        `arguments` replaces those of the dead letter, and `labels` are added to its own. With `allow_failures`, the
+        summary of a parent runs even if some parts don't succeed.
         """
         path = self._perform(run_path(run_id))
-        return str(self._send(_start(f"{path}/replay", arguments, labels, from_step))["id"])
+        request = _start(f"{path}/replay", arguments, labels, from_step=from_step, allow_failures=allow_failures)
+        return str(self._send(request)["id"])
 
     def search(
         self, *, after: str | None = None, with_values: bool = True, **search: Unpack[RunSearch]
@@ -356,19 +359,23 @@ class Client:
         """
         return count_of(self._send(count_runs(search, by, by_label, limit, within)))
 
-    def erase(self, run_id: str) -> Erased:
-        """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first."""
-        return erasure_of(self._send(erase_run(self._perform(resolve(run_id)))))
+    def erase(self, run_id: str, *, force: bool = False) -> Erased:
+        """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.
+
+        If a run has not undone its steps after 10 s, this raises `Conflict` and erases nothing. With `force`, it erases
+        the run all the same, so its effects may remain.
+        """
+        return erasure_of(self._send(erase_run(self._perform(resolve(run_id)), force=force)))
 
     def bulk_runs(
-        self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]
+        self, app: str, action: BulkAction, *, dry_run: bool = False, force: bool = False, **selector: Unpack[RunSelector]
     ) -> BulkCount:
         """Applies the action to all runs that match, and returns their number. `dry_run` only counts them.
 
         "replay" and "purge" apply to dead runs, and "retry" to runs that wait for a retry. "erase"
-        needs at least one condition.
+        needs at least one condition. `force` is for that action, as in `erase`.
         """
-        return self._perform(bulk_steps(app, action, selector, dry_run=dry_run))
+        return self._perform(bulk_steps(app, action, selector, dry_run=dry_run, force=force))
 
     def retention(self, app: str) -> Retention:
         return retention_of(self._send(get_retention(app)))
@@ -381,9 +388,12 @@ class Client:
         """Removes the bytes of erased and expired runs from all disks, which can take minutes. Returns what is left."""
         return self._perform(wipe_steps(app))
 
-    def remove_app(self, app: str, *, erase: bool = False) -> Erased:
-        """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs."""
-        return erasure_of(self._send(remove_app(app, erase=erase)))
+    def remove_app(self, app: str, *, erase: bool = False, force: bool = False) -> Erased:
+        """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs.
+
+        The erasure waits and raises as the method `erase` does. With `force`, the runs don't undo their steps first.
+        """
+        return erasure_of(self._send(remove_app(app, erase=erase, force=force)))
 
     def tasks(self, app: str) -> Iterator[TaskInfo]:
         """Yields the tasks that the app's workers have declared, by name."""
@@ -688,9 +698,11 @@ class AsyncClient:
         arguments: Any = None,
         labels: Mapping[str, str] | None = None,
         from_step: str | None = None,
+        allow_failures: bool | None = None,
     ) -> str:
         path = await self._perform(run_path(run_id))
-        return str((await self._send(_start(f"{path}/replay", arguments, labels, from_step)))["id"])
+        request = _start(f"{path}/replay", arguments, labels, from_step=from_step, allow_failures=allow_failures)
+        return str((await self._send(request))["id"])
 
     async def search(
         self, *, after: str | None = None, with_values: bool = True, **search: Unpack[RunSearch]
@@ -715,13 +727,13 @@ class AsyncClient:
     ) -> RunCount:
         return count_of(await self._send(count_runs(search, by, by_label, limit, within)))
 
-    async def erase(self, run_id: str) -> Erased:
-        return erasure_of(await self._send(erase_run(await self._perform(resolve(run_id)))))
+    async def erase(self, run_id: str, *, force: bool = False) -> Erased:
+        return erasure_of(await self._send(erase_run(await self._perform(resolve(run_id)), force=force)))
 
     async def bulk_runs(
-        self, app: str, action: BulkAction, *, dry_run: bool = False, **selector: Unpack[RunSelector]
+        self, app: str, action: BulkAction, *, dry_run: bool = False, force: bool = False, **selector: Unpack[RunSelector]
     ) -> BulkCount:
-        return await self._perform(bulk_steps(app, action, selector, dry_run=dry_run))
+        return await self._perform(bulk_steps(app, action, selector, dry_run=dry_run, force=force))
 
     async def retention(self, app: str) -> Retention:
         return retention_of(await self._send(get_retention(app)))
@@ -734,8 +746,8 @@ class AsyncClient:
     async def wipe(self, app: str) -> list[str]:
         return await self._perform(wipe_steps(app))
 
-    async def remove_app(self, app: str, *, erase: bool = False) -> Erased:
-        return erasure_of(await self._send(remove_app(app, erase=erase)))
+    async def remove_app(self, app: str, *, erase: bool = False, force: bool = False) -> Erased:
+        return erasure_of(await self._send(remove_app(app, erase=erase, force=force)))
 
     async def tasks(self, app: str) -> AsyncIterator[TaskInfo]:
         after = ""
@@ -921,9 +933,7 @@ def _cancel(path: str, force: bool | None) -> Request:
     return Request("POST", f"{path}/cancel", None if force is None else {"force": force})
 
 
-def _start(
-    path: str, arguments: Any, labels: Mapping[str, str] | None, from_step: str | None = None, worker: str | None = None
-) -> Request:
+def _start(path: str, arguments: Any, labels: Mapping[str, str] | None, **options: object) -> Request:
     """Starts a run from a job or a dead letter."""
-    given = {"arguments": arguments, "labels": labels, "from_step": from_step, "worker": worker}
+    given = {"arguments": arguments, "labels": labels, **options}
     return Request("POST", path, fields_of({name: each for name, each in given.items() if each is not None}))

@@ -23,6 +23,8 @@ def declaration_of(app: str, name: str, settings: Mapping[str, Any], schema: Jso
     # These are invalid alone, but each submit may give what they need. Its run then carries them.
     if not (given.get("parts") or given.get("broadcast")):
         given.pop("summary", None)
+    if "summary" not in given:
+        given.pop("allow_failures", None)
     if given.get("strategy") == "consistent-hash" and "key" not in given:
         del given["strategy"]
     constants = {option: each for option, each in given.items() if not callable(each)}

@@ -92,8 +92,9 @@ def count_of(raw: Json) -> RunCount:
     return run_count_of(raw)
 
 
-def erase_run(run_id: str) -> Request:
-    return Request("POST", path_of("runs", run_id, "erase"), repeatable=True, held=_ERASE_SECONDS)
+def erase_run(run_id: str, *, force: bool) -> Request:
+    body = {"force": force} if force else None
+    return Request("POST", path_of("runs", run_id, "erase"), body, repeatable=True, held=_ERASE_SECONDS)
 
 
 def erasure_of(raw: Json | None) -> Erased:
@@ -102,14 +103,14 @@ def erasure_of(raw: Json | None) -> Erased:
 
 
 def bulk_steps(
-    app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool
+    app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool, force: bool
 ) -> Generator[Request, Any, BulkCount]:
     """Yields requests, whose answers must be sent in. Returns the number of runs."""
     path = path_of("apps", app, "bulk", "runs")
     # The count fixes the time of the selection, which makes all later requests safe to repeat.
-    body = {"action": action, **_conditions(selector, RunSelector.__optional_keys__)}
+    body = {"action": action, **_conditions(selector, RunSelector.__optional_keys__), **({"force": force} if force else {})}
     answer = yield Request("POST", path, {**body, "dryRun": True}, repeatable=True, held=_ERASE_SECONDS)
-    if action == "erase" and answer["next"] is None and body.keys() <= {"action", "job", "labels", "until"}:
+    if action == "erase" and answer["next"] is None and body.keys() <= {"action", "job", "labels", "until", "force"}:
         answer = {**answer, "next": body}  # No run matches, but the audit trail may have removed jobs that do.
     count: int = answer["matched"] if dry_run else 0
     incomplete: list[str] = []
@@ -138,10 +139,12 @@ def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:
     return list(answer["left"])
 
 
-def remove_app(app: str, *, erase: bool) -> Request:
+def remove_app(app: str, *, erase: bool, force: bool) -> Request:
     path = path_of("apps", app)
-    if erase:
-        return Request("DELETE", f"{path}?erase=true", repeatable=True, held=_ERASE_SECONDS)
+    query = "&".join(f"{name}=true" for name, is_set in (("erase", erase), ("force", force)) if is_set)
+    if query:
+        # The server may wait for the app's own runs, and then for their children in other apps.
+        return Request("DELETE", f"{path}?{query}", repeatable=True, held=2 * _ERASE_SECONDS)
     return Request("DELETE", path)
 
 

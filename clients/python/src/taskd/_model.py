@@ -63,6 +63,7 @@ class FixedOptions(TypedDict, total=False):
     parts: int | None
     broadcast: bool
     summary: str | Submittable[Any] | None
+    allow_failures: bool
 
 
 class WorkOptions(FixedOptions, total=False):

@@ -14,7 +14,7 @@ FROM_TASK = "from_task"
 _MERGED = {"labels": "ownLabels", "uses": "ownUses"}
 _INHERITABLE = {"attempts_max", "delays", "timeout", "priority", "key", "concurrency", "rate", "share", "ordered"}
 _INHERITABLE |= {*_MERGED, "strategy", "tags", "worker", "worker_zone", "parts", "broadcast", "summary", "overlap"}
-_INHERITABLE |= {"start_within", "finish_within"}
+_INHERITABLE |= {"start_within", "finish_within", "allow_failures"}
 
 
 def inherited(of_task: Mapping[str, Any], of_caller: Mapping[str, Any]) -> dict[str, Any]:

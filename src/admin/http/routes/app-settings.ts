@@ -48,13 +48,17 @@ export const appSettingRoutes: readonly Route[] = [
     id: 'deleteApp',
     summary:
       "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, budgets, pauses and idempotency keys.",
-    query: z.strictObject({ erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app') }),
+    query: z.strictObject({
+      erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app'),
+      force: z.enum(['true', 'false']).optional().describe('With "erase": the runs don\'t undo their steps first'),
+    }),
     status: 204,
     answer: erased,
-    handle: async ({ client, path, query }) =>
-      query.erase === 'true'
-        ? erasedBody(await client.apps.remove(path['app']!, { erase: true }))
-        : client.apps.remove(path['app']!, { erase: false }),
+    handle: async ({ client, path, query }) => {
+      const forced = query.force === 'true' ? { force: true } : {};
+      if (query.erase !== 'true') return client.apps.remove(path['app']!, { erase: false, ...forced });
+      return erasedBody(await client.apps.remove(path['app']!, { erase: true, ...forced }));
+    },
   }),
   route({
     method: 'POST',

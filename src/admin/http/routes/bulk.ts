@@ -14,7 +14,7 @@ import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { bodyConditions, conditionsInBody } from '../run-conditions.js';
-import { runState, waitMsMax } from '../shapes.js';
+import { forcedErasure, runState, waitMsMax } from '../shapes.js';
 
 const sampleMax = 20;
 const stepMsDefault = 2_000;
@@ -48,6 +48,7 @@ const runsBody = namedObject('BulkRunsRequest', {
     .optional()
     .describe('Only runs with all of these labels. For a list, any of its values will do'),
   ...bodyConditions,
+  force: forcedErasure,
   newerThan: z
     .string()
     .optional()
@@ -74,7 +75,7 @@ const answerFor = (name: string, body: z.ZodType, more: z.ZodRawShape = {}): z.Z
 
 /** Runs one step: finds the matching items, then changes them until the time is up or the caller disconnects. */
 async function step(
-  { dryRun, ...next }: Step,
+  { dryRun, ...next }: Step & { readonly force?: boolean | undefined },
   { client, gone, traceparent }: Pick<ApiCall, 'client' | 'gone' | 'traceparent'>,
   select: () => Promise<Selection & { readonly pins?: (changed: number) => object }>,
 ): Promise<object> {
@@ -97,7 +98,7 @@ async function step(
     signal,
     onProgress,
     traceparent,
-    ...definedFields({ perSecond: next.perSecond }),
+    ...definedFields({ perSecond: next.perSecond, force: next.force }),
   });
   const remaining = total - done - skipped;
   const sample = ids.slice(0, sampleMax);

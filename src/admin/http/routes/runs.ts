@@ -18,6 +18,7 @@ import {
   erased,
   erasedBody,
   errorDetail,
+  forcedErasure,
   newRun,
   otherProcessor,
   run,
@@ -81,11 +82,14 @@ const cancelBody = z.preprocess(
   }).optional(),
 );
 
+const eraseBody = z.preprocess(orNone, namedObject('EraseRequest', { force: forcedErasure }).optional());
+
 const replayBody = z.preprocess(
   orNone,
   namedObject('ReplayRequest', {
     ...startShape('dead letter'),
     fromStep: z.string().optional().describe('Run this step and all later ones again. Default: keep finished steps'),
+    allowFailures: z.boolean().optional().describe("True: a parent's summary runs even if some parts don't succeed"),
   }).optional(),
 );
 
@@ -243,7 +247,8 @@ export const runRoutes: readonly Route[] = [
     answer: newRun,
     handle: async ({ client, path, body, traceparent }) => {
       await keepTypes(client, body, () => client.runs.get(path['id']!));
-      return client.dead.replay(path['id']!, { ...startOf(body), fromStep: body?.fromStep, traceparent });
+      const { fromStep, allowFailures } = body ?? {};
+      return client.dead.replay(path['id']!, { ...startOf(body), fromStep, allowFailures, traceparent });
     },
   }),
   route({
@@ -259,9 +264,10 @@ export const runRoutes: readonly Route[] = [
     path: '/runs/{id}/erase',
     id: 'eraseRun',
     summary: 'Erase the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.',
+    body: eraseBody,
     status: 204,
     answer: erased,
-    handle: async ({ client, path }) => erasedBody(await client.runs.erase(path['id']!)),
+    handle: async ({ client, path, body }) => erasedBody(await client.runs.erase(path['id']!, body)),
   }),
   route({
     method: 'POST',

@@ -189,22 +189,26 @@ function addRemove(apps: Command, withSession: WithSession): void {
       'cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, budgets, pauses and idempotency keys',
     )
     .option('--erase', 'also erase all its runs, including the ended ones; works for a deleted app too')
+    .option('--force', "with --erase: the runs don't undo their steps first, so their effects may remain")
     .option(
       '--yes',
       'required, unless --erase asks at a terminal; without it, the command only shows what would be deleted',
     )
     .addHelpText('after', '\nExamples:\n  taskctl apps rm mail --yes\n  taskctl apps rm mail --erase')
-    .action((typed: string, { yes, erase }: { readonly yes?: true; readonly erase?: true }) =>
-      withSession(async (session) => {
-        const { client, output } = session;
-        const app = await appName(client, typed);
-        if (erase) return removeAndErase(session, app, { yes });
-        const contents = await contentsOf(session, app);
-        if (!yes) return unconfirmed(output, `app ${app} would be deleted with ${contents}`);
-        await client.apps.remove(app);
-        output.done(`app ${app} is deleted with ${contents}`, { app });
-        return undefined;
-      }),
+    .action(
+      (typed: string, { yes, erase, force }: Partial<Record<'yes' | 'erase' | 'force', true>>, command: Command) => {
+        if (force && !erase) command.error('error: --force needs --erase');
+        return withSession(async (session) => {
+          const { client, output } = session;
+          const app = await appName(client, typed);
+          if (erase) return removeAndErase(session, app, { yes, force });
+          const contents = await contentsOf(session, app);
+          if (!yes) return unconfirmed(output, `app ${app} would be deleted with ${contents}`);
+          await client.apps.remove(app);
+          output.done(`app ${app} is deleted with ${contents}`, { app });
+          return undefined;
+        });
+      },
     );
 }
 
@@ -218,7 +222,7 @@ async function contentsOf({ client }: CommandContext, app: string): Promise<stri
 async function removeAndErase(
   session: CommandContext,
   app: string,
-  { yes }: { readonly yes: true | undefined },
+  { yes, force }: Record<'yes' | 'force', true | undefined>,
 ): Promise<ExitCode> {
   if (!yes) {
     const deletion = await contentsOf(session, app).then(
@@ -229,7 +233,7 @@ async function removeAndErase(
     const runs = countedRuns(await countRuns(session, { app }));
     if (!(await confirmErasure(session, `${deletion}, and its runs would be erased: ${runs}`))) return ExitCode.USAGE;
   }
-  const { undoIncomplete }: Erased = await session.client.apps.remove(app, { erase: true });
+  const { undoIncomplete }: Erased = await session.client.apps.remove(app, { erase: true, force });
   noteUndoIncomplete(session.output, undoIncomplete);
   session.output.done(`app ${app} is deleted, and all its runs are erased`, {
     app,

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, Command } from 'commander';
 import { runJson } from '../../../admin/operations/runs.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
+import { definedFields } from '../../../base/options.js';
 import type { Selection } from '../../../client/jobs/bulk.js';
 import { deadStates } from '../../../model/run.js';
 import { InputError } from '../../../text/input-error.js';
@@ -44,6 +45,7 @@ interface ListFlags extends DeadFlags {
 interface ChangeFlags extends DeadFlags, RunFilterFlags, BulkFlags, Omit<StartFlags, 'label'> {
   readonly all?: string;
   readonly fromStep?: string;
+  readonly allowFailures?: true;
 }
 
 /** Maximum number of replays in progress at the same time. */
@@ -112,6 +114,7 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
     .option('--args <json>', `with an id: new ${argumentsHelp}`, parseArguments)
     .option('--per-second <n>', 'maximum number of dead letters per second', parseCount(1, 100_000), 100)
     .option('--from-step <name>', 'run this step and all later ones again; by default, finished steps are kept')
+    .option('--allow-failures', "with the id of a parent: run its summary even if some parts don't succeed")
     .option('--dry-run', 'only show which dead letters would be replayed')
     .description(
       'replay dead letters: start new runs, or send records back to their group; a dead letter is replayed only once',
@@ -138,6 +141,8 @@ Examples:
         Object.entries(isOneRun ? { ...flags.label } : {}).find(([, value]) => Array.isArray(value)) ?? [];
       if (listed !== undefined) command.error(`error: the label ${listed} is given twice: give it one value`);
       if (flags.args !== undefined && !isOneRun) command.error('error: --args needs the id of one run, such as 3:1742');
+      if (flags.allowFailures && !isOneRun)
+        command.error('error: --allow-failures needs the id of one run, such as 3:1742');
       if (fromStep !== undefined && (group !== undefined || (id !== undefined && isDeadRecordId(id)))) {
         command.error('error: --from-step is for runs; the records of a consumer group have no steps');
       }
@@ -253,7 +258,7 @@ async function checkReplayable({ client }: CommandContext, id: string): Promise<
  * `Selection.apply` is not used, because it doesn't return the new runs.
  */
 async function replayRuns(session: CommandContext, ids: readonly string[], flags: ChangeFlags): Promise<ExitCode> {
-  const { all, fromStep, perSecond = 100 } = flags;
+  const { all, fromStep, allowFailures, perSecond = 100 } = flags;
   const { client, output } = session;
   const signal = all === undefined ? undefined : stopSignal(session);
   const print = progressPrinter(output, replaying);
@@ -261,7 +266,7 @@ async function replayRuns(session: CommandContext, ids: readonly string[], flags
   // With --all, --label is a filter.
   const given = {
     ...(all === undefined && (await editOptions(client, flags as StartFlags, () => client.runs.get(ids[0]!)))),
-    ...(fromStep !== undefined && { fromStep }),
+    ...definedFields({ fromStep, allowFailures }),
   };
   let exitCode: ExitCode = ExitCode.OK;
   let secondEndsMs = 0;

@@ -82,7 +82,7 @@ function setWorkers(draft: Draft, row: Row): void {
     job.broadcast = true;
     draft.differs(
       'a broadcast has no preProcess and postProcess',
-      'use --summary to name a processor that runs after all parts',
+      'use --summary to name a processor that runs after all parts, with --allow-failures if some may fail',
     );
   } else if (dispatch === 'RANDOM') job.strategy = 'random';
   if (execution === 'MAP' || execution === 'MAP_REDUCE') {

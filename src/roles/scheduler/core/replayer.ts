@@ -401,7 +401,7 @@ export class Replayer {
       }
       case RecordType.RUN_JOINED: {
         const message = this.#decisionOnRun(taskd.RunJoined, value);
-        return message !== undefined && this.#creator.joined(message.run, offset, appendMs);
+        return message !== undefined && this.#creator.joined(message, offset, appendMs);
       }
       case RecordType.PARENT_REPLAY: {
         const message = this.#decisionOnRun(taskd.ParentReplay, value);
@@ -579,7 +579,7 @@ export class Replayer {
         const message = this.#command(taskd.AppDelete, value, offset);
         if (message === undefined) return false;
         const erases = message.erase && state.rules >= replayRulesErasure;
-        if (erases && !(yield* this.#eraser.appErased(message.appId, offset, appendMs))) return false;
+        if (erases && !(yield* this.#eraser.appErased(message, offset, appendMs))) return false;
         this.#batches.appDeleted(message.appId);
         return yield* this.#apps.deleted(message.appId, offset, appendMs);
       }

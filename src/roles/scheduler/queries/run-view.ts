@@ -50,6 +50,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     restarts: run.restarts || null,
     isUndoIncomplete: run.undoLeft !== undefined || null,
     hasMarks: run.hasMarks || null,
+    mayUndo: run.mayUndo || null,
     isErased: run.isErased || null,
     outputCount: outputCount(run.outputLeases) || null,
   };
@@ -238,9 +239,12 @@ function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: nu
     case taskd.RecordType.APP_DELETE:
       return 'cancelled because its app was deleted';
     case taskd.RecordType.RUN_JOINED: {
-      const { failed, total } = taskd.RunJoined.decode(value).parts!;
+      const { parts, hasSummary } = taskd.RunJoined.decode(value);
+      const { failed, total } = parts!;
       if (state === taskd.RunState.CANCELLED) return 'cancelled with its parts';
-      return failed ? `${failed} of its ${total} parts did not succeed` : '';
+      if (!failed) return '';
+      if (!hasSummary) return `${failed} of its ${total} parts did not succeed`;
+      return `${failed} of its ${total} parts did not succeed, so its summary did not run: replay it, with allowFailures if a part can't succeed`;
     }
     case taskd.RecordType.PART_ORPHANED:
       return `${orphanError(taskd.PartOrphaned.decode(value).worker)}, and no new worker has replaced it`;

@@ -191,7 +191,9 @@ export class ShardSalvage {
     };
     for (const { app, cause, isWholeApp, retention, runs: named } of this.#erasures) {
       const appId = idsByName.get(app);
-      if (appId === undefined || !isLost(this.#log, cause)) continue;
+      // If the end of a run is lost, replay refuses the erasure that followed it.
+      const isMissing = isLost(this.#log, cause) || this.#state.verdicts.get(cause)?.accepted === false;
+      if (appId === undefined || !isMissing) continue;
       const isLatest = !this.#erasures.some((each) => each.app === app && each.retention != null && each.cause > cause);
       if (retention != null && isLatest)
         apply(RecordType.APP_RETENTION, taskd.AppRetention.encode({ appId, retention }));
@@ -204,7 +206,7 @@ export class ShardSalvage {
         );
       }
       for (const part of inParts(ids, erasedRunsMax))
-        apply(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId, runs: part }));
+        apply(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId, runs: part, force: true }));
     }
   }
 

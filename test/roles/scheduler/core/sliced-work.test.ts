@@ -13,7 +13,10 @@ import { spy } from '../../../support/spy.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, stored } from './harness.js';
 
-const removal = { type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId, erase: true }).finish() };
+const removal = {
+  type: taskd.RecordType.APP_DELETE,
+  value: taskd.AppDelete.encode({ appId, erase: true, force: true }).finish(),
+};
 
 function withRuns(count: number, rules?: number): Harness {
   const h = new Harness();

@@ -166,7 +166,9 @@ t.test('a jump of the wall clock moves only the deadline after a fixed time', as
 
 t.test("parts have their parent's deadline, and the summary has none", async (t) => {
   const h = new TwinShard();
-  const run = h.client(encode.submit({ processor: 'q', policy: { ...policy, parts: 2, summary: 'p' } }));
+  const run = h.client(
+    encode.submit({ processor: 'q', policy: { ...policy, parts: 2, summary: 'p', allowFailures: true } }),
+  );
   h.pass(5_000, [h.session]);
   t.match(h.dispatch(), { run, links: { parts: { failed: 2 } } });
 });

@@ -18,8 +18,8 @@ const labels = [{ name: 'tenant', value: secret }];
 
 const record = (type: number, encoded: { finish(): Uint8Array }): NewRecord => ({ type, value: encoded.finish() });
 const erase = (runs: number[], app = appId) =>
-  record(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId: app, runs }));
-const eraseApp = record(RecordType.APP_DELETE, taskd.AppDelete.encode({ appId, erase: true }));
+  record(RecordType.RUN_ERASE, taskd.RunErase.encode({ appId: app, runs, force: true }));
+const eraseApp = record(RecordType.APP_DELETE, taskd.AppDelete.encode({ appId, erase: true, force: true }));
 const byHand = (each: NewRecord): NewRecord => ({ ...each, headers: authorHeaders({ name: 'ann' }) });
 const signal = (run: number) =>
   record(RecordType.RUN_SIGNAL, taskd.RunSignal.encode({ run, name: secret, value: bytes, idempotencyKey: secret }));
@@ -243,7 +243,7 @@ t.test('the idempotency key and the rate of an erased run still count, also afte
 
 t.test('whoever waits for an erased run goes on, and sees no success', (t) => {
   const h = new Shard();
-  const parent = h.client(encode.submit({ policy: { parts: 2, summary: 'sum' } }));
+  const parent = h.client(encode.submit({ policy: { parts: 2, summary: 'sum', allowFailures: true } }));
   const [first, second] = h.take('dispatch');
   h.report(h.session, { run: first!.run, token: first!.token, outcome: Outcome.OUTCOME_SUCCEEDED, result: bytes });
   h.client(erase([first!.run]));

@@ -28,8 +28,8 @@ function onRuns(action: string, command: string, field: string, rows: Rows = {})
       return { app };
     },
     given: { action, since: earlier },
-    library: async ({ bulk }, { action, traceparent, ...selector }, { app }) =>
-      (await bulk.runs(app, action, selector)).apply({ traceparent }),
+    library: async ({ bulk }, { action, traceparent, force, ...selector }, { app }) =>
+      (await bulk.runs(app, action, selector)).apply({ traceparent, force }),
     taskctl: command,
     python: 'bulk_runs {app}',
     rows: {
@@ -88,7 +88,9 @@ const ofDead: Rows = {
 
 export const bulkOperations: readonly Operation[] = [
   onRuns('cancel', 'runs cancel --app {app} --yes', 'RunCancel.run'),
-  onRuns('erase', 'runs erase --app {app} --yes', 'RunErase.runs'),
+  onRuns('erase', 'runs erase --app {app} --yes', 'RunErase.runs', {
+    force: { value: true, at: 'RunErase.force', isAlone: true },
+  }),
   onRuns('replay', 'dlq replay --all {app}', 'RunReplay.run', {
     ...ofDead,
     traceparent: { ...traceparent, at: 'RunReplay.traceparent', isAlone: true },

@@ -127,6 +127,7 @@ export const runOperations: readonly Operation[] = [
       ...origins,
       ...except(runSettings, 'parts', 'broadcast', 'runAt', 'delayMs', 'overlap', 'ordered'),
       summary: { value: 'sum', at: 'policy.summary' },
+      allowFailures: { value: true, at: 'policy.allowFailures', with: { summary: 'sum' } },
       arguments: { ...args, with: { summary: 'sum' } },
       items: { value: [1, 234], at: 'arguments', as: '234' },
       ordered: { value: true, with: { key: 'k' }, refusal: /ordered/ },
@@ -201,10 +202,13 @@ export const runOperations: readonly Operation[] = [
     id: 'eraseRun',
     before: waitingRun,
     ...byId,
-    library: ({ runs }, { id }) => runs.erase(id),
+    library: ({ runs }, { id, ...options }) => runs.erase(id, options),
     taskctl: 'runs erase {id} --yes',
     python: 'erase {id}',
-    rows: { id: { value: '{id}', at: 'RunErase.runs', as: ['{offset}'] } },
+    rows: {
+      id: { value: '{id}', at: 'RunErase.runs', as: ['{offset}'] },
+      force: { value: true, at: 'RunErase.force' },
+    },
   },
   {
     id: 'replayRun',
@@ -213,7 +217,13 @@ export const runOperations: readonly Operation[] = [
     library: ({ dead }, options, { id }) => dead.replay(id, options),
     taskctl: 'dlq replay {id}',
     python: 'replay {id}',
-    rows: { fromStep: { value: 'ship', as: /^[1-9]/ }, arguments: args, labels, traceparent },
+    rows: {
+      fromStep: { value: 'ship', as: /^[1-9]/ },
+      allowFailures: { value: true, isAlone: true },
+      arguments: args,
+      labels,
+      traceparent,
+    },
   },
   {
     id: 'replayRuns',

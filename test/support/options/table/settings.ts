@@ -33,6 +33,7 @@ const particular: Partial<Record<NamedSetting['name'], Partial<Row>>> = {
   strategy: { value: 'round-robin' },
   parts: { value: 3 },
   summary: { with: { parts: 2 } },
+  allowFailures: { with: { parts: 2, summary: 'sum' } },
   delaysMs: { value: [1_500, 60_000] },
   idempotencyMs: { with: { idempotencyKey: '{fresh}' }, python: 'idempotency_for' },
 };

@@ -35,7 +35,7 @@ RANGES = {
 TEXT_BYTES_MAX = {"key": 256, "idempotency_key": 256, "worker": _NAME_BYTES_MAX, "worker_zone": _NAME_BYTES_MAX}
 
 _TYPES: dict[str, tuple[Any, str]] = {
-    **dict.fromkeys(("ordered", "broadcast"), (bool, "True or False")),
+    **dict.fromkeys(("ordered", "broadcast", "allow_failures"), (bool, "True or False")),
     **dict.fromkeys(("labels", "uses"), (Mapping, "a dict")),
     **dict.fromkeys(("tags", "delays"), (list | tuple | set | frozenset, "a list")),
     **dict.fromkeys((*TEXT_BYTES_MAX, "strategy"), (str, "a string")),

@@ -19,8 +19,11 @@ import type { Success } from '../jobs/success.js';
 import { isCorrecting } from '../runs/corrections.js';
 import type { Part, PartGroup } from '../runs/part-group.js';
 import type { RunMachine } from '../runs/run-machine.js';
+import { Trait } from '../runs/run-table.js';
 import { newestFirst } from '../runs/saved-runs.js';
+import { allowsFailures } from '../runs/summaries.js';
 import type { Tables } from '../shard-state.js';
+import { cutOffProblem, mayUndo } from './cut-offs.js';
 import { type Unrelayed, unrelayedMax, unsweptRunsMax } from './erasures.js';
 import { dropJobEntries, eraseRemovedJobs } from './removed-jobs.js';
 
@@ -50,6 +53,8 @@ type State = Tables<
   | 'receipts'
   | 'signalledRuns'
   | 'rules'
+  | 'gates'
+  | 'stopFacts'
   | 'accept'
   | 'refuse'
   | 'mayRun'
@@ -66,7 +71,11 @@ export class Eraser {
   }
 
   /** RunErase. */
-  *erased({ appId, runs: given, removedJobs }: taskd.RunErase, offset: number, appendMs: number): Sliced<boolean> {
+  *erased(
+    { appId, runs: given, removedJobs, force }: taskd.RunErase,
+    offset: number,
+    appendMs: number,
+  ): Sliced<boolean> {
     const { erasures } = this.#state;
     if (given.length > erasedRunsMax) {
       const text = `the record erases ${given.length} runs, and at most ${erasedRunsMax} are allowed: write several`;
@@ -76,8 +85,11 @@ export class Eraser {
     // A later run must not be born erased in the history.
     const ids = new Set(given.filter((run) => run < offset));
     for (const run of ids) for (const part of this.#openParts(appId, run)) ids.add(part);
+    const sorted = [...ids].sort((a, b) => a - b);
+    const problem = force ? '' : yield* cutOffProblem(this.#state, appId, sorted);
+    if (problem !== '') return this.#state.refuse(offset, ErrorCode.CONFLICT, problem);
     const entry = erasures.entry(appId, offset, appendMs);
-    entry.runs = [...ids].sort((a, b) => a - b);
+    entry.runs = sorted;
     for (const run of entry.runs) erasures.coverRun(appId, run, offset);
     yield* this.#erase(entry, entry.runs.toReversed(), among(ids));
     if (removedJobs != null) yield* eraseRemovedJobs(this.#state, entry, removedJobs);
@@ -86,13 +98,15 @@ export class Eraser {
   }
 
   /** What `AppDelete.erase` does before the app is deleted. Returns false if the record is refused. */
-  *appErased(appId: number, offset: number, appendMs: number): Sliced<boolean> {
+  *appErased({ appId, force }: taskd.AppDelete, offset: number, appendMs: number): Sliced<boolean> {
     const { runs, queues, jobs, erasures } = this.#state;
     if (!this.#admits(offset)) return false;
+    const ids = yield* newestFirst(runs, (row) => queues.of(row).app.id === appId);
+    const problem = force ? '' : yield* cutOffProblem(this.#state, appId, ids);
+    if (problem !== '') return this.#state.refuse(offset, ErrorCode.CONFLICT, problem);
     const entry = erasures.entry(appId, offset, appendMs);
     entry.isWholeApp = true;
     erasures.coverApp(appId, offset);
-    const ids = yield* newestFirst(runs, (row) => queues.of(row).app.id === appId);
     for (const job of jobs.ofApp(appId)) entry.records.push(job.version);
     // The deletion drops the keys, so hashing them would be wasted.
     yield* queues.app(appId).idempotencyKeys?.clear() ?? [];
@@ -198,7 +212,10 @@ export class Eraser {
     // Newest first, so that a parent doesn't make its parts compensate, and a cancel doesn't start the next run.
     yield* eachBelow(ids.length, (i) => this.#eraseRow(entry, ids.at(i)!));
     yield* this.#dropValues(app, entry, isChosen);
-    for (const group of yield* this.#groupsOf(app)) yield* this.#dropParts(group, entry, isChosen);
+    for (const group of yield* this.#groupsOf(app)) {
+      yield* this.#dropParts(group, entry, isChosen);
+      this.#holdSummaryBack(group);
+    }
     yield* journals.dropFormerRuns((run, row) => isChosen(run) && queues.of(row).app === app);
     verdicts.dropKeys();
     ended.payloads.take(Number.POSITIVE_INFINITY);
@@ -241,6 +258,19 @@ export class Eraser {
       app.id,
       ({ run, action }) => run >= 0 && action !== 'run.erase' && isChosen(run),
     );
+  }
+
+  /** If a summary that needs all parts waits for its attempt and has lost one, the owner must join its parent again. */
+  #holdSummaryBack(group: PartGroup): void {
+    const { runs, journals, relations } = this.#state;
+    const row = runs.find(group.parent);
+    if (row === 0 || group.failed === 0 || !runs.isWaiting(row) || runs.hasTrait(row, Trait.PARENT)) return;
+    // A summary with steps may have read the part already.
+    if (allowsFailures(this.#state, row) || mayUndo(this.#state, row) || journals.isResumed(row)) return;
+    this.#runs.waiting.stopWaiting(row);
+    this.#state.gates.release(row);
+    relations.adopt(runs, row, group);
+    this.#runs.waiting.due(row);
   }
 
   *#groupsOf(app: App): Sliced<Set<PartGroup>> {

@@ -107,10 +107,11 @@ export class JobChanges {
       journals.hasEntries(row) ||
       runs.hasTrait(row, Trait.PART) ||
       relations.groups.has(row);
-    const { parts, broadcast, summary, ordered, key, concurrency, rate, share } = runs.policyOf(row) ?? noPolicy;
+    const { parts, broadcast, summary, allowFailures, ordered, key, concurrency, rate, share } =
+      runs.policyOf(row) ?? noPolicy;
     const begun =
       hasBegun || ordered || runs.attempts.get(row) + runs.lost.get(row) > 0
-        ? { parts, broadcast, summary }
+        ? { parts, broadcast, summary, allowFailures }
         : undefined;
     const limits = ordered ? { key, concurrency, rate: rate ?? null, share } : undefined;
     this.#setPolicy(row, { ...ofJob, ...begun, ...limits, ordered });

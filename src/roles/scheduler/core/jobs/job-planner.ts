@@ -6,7 +6,7 @@ import { priorityMax } from '../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../model/name-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../model/policy-rules.js';
 import { floorRelease, ownRelease } from '../../../../model/releases.js';
-import { replayRulesLibraries } from '../../../../model/replay-rules.js';
+import { replayRulesLibraries, replayRulesStopping } from '../../../../model/replay-rules.js';
 import { areOfCodec } from '../../../../model/values/detached.js';
 import { splitPayload } from '../../../../model/values/trailer.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -233,6 +233,11 @@ export class JobPlanner {
         ErrorCode.INVALID,
         `this client is older than ${floorRelease.name}, and could drop settings: upgrade it`,
       );
+    if (dropsAllowFailures(job, put))
+      return refuse(
+        ErrorCode.INVALID,
+        `this client is older than ${ownRelease.name}, and would remove the job's allowFailures: upgrade it`,
+      );
     if (dropsCodecTrailer(job, put))
       return refuse(
         ErrorCode.INVALID,
@@ -357,6 +362,11 @@ function putProblem(put: taskd.JobPut): string {
   if (put.priority > priorityMax) return `priority ${put.priority} is outside the range 0 to ${priorityMax}`;
   const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();
   return runSpec(retry, put.timeoutMs).problem;
+}
+
+function dropsAllowFailures(job: Job, { knowsRules, expectedVersion, policy }: taskd.JobPut): boolean {
+  if (knowsRules === 0 || knowsRules >= replayRulesStopping || !expectedVersion) return false;
+  return Boolean(job.put?.policy?.allowFailures && policy?.summary);
 }
 
 /** True for an update that keeps the artifact with a codec's output, but comes from a library that knows no trailers. */

@@ -11,6 +11,7 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
 import type { ThrottleScope } from '../dispatch/throttle.js';
 import { heldBack } from '../dispatch/worker-health.js';
+import { mayUndo } from '../erasure/cut-offs.js';
 import { erasedSnapshot } from '../erasure/erased-snapshot.js';
 import { auditedRuns, type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
 import { eachDue, waitReason } from '../holds/holds.js';
@@ -730,6 +731,7 @@ export class Views {
       isOverdue: stopOf(this.#state, row).cause === 'deadline',
       undoLeft: isErased && isCutOffByErasure(this.#state, row) ? '' : this.#state.stopFacts.left(row),
       hasMarks: isLive && this.#state.journals.hasMarks(row),
+      mayUndo: mayUndo(this.#state, row),
       isErased,
       argumentsAt: runs.argumentsAt(row),
       causeAt: (isLive ? this.#state.journals.of(row)?.late?.errorAt : undefined) ?? runs.cause.get(row),

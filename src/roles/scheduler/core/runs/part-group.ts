@@ -8,7 +8,8 @@
  *                                                                                      SUCCEEDED, DEAD, CANCELLED
  * ```
  *
- * A *summary* is an optional last step, in which a worker processes the parent with the outcomes of its parts.
+ * A *summary* is an optional last step, in which a worker processes the parent with the outcomes of its parts. If a
+ * part has not succeeded, the parent is DEAD instead, unless it allows failures (see summaries.ts).
  *
  * If a client replays a dead parent (RunReplay), the new run takes over the group, and the failed parts run again,
  * except those that a client has cancelled or purged. A client can also replay the dead parts one by one. When the last

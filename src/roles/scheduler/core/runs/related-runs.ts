@@ -1,9 +1,11 @@
+import { replayRulesStopping } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { successOf } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
 import type { Children } from '../steps/children.js';
-import type { Part } from './part-group.js';
+import type { Part, PartGroup } from './part-group.js';
 import { Trait } from './run-table.js';
+import { allowsFailures } from './summaries.js';
 
 const { RunState } = taskd;
 
@@ -61,11 +63,19 @@ export class RelatedRuns {
     runs.watches.touch(parent);
     if (!group.isComplete) return;
     const isJoined = parent === 0 || !runs.hasTrait(parent, Trait.PARENT);
-    // Without a summary, a parent that still has a cancelled or purged part would only die again.
-    const canSucceed = group.failed === 0 || runs.policyOf(row)!.summary !== '';
+    // A parent that needs a cancelled or purged part would only die again.
+    const canSucceed =
+      group.failed === 0 || (runs.policyOf(row)!.summary !== '' && this.#mayDoWithoutParts(group, parent));
     if (keepsDecisions && isJoined && part.state === RunState.SUCCEEDED && group.isSettled && canSucceed) {
       group.repairedAt = cause;
     }
     if (!isJoined || relations.awaitsReplay(runs, parent)) relations.undecided.add(parent);
+  }
+
+  /** Schedulers differ in which ended parents they remember, so this asks only one that can still run. */
+  #mayDoWithoutParts({ isProvisional }: PartGroup, parent: number): boolean {
+    const state = this.#state;
+    if (isProvisional || state.rules < replayRulesStopping) return true;
+    return state.mayRun(parent) && allowsFailures(state, parent);
   }
 }

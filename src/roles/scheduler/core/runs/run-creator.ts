@@ -10,6 +10,7 @@ import {
   replayRulesErasure,
   replayRulesJobChanges,
   replayRulesMailbox,
+  replayRulesStopping,
   replayRulesTasks,
   replayRulesTiming,
   replayRulesUndo,
@@ -29,6 +30,7 @@ import type { ShardState } from '../shard-state.js';
 import { handOver, isHalfUndone, undoConflict } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
 import { endState } from '../stops/run-stop.js';
+import { StopFact } from '../stops/stop-facts.js';
 import { stopOf } from '../stops/stored-stop.js';
 import { removedBits } from '../tasks/attempt-settings.js';
 import { noPolicy, taskOf, usesOfReplay } from '../tasks/fixed-settings.js';
@@ -45,6 +47,7 @@ import type { RunMachine } from './run-machine.js';
 import { Flag, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 import { asInvalid, checkedDebounce, keysProblem, type Refusal, submitProblem, tooManyKeys } from './submit-rules.js';
+import { allowsFailures } from './summaries.js';
 
 const { RunState, Overlap } = taskd;
 
@@ -346,7 +349,10 @@ export class RunCreator {
     }
     const correction = correctionOf(this.#state, dead, message);
     if (typeof correction === 'string') return refuse(ErrorCode.INVALID, correction);
-    const { budgets, queues, jobs } = this.#state;
+    const { budgets, queues, jobs, rules } = this.#state;
+    const allowFailures = message.allowFailures && rules >= replayRulesStopping;
+    if (allowFailures && (runs.hasTrait(dead, Trait.PART) || !runs.policyOf(dead)?.summary))
+      return refuse(ErrorCode.INVALID, 'allowFailures is for a parent with a summary: replay this run without it');
     // The replay takes its budgets from a job that is in force.
     const followsJob = runs.job.get(dead) !== 0 && jobs.at(runs.job.get(dead)).isInForce;
     const labels = correction?.labels ?? dead;
@@ -356,6 +362,7 @@ export class RunCreator {
     const key = this.#takenKey(dead);
     if (key === undefined && !isFireTaken(this.#state, dead)) {
       this.#replay(dead, id, appendMs, correction, step, message.labels);
+      if (allowFailures) this.#allowFailures(runs.find(id));
       this.#state.continueTrace(id, traceparent);
       return true;
     }
@@ -365,6 +372,21 @@ export class RunCreator {
         : `an unfinished run has the idempotency key ${JSON.stringify(key)} of this dead letter`;
     const remedy = 'let that run do the work and purge the dead letter, or cancel that run and replay again';
     return refuse(ErrorCode.CONFLICT, `${problem}: ${remedy}`);
+  }
+
+  #allowFailures(row: number): void {
+    const { runs, specs } = this.#state;
+    const before = runs.policy.get(row);
+    runs.setPolicy(
+      row,
+      runs.policies.internDecoded(new taskd.RunPolicy({ ...runs.policyOf(row), allowFailures: true })),
+    );
+    runs.policies.release(before);
+    const { inherited, outdated } = specs.at(runs.spec.get(row));
+    changeSpec(this.#state, row, {
+      inherited: inherited & ~Bit.allowFailures,
+      outdated: outdated & ~Bit.allowFailures,
+    });
   }
 
   /** Replays a child for the call that adopts it. Returns false if another run has its idempotency key. */
@@ -427,6 +449,9 @@ export class RunCreator {
       addOriginal(this.#state, row, dead, runs.id.get(dead));
     }
     if (correction || relations.corrected.has(dead)) relations.corrected.add(row);
+    // Without `allowFailures`, such a summary is from before these rules.
+    if (group?.isProvisional && this.#state.rules >= replayRulesStopping && !runs.policyOf(dead)!.allowFailures)
+      this.#state.stopFacts.add(row, StopFact.EARLIER_RULES);
     if (part !== undefined) {
       part.group.reopen(part);
       relations.start(part, row, id);
@@ -550,14 +575,16 @@ export class RunCreator {
     return true;
   }
 
-  /** RunJoined: all parts have ended. Ends the parent, or queues it for its summary processor if it has one. */
-  joined(run: number, offset: number, appendMs: number): boolean {
+  /** RunJoined: all parts have ended. Ends the parent, or queues it for its summary. */
+  joined({ run, parts }: taskd.RunJoined, offset: number, appendMs: number): boolean {
     const { runs, relations } = this.#state;
     const row = this.#parentRow(run);
     const group = relations.groups.get(row);
     if (!group?.isComplete) return false;
+    // An erasure can turn a success into a failure. The parent's error and its caller take the count from the record.
+    if (this.#state.rules >= replayRulesStopping && (parts?.failed ?? 0) !== group.failed) return false;
     const { summary } = runs.policyOf(row)!;
-    if (group.isCancelled || summary === '') {
+    if (group.isCancelled || summary === '' || (group.failed > 0 && !allowsFailures(this.#state, row))) {
       const state = group.failed === 0 ? RunState.SUCCEEDED : RunState.DEAD;
       this.#waiting.stopWaiting(row);
       this.#machine.ends.end(row, group.isCancelled ? endState(stopOf(this.#state, row)) : state, offset, appendMs);

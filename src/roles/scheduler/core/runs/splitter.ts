@@ -51,7 +51,8 @@ export class Splitter {
         if (onlyJoins) continue;
         decisions.addOnRun(row, RecordType.PARENT_REPLAY, taskd.ParentReplay.encode({ epoch, run }).finish());
       } else if (group?.isComplete && (isDue || group.isCancelled)) {
-        const value = taskd.RunJoined.encode({ epoch, run, parts: group.counts }).finish();
+        const hasSummary = runs.policyOf(row)!.summary !== '' || null;
+        const value = taskd.RunJoined.encode({ epoch, run, parts: group.counts, hasSummary }).finish();
         decisions.addOnRun(row, RecordType.RUN_JOINED, value);
       } else if (isDue && group === undefined && lackedBits(this.#state, row) !== 0) {
         // The parts get their settings from the parent.

@@ -17,12 +17,13 @@ import type { TaskEntry } from './task-table.js';
 /** The fixed settings in `RunPolicy` that have one value, and one origin. */
 // biome-ignore format: a list
 export const singleNames = [
-  'key', 'ordered', 'strategy', 'tags', 'worker', 'workerZone', 'parts', 'broadcast', 'summary', 'finishWithinMs',
+  'key', 'ordered', 'strategy', 'tags', 'worker', 'workerZone', 'parts', 'broadcast', 'summary', 'allowFailures',
+  'finishWithinMs',
 ] as const;
 export const policyBits: number = singleNames.reduce((bits, name) => bits | Bit[name], Bit.uses);
 export const fixedBits: number = policyBits | Bit.priority | Bit.labels;
 export const computableBits: number = Bit.key | Bit.labels | Bit.uses;
-export const partsBits: number = Bit.parts | Bit.broadcast | Bit.summary;
+export const partsBits: number = Bit.parts | Bit.broadcast | Bit.summary | Bit.allowFailures;
 export const noPolicy: taskd.RunPolicy = new taskd.RunPolicy();
 
 export type Computed = Pick<taskd.RunPrepared, 'key' | 'labels' | 'uses'>;
@@ -126,6 +127,7 @@ export function fixedPolicy(
   if (bits & partsBits && (merged.overlap !== 0 || (merged.ordered && !(bits & Bit.ordered))))
     Object.assign(merged, { parts: 0, broadcast: false });
   if (!hasParts(merged)) merged.summary = '';
+  if (merged.summary === '') merged.allowFailures = false;
   const isParallel = own.concurrency > 1 && isOwn(spec, Bit.concurrency, true);
   if (isParallel || (hasParts(merged) && !merged.map)) merged.ordered = false;
   // The function for the key may have returned none.

@@ -18,7 +18,10 @@ import t from '../../../../support/tap.js';
 import { appId, encode, Harness } from '../harness.js';
 
 const chunkBytes = 8 * chunkRows;
-const removal = { type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId, erase: true }).finish() };
+const removal = {
+  type: taskd.RecordType.APP_DELETE,
+  value: taskd.AppDelete.encode({ appId, erase: true, force: true }).finish(),
+};
 
 function submit(h: Harness, count: number): void {
   const run = (_: unknown, i: number) => {

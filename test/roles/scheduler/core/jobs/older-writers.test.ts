@@ -1,4 +1,4 @@
-/** Old records of calendars, whose writers did not know working days. */
+/** The records of older libraries, which don't know working days or newer settings. */
 import { replayRulesCentre, replayRulesFloor, replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import t from '../../../../support/tap.js';
@@ -36,5 +36,16 @@ t.test('an update by a library before the floor is refused, because it would dro
   h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesFloor - 1 }));
   t.match(h.core.views.job(appId, 'j'), { version, refusal: /older than 0.5.0/ });
   h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesFloor }));
+  t.not(h.core.views.job(appId, 'j')!.version, version);
+});
+
+t.test('an update by a library that would drop allowFailures is refused, but its put replaces the job', async (t) => {
+  const h = withRules(replayRulesNewest);
+  const policy = { parts: 2, summary: 'sum' };
+  h.client(encode.put({ policy: { ...policy, allowFailures: true } }));
+  const { version } = h.core.views.job(appId, 'j')!;
+  h.client(encode.put({ policy, expectedVersion: version, knowsRules: replayRulesFloor }));
+  t.match(h.core.views.job(appId, 'j'), { version, refusal: /would remove the job's allowFailures/ });
+  h.client(encode.put({ policy, knowsRules: replayRulesFloor }));
   t.not(h.core.views.job(appId, 'j')!.version, version);
 });

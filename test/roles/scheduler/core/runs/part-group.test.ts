@@ -38,7 +38,7 @@ class Shard extends Harness {
 
 /** Returns a parent whose summary has succeeded although its only part is dead. */
 function summedUp(shard: Shard): { parent: number; part: number } {
-  const parent = shard.client(encode.submit({ retry, policy: { parts: 1, summary: 'sum' } }));
+  const parent = shard.client(encode.submit({ retry, policy: { parts: 1, summary: 'sum', allowFailures: true } }));
   const [part] = shard.end(Outcome.OUTCOME_FAILED);
   shard.end(Outcome.OUTCOME_SUCCEEDED);
   shard.crowd();

@@ -25,7 +25,7 @@ class Shard extends TwinShard {
   }
 
   erase(...runs: number[]): void {
-    this.client({ type: RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs }).finish() });
+    this.client({ type: RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs, force: true }).finish() });
   }
 
   /** Returns 'replayed', or the hint of the refusal. */

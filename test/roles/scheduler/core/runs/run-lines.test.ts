@@ -127,7 +127,10 @@ t.test('an erased run holds its place until its attempt has stopped, and no chec
   const first = h.start({ policy });
   const second = submit(h, policy);
   const erase = (run: number): number =>
-    h.client({ type: RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs: [run] }).finish() });
+    h.client({
+      type: RecordType.RUN_ERASE,
+      value: taskd.RunErase.encode({ appId, runs: [run], force: true }).finish(),
+    });
   h.call(first, { processor: 'q' });
   erase(first.run);
   t.same(started(h), []);

@@ -84,7 +84,7 @@ t.test('the error of a failed attempt replaces that of a branch', async (t) => {
 t.test('an erasure ends the error and the delay', async (t) => {
   const h = new TwinShard();
   const { run } = failedTwice(h);
-  const value = taskd.RunErase.encode({ appId, runs: [run] }).finish();
+  const value = taskd.RunErase.encode({ appId, runs: [run], force: true }).finish();
   const causeAt = h.client({ type: taskd.RecordType.RUN_ERASE, value });
   h.pass(5_000, [h.session]);
   t.match(h.core.views.run(run), { state: RunState.CANCELLED, causeAt });

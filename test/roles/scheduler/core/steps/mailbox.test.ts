@@ -262,7 +262,10 @@ t.test("a signal's key and its reply hold for a day across restarts, next runs a
   t.same(h.inbox(next.run), [third]);
   t.match(h.successor().core.views.signal(first), { receipt: { replyAt } });
 
-  h.client({ type: RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs: [first] }).finish() });
+  h.client({
+    type: RecordType.RUN_ERASE,
+    value: taskd.RunErase.encode({ appId, runs: [first], force: true }).finish(),
+  });
   t.match(
     h.core.views.signal(ask('1')),
     { isDuplicate: true, receipt: { replyAt: null } },

@@ -484,7 +484,10 @@ t.test('an erasure that cuts the undoing off leaves the flag, and no name', asyn
   const lease = h.start();
   h.book(lease, 'secret');
   h.rest(lease);
-  h.client({ type: RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs: [lease.run] }).finish() });
+  h.client({
+    type: RecordType.RUN_ERASE,
+    value: taskd.RunErase.encode({ appId, runs: [lease.run], force: true }).finish(),
+  });
   t.same(h.shown(lease.run), ['CANCELLED', 'the undoing is incomplete']);
   t.notOk(Buffer.concat(h.core.checkpoints.save()).includes('secret'));
 });

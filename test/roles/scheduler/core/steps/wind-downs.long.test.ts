@@ -45,7 +45,10 @@ class Shard extends TwinShard {
   }
 
   erase(run: number): void {
-    this.client({ type: RecordType.RUN_ERASE, value: taskd.RunErase.encode({ appId, runs: [run] }).finish() });
+    this.client({
+      type: RecordType.RUN_ERASE,
+      value: taskd.RunErase.encode({ appId, runs: [run], force: true }).finish(),
+    });
   }
 
   /** The descendant that the run waits for, here and after a checkpoint. */
