@@ -144,7 +144,7 @@ class Flow:
                 return ctx.restart({**self._script, "code": code})
             case {"call": name, "child": code}:
                 script = {**self._script, "code": code, "isChild": True}
-                options = {"app": op.get("app"), **spared, **self._undo_of(name, op)}
+                options = {"app": op.get("app"), "keep": "keepsWork" in op, **spared, **self._undo_of(name, op)}
                 return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **options)
             case {"patched": name}:
                 return ctx.patched(name)
@@ -194,7 +194,7 @@ class Flow:
         self._notes.add("did", op["step"], key)
         calls = self._notes.count("did", op["step"])
         if calls <= op.get("timesOut", 0):
-            await self._pause(2)
+            await (self._end_late(op) if "lateSeconds" in op else self._pause(2))
         await self._run(op.get("does", []))
         if "used" in op:
             await _outcome(self._ctx.used(op["used"]))
@@ -202,15 +202,23 @@ class Flow:
             while event.get("during") == op["step"] and not self._notes.count("happened", index):
                 await self._pause(0.02)
             # A cancel interrupts only a step that looks for it.
-            if (
-                event.get("during") == op["step"]
-                and "cancel" in event
-                and "undo" in op
-                and op.keys() & {"fails", "error"} == {"fails"}
-            ):
-                await self._until_stopped()
+            if event.get("during") == op["step"] and "cancel" in event:
+                if "returnsEarly" in op and calls == 1:
+                    await self._until_stopped()
+                    return "half"
+                if "undo" in op and op.keys() & {"fails", "error"} == {"fails"}:
+                    await self._until_stopped()
         _fail_if_due(op, calls)
         return op.get("returns", op["step"])
+
+    async def _end_late(self, op: Json) -> None:
+        """The timeout cancels an `async` function, but not its thread."""
+
+        def work() -> None:
+            time.sleep(op["lateSeconds"])
+            self._notes.add("did", f"{op['step']} ends late")
+
+        await _outcome(asyncio.to_thread(work) if self._is_async else work())
 
     async def _until_stopped(self) -> None:
         with contextlib.suppress(taskd.Interrupted):
