@@ -68,11 +68,6 @@ export const needs: Readonly<Record<string, Need>> = {
     isIn: (story) =>
       fieldsIn(fieldsIn(story, 'child'), 'step').some((name) => fieldsIn(story, 'during').includes(name)),
   },
-  'a step that reacts to a cancel': {
-    lackedBy: ['Python kit'],
-    isIn: ({ events = [], expect }) =>
-      events.some((each) => 'cancel' in each && 'during' in each && expect.left?.includes(each.during)),
-  },
   "a check of the run's log for repeats": {
     lackedBy: ['Python kit'],
     isIn: ({ expect }) => uses(expect, 'log'),
