@@ -155,6 +155,7 @@ const remedies = {
   ...jobRemedies,
   id: 'did you mean name?',
   processor: 'did you mean name?',
+  strictCancel: 'leave it out, because only steps with cancellable: false begin after a cancel',
   handler: 'did you mean run?',
   process: 'did you mean run?',
   runAtMs: 'give it to client.submit',

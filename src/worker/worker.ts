@@ -201,6 +201,7 @@ const workerOptions: OptionNames<TaskWorkerOptions> = {
 };
 const workerRemedies = {
   concurrency: 'did you mean slots?',
+  strictCancel: 'leave it out, because only steps with cancellable: false begin after a cancel',
   clientId: 'did you mean workerId?',
   backoffStrategy: 'did you mean retryRule?',
 };

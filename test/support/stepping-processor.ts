@@ -1,7 +1,8 @@
 /** Processors for test/worker/host-steps.long.test.ts. They run in their own thread or process. */
+import { once } from 'node:events';
 import { threadId } from 'node:worker_threads';
 import { TaskdClient } from '../../src/client/client.js';
-import { type TaskContext, Throttled } from '../../src/worker/worker.js';
+import { type StepInfo, type TaskContext, Throttled } from '../../src/worker/worker.js';
 
 interface Order {
   readonly way: string;
@@ -18,6 +19,10 @@ export async function stepping({ way, servers }: Order, context: TaskContext): P
   if (way === 'host') return host;
   if (way === 'fail') return step('pay', () => Promise.reject(new Error('no money')), { retry: { attemptsMax: 1 } });
   if (way === 'flaky') return step('pay', () => (++tries < 3 ? Promise.reject(new Error('down')) : tries));
+  if (way === 'hangs' || way === 'obeys') {
+    const hang = ({ signal }: StepInfo) => (way === 'hangs' ? new Promise(() => {}) : once(signal, 'abort'));
+    return step('hang', hang, { timeoutMs: 50 }).catch(() => host);
+  }
   if (way === 'undo') {
     const undo = (text: string): void => context.log(`undo ${text.length} ${context.stableId}`);
     await step('large', () => 'x'.repeat(100_000), { undo, uses: { undone: 1 } });
@@ -58,7 +63,7 @@ export async function stepping({ way, servers }: Order, context: TaskContext): P
     const go = await waitFor('go');
     return { hosts: new Set([host, first.host, child]).size, length: first.large.length, go };
   } catch (error) {
-    await step('undo', () => 'undone');
+    await step('undo', () => 'undone', { cancellable: false });
     throw error;
   }
 }

@@ -104,3 +104,29 @@ t.test('a task runs in a thread, with its schema and its attempts', async (t) =>
   const { id } = await client.runs.submit('shop', { processor: pooled.name, arguments: { width: 'wide' } });
   t.match(await client.runs.result(id), { state: 'DEAD', error: /schema: width/ });
 });
+
+t.test('a thread or process is replaced if the function of a step is given up in it', async (t) => {
+  const runtime = nodeRuntime(silentLogger);
+  const listen = { host: '127.0.0.1', port: 0 };
+  const server = await startStandalone(runtime, { dataFolder: temporaryFolder(t), listen, shards: 1 });
+  const servers = [`127.0.0.1:${server.address.port}`];
+  const client = new TaskdClient({ servers, runtime });
+  const workers: Worker[] = [];
+  t.teardown(async () => {
+    for (const worker of workers) await worker.stop();
+    await client.close();
+    await server.stop();
+  });
+  const check = async (runIn: 'thread' | 'process'): Promise<void> => {
+    const worker = new Worker({ servers, runtime, app: runIn, processors: { stepping: { file, runIn, slots: 1 } } });
+    workers.push(worker);
+    await worker.start();
+    const hosts: unknown[] = [];
+    for (const way of ['obeys', 'hangs', 'host']) {
+      const { id } = await client.runs.submit(runIn, { processor: 'stepping', arguments: { way } });
+      hosts.push((await client.runs.result(id)).value);
+    }
+    t.same([hosts[1] === hosts[0], hosts[2] === hosts[1]], [true, false], runIn);
+  };
+  await Promise.all([check('thread'), check('process')]);
+});

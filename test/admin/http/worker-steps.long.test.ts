@@ -120,7 +120,7 @@ t.test('a cancel ends the open waits once, and the worker compensates', async (t
   const second = await take();
   t.match(second, { isCancelled: true, steps: [{ name: 'packed', state: 'cancelled' }] });
   t.match((await second.post('sleeps', { name: 'nap', delayMs: 60_000 })).body, { state: 'cancelled' });
-  await second.post('calls', { name: 'refund', run: { processor: 'p' } });
+  await second.post('calls', { name: 'refund', run: { processor: 'p' }, cancellable: false });
   await second.post('suspensions');
   await (await take()).post('reports', { result: 'refunded' });
   const third = await take();

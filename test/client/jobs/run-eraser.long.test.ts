@@ -54,7 +54,7 @@ t.test('a run that has begun since the selection compensates, and one that hangs
     const flow = async (name: string, { step, sleep, call }: ProcessorContext) => {
       await step('book', () => name);
       await sleep('wait', 3_600_000).catch(async (error: unknown) => {
-        await call('undo', { processor: 'undo', arguments: name });
+        await call('undo', { processor: 'undo', arguments: name, cancellable: false });
         throw error;
       });
     };

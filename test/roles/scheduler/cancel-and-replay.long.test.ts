@@ -5,6 +5,8 @@ import { NonRetryable, type WorkerOptions } from '../../../src/worker/worker.js'
 import t from '../../support/tap.js';
 import { onStage } from './policy-world.js';
 
+const spared = { cancellable: false };
+
 /** A processor that does `work` between a charge and, if that throws, a refund. */
 function booking(done: string[], work: Booking): Booking {
   return async (name, context) => {
@@ -12,7 +14,11 @@ function booking(done: string[], work: Booking): Booking {
     try {
       return await work(name, context);
     } catch (error) {
-      await context.step('refund', ({ signal }) => done.push(`refund ${name}${signal.aborted ? ', aborted' : ''}`));
+      await context.step(
+        'refund',
+        ({ signal }) => done.push(`refund ${name}${signal.aborted ? ', aborted' : ''}`),
+        spared,
+      );
       throw error;
     }
   };
@@ -50,7 +56,7 @@ t.test('a run is compensated if it is cancelled in its first step, in a later on
     await worker({
       first: async (_, { step, sleep }) => {
         await step('charge', () => elapse(1_000));
-        await sleep('rest', 60_000).catch(() => step('refund', () => done.push('refund first')));
+        await sleep('rest', 60_000).catch(() => step('refund', () => done.push('refund first'), spared));
       },
       later: booking(done, (_, { step }) =>
         step('ship', ({ signal }) => new Promise((_, reject) => signal.addEventListener('abort', reject))),
@@ -72,7 +78,7 @@ t.test('a compensation that does not end is ended by a second cancel', (t) =>
     const retry = { attemptsMax: 3, delaysMs: [compensationMsMax] };
     await worker({
       p: (_, { step, waitFor }) =>
-        waitFor('packed').catch(() => step('refund', () => Promise.reject(new Error('down')), { retry })),
+        waitFor('packed').catch(() => step('refund', () => Promise.reject(new Error('down')), { retry, ...spared })),
     });
     const { id } = await client.runs.submit('a', { processor: 'p' });
     await elapse(2_000);

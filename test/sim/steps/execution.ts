@@ -221,7 +221,7 @@ export class Execution {
   }
 
   async #compensate(): Promise<void> {
-    await this.#step('undo');
+    await this.#step('undo', { options: { cancellable: false } });
     if (has(this.#plan, 'slow step') && !this.#flow.seen.has('slow step'))
       this.#fail('it has undone work that was under way');
     this.#ledger.counts.compensations++;
@@ -247,5 +247,5 @@ interface StepPlan {
   readonly isFatal?: boolean;
   readonly label?: string;
   readonly workMs?: number;
-  readonly options?: Partial<typeof stepRetry>;
+  readonly options?: Partial<typeof stepRetry> & { readonly cancellable?: false };
 }

@@ -24,7 +24,7 @@ const processors = {
   orTimeout: flow((child, { waitFor }) => Promise.race([child, waitFor('stop', { timeoutMs: hourMs })])),
   orChild: flow((child, { call }) => Promise.race([child, call('other', { processor: 'idle' })])),
   undoes: (child: unknown, { waitFor, call }: ProcessorContext) =>
-    waitFor('go').catch(() => call('undo', child as never)),
+    waitFor('go').catch(() => call('undo', { ...(child as object), cancellable: false } as never)),
 };
 
 const ordered = (key: string) => ({ key, ordered: true });
