@@ -190,3 +190,20 @@ t.test('an expired run tells its state to a duplicate, and its id erases its chi
     t.match((await stage.client.runs.searchPage()).runs, [{ processor: 'fail', isErased: true }]);
   }),
 );
+
+t.test('an erasure names the runs that still undo their steps, and --force erases them', (t) =>
+  onStage(async (stage) => {
+    const order = async (_: unknown, { step, waitFor }: ProcessorContext): Promise<void> => {
+      await step('charge', () => 1, { undo: () => stage.elapse(600_000) });
+      await waitFor('packed');
+    };
+    await stage.worker({ ...processors, order });
+    const [undoing, ended] = [await submit(stage, 'order'), await submit(stage, 'echo')];
+    await stage.elapse(1_000);
+    const refused = await taskctl(stage, `runs erase ${undoing} ${ended} --yes`);
+    t.match(refused.err, new RegExp(`1 of 2 runs erased.*cut off the undoing of ${undoing}:`, 's'));
+    t.not(refused.code, 0);
+    t.match(await taskctl(stage, 'apps rm a --erase --yes'), { code: refused.code, err: /cut off the undoing/ });
+    t.match(await taskctl(stage, `runs erase ${undoing} --yes --force`), { code: 0, err: /effects may remain/ });
+  }),
+);
