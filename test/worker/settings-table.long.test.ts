@@ -79,6 +79,10 @@ const rows = {
   parts: { declared: { parts: 3 }, holds: (seen) => hasParts(seen, 3) },
   broadcast: { declared: { broadcast: true }, holds: (seen) => hasParts(seen, 1) },
   summary: { declared: { parts: 3, summary: 'sum' }, holds: (seen, summed) => hasParts(seen, 3) && summed.length > 0 },
+  allowFailures: {
+    declared: { parts: 3, summary: 'lenient sum', allowFailures: true },
+    holds: (seen) => seen.every(({ settings }) => settings.allowFailures === true),
+  },
   finishWithinMs: { declared: { finishWithinMs: 600_000 } },
   startWithinMs: { declared: { startWithinMs: 600_000 } },
   overlap: {
@@ -176,7 +180,7 @@ const ways = {
   'replay with other arguments': {
     prepare: ({ client, task }) => client.submit(task, 0),
     async start({ client, task }) {
-      const names = task.name === 'summary' ? ['sum'] : [task.name];
+      const names = task.name === 'allowFailures' ? ['lenient sum'] : [task.name];
       const dead = (await client.dead.list(app)).find(({ processor, part }) => names.includes(processor) && !part);
       return client.dead.replay(dead!.id, { arguments: 1 });
     },
@@ -204,7 +208,7 @@ interface Exception {
 }
 
 const keys = ['idempotencyKey', 'idempotencyMs'] as const;
-const splits = ['parts', 'broadcast', 'summary'] as const;
+const splits = ['parts', 'broadcast', 'summary', 'allowFailures'] as const;
 const byName = ['submit by name', 'signal by name', 'call by name', 'map by name', 'job by name'] as const;
 const ofJobs = ['jobs.put', 'schedule', 'jobs.run with other arguments', 'jobs.update with other arguments'] as const;
 
@@ -294,7 +298,7 @@ async function play(stage: Stage, way: Way): Promise<Map<string, string>> {
     if (problem !== '') throw new Error(problem);
   };
   await client.budgets.put(app, 'budget', { concurrency: 100 });
-  const all = [...tasks, declare('sum', {}), flow];
+  const all = [...tasks, declare('sum', {}), declare('lenient sum', {}), flow];
   await stage.worker({ nothing() {} }, { tasks: all, workerId: 'the worker', tags: ['big'], slots: 200 } as never);
   if (way.prepare !== undefined) {
     await Promise.all(tasks.map((task) => way.prepare!({ client, task, inFlow })));

@@ -101,7 +101,7 @@ t.test('the erasure of a replay reaches the children of dead letters that have e
     }
     await expire(stage);
     t.same([await keptIn(stage, 'short'), await keptIn(stage, 'last')], [1, 1]);
-    await runs.erase(id);
+    await runs.erase(id, { force: true });
     t.equal(await keptIn(stage, 'last'), 0);
   }),
 );

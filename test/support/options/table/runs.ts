@@ -219,7 +219,7 @@ export const runOperations: readonly Operation[] = [
     python: 'replay {id}',
     rows: {
       fromStep: { value: 'ship', as: /^[1-9]/ },
-      allowFailures: { value: true, isAlone: true },
+      allowFailures: { value: true, isAlone: true, refusal: /allowFailures is for a parent/ },
       arguments: args,
       labels,
       traceparent,
