@@ -22,9 +22,26 @@ export const undoMutants: readonly MutantList[] = [
   },
   among(['undo'], 'a second cancel skips no undoing', [
     `${core}/stops/earlier-rules.js`,
-    ' && !state.journals.hasMarks(row);',
-    ';',
+    'if (force != null &&',
+    'if (state.runs.isCancelled(row)) return true; if (force != null &&',
   ]),
+  among(['undo'], 'a refund that the cancel has refused is named', [
+    `${core}/stops/left-work.js`,
+    'marks === undefined ? refused :',
+    "marks === undefined ? '' :",
+  ]),
+  among(['undo'], 'a caller names a call that has no undo for the work of its child', [
+    `${core}/stops/child-work.js`,
+    'hasUndos && !wait.keepsWork',
+    'false',
+  ]),
+  among(['undo'], 'a call with keep is not named', [`${core}/stops/child-work.js`, ' && !wait.keepsWork', '']),
+  among(['undo'], 'a caller without undos inherits an incomplete undoing', [
+    `${core}/stops/child-work.js`,
+    "const isIncomplete = outcome === 'incomplete';",
+    'const isIncomplete = false;',
+  ]),
+  among(['undo'], 'a try that was given up after its timeout is named', ['model/marks.js', ' || lateTries > 0', '']),
   among(['undo'], 'a try that has timed out or was aborted is named', ['model/marks.js', 'step.isUnknown || ', '']),
   among(['undo', 'faults'], 'a try without an outcome is named', [
     'model/marks.js',

@@ -88,12 +88,9 @@ export class Agency extends User {
 
   async #cancel(trip: Trip): Promise<void> {
     const { client, ledger } = this;
-    // Until a run has a mark, a second cancel has its old meaning.
-    const isUnmarked = trip.plan.laps > 1 || trip.plan.isPlain || trip.acts.length === 0;
-    const options = isUnmarked ? { force: false } : {};
     ledger.books.note(trip.plan, 'cancel');
     ledger.note(`cancels run ${trip.id}`);
-    const answer = await this.try(() => client.runs.cancel(trip.id, options), CONFLICT, NOT_FOUND);
+    const answer = await this.try(() => client.runs.cancel(trip.id), CONFLICT, NOT_FOUND);
     if (answer?.value.state === 'CANCELLING' && answer.value.hasUndo) trip.stoppedMs ??= ledger.nowMs;
   }
 

@@ -4,6 +4,8 @@ import { type Plan, withDescendants } from './plans.js';
 
 /** The one step of a plain run. */
 export const wholeRun = '';
+/** The step that a `catch` undoes. */
+export const caughtStep = 'deposit';
 
 /** What a service has done for one idempotency key. */
 export interface Effect {

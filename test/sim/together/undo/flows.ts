@@ -3,6 +3,7 @@ import type { Runtime } from '../../../../src/runtime/runtime.js';
 import { elapse } from '../../../../src/runtime/waiting.js';
 import {
   type AnyTasks,
+  AttemptStopped,
   type DeclaredTask,
   NonRetryable,
   type TaskContext,
@@ -10,7 +11,7 @@ import {
 } from '../../../../src/worker/worker.js';
 import type { Dice } from '../features.js';
 import type { Ledger } from '../ledger.js';
-import { type Books, type Trip, wholeRun } from './books.js';
+import { type Books, caughtStep, type Trip, wholeRun } from './books.js';
 import type { Booking, Plan, TripApp, TripArguments } from './plans.js';
 
 type Context = TaskContext<AnyTasks, unknown, TripArguments>;
@@ -60,7 +61,7 @@ class Execution {
       ledger.broken(`stable ids: that of run ${trip.id} has changed`);
     if (trip.stableIds[lap - 1] === stableId) ledger.broken(`stable ids: run ${trip.id} keeps its own in a restart`);
     ledger.onPromise(false);
-    const keys = await (this.#plan.isPlain ? this.#work() : this.#travel());
+    const keys = await (this.#plan.isPlain ? this.#work() : this.#plan.catches ? this.#payAndStay() : this.#travel());
     trip.kept[lap] = keys;
     return lap + 1 < this.#plan.laps ? restart({ plan: this.#plan.name, lap: lap + 1 }) : keys;
   }
@@ -77,6 +78,27 @@ class Execution {
     return [stableId];
   }
 
+  async #payAndStay(): Promise<string[]> {
+    const [{ step, sleep, stableId }, { dice, stages, catches }] = [this.#context, this.#plan];
+    // Only a run with a stored step gets to catch its cancel.
+    await step('open', () => {});
+    try {
+      await step(caughtStep, () => this.#serve(stableId, caughtStep, dice, 40));
+      const keys = await this.#book(stages[0]![0]![0]!);
+      await sleep('rest', 1_500);
+      return [stableId, ...keys];
+    } catch (error) {
+      const refund = async (): Promise<void> => {
+        this.#begin('refund', true);
+        await elapse(this.#runtime.clock, 400);
+        const effect = this.#books.effects.get(stableId);
+        if (effect !== undefined) effect.isUndone = true;
+      };
+      if (error instanceof AttemptStopped) await step('refund', refund, { cancellable: catches === 'forgets' });
+      throw error;
+    }
+  }
+
   async #travel(): Promise<string[]> {
     const { step, sleep } = this.#context;
     const { stages, dice } = this.#plan;
@@ -86,7 +108,7 @@ class Execution {
         stage.map(async (branch) => {
           for (const booking of branch) {
             const result = await this.#book(booking);
-            this.#noteResult(result);
+            if (booking.declares === 'undo') this.#noteResult(result);
             keys.push(...result);
             // Work outside steps keeps one branch behind the others, also in the execution that undoes them.
             if (booking.dice.unit('dawdles') < 0.2) await elapse(this.#runtime.clock, 80);
@@ -108,19 +130,20 @@ class Execution {
   }
 
   #book(booking: Booking): Promise<string[]> {
-    const { name, child, dice, mishap } = booking;
+    const { name, child, dice, mishap, declares } = booking;
     const undoing = {
       undo: (keys: unknown, info: Info) => this.#undo(booking, keys as string[], info),
       undoRetry: { attemptsMax: 3, delaysMs: [dice.for('undo delay').pick(0, 600)] },
     };
     if (child !== undefined) {
       const run = { app: child.app, processor: tripProcessor, arguments: { plan: child.name, lap: 0 } };
-      return this.#context.call(name, { ...child.settings, ...run, ...undoing }) as Promise<string[]>;
+      const declared = { undo: undoing, keep: { keep: true }, nothing: {} }[declares];
+      return this.#context.call(name, { ...child.settings, ...run, ...declared }) as Promise<string[]>;
     }
     return this.#context.step(name, (info) => this.#try(booking, info), {
       ...undoing,
       ...(dice.unit('retries') < 0.5 && { retry: { attemptsMax: 2, delaysMs: [dice.for('delay').pick(0, 500)] } }),
-      ...(mishap === 'times out' && { timeoutMs: stepTimeoutMs }),
+      ...((mishap === 'times out' || mishap === 'is late') && { timeoutMs: stepTimeoutMs }),
     });
   }
 
@@ -130,8 +153,15 @@ class Execution {
     if (this.#books.effects.get(key)?.isUndone && this.#isSure())
       this.#ledger.broken(`undone keys: run ${this.#trip.id} does "${name}" with the key of an undone step`);
     if (mishap === 'fails' || mishap === 'is refused') this.#failOnce(name, mishap === 'fails' ? Error : NonRetryable);
-    const isSlow = (mishap === 'times out' || mishap === 'hangs') && this.#isFirst(name);
+    const isSlow = (mishap === 'times out' || mishap === 'is late' || mishap === 'hangs') && this.#isFirst(name);
     if (isSlow) this.#books.note(this.#plan, 'doubt');
+    if (isSlow && mishap === 'is late') {
+      await elapse(this.#runtime.clock, dice.for('lateness').pick(2_000, hangMs));
+      // The service does the work again if it was undone. After a fault, nothing may have stored the timeout.
+      if (this.#isSure() && this.#books.effects.get(key)?.isUndone) this.#books.effects.delete(key);
+      await this.#serve(key, name, dice, 0);
+      return [key];
+    }
     const slowMs = mishap === 'hangs' ? hangMs : 2 * stepTimeoutMs;
     const getSignal = dice.unit('listens') < 0.4 ? () => info.signal : undefined;
     await this.#serve(key, name, dice, isSlow ? slowMs : dice.for('time').pick(5, 40, 120, 400), getSignal);

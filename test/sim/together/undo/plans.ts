@@ -8,15 +8,18 @@ export type TripApp = (typeof tripApps)[number];
 
 /**
  * What happens to a step. `fails` hits its first try, and `is refused` ends it for good, but not in a replay. The first try
- * of one that `times out` still has its effect. One that `hangs` outlasts the time that a deadline or an erasure gives it.
+ * of one that `times out` still has its effect. One that `hangs` outlasts the time that a deadline or an erasure gives it. One
+ * that `is late` times out, and has its effect after its retry, perhaps when its run has left the worker.
  */
-export type Mishap = 'fails' | 'is refused' | 'times out' | 'hangs';
+export type Mishap = 'fails' | 'is refused' | 'times out' | 'is late' | 'hangs';
 
-/** A step or a call with an undo. */
+/** A step or a call. */
 export interface Booking {
   readonly name: string;
   readonly dice: Dice;
   readonly child: Plan | undefined;
+  /** What it says about undoing. Only a call of a child with steps can lack an undo. */
+  readonly declares: 'undo' | 'keep' | 'nothing';
   readonly mishap: Mishap | undefined;
   readonly undoMishap: 'fails' | 'is refused' | undefined;
 }
@@ -30,6 +33,11 @@ export interface Plan {
   readonly stages: readonly (readonly (readonly Booking[])[])[];
   /** A run without stages has no steps, and one effect. */
   readonly isPlain: boolean;
+  /**
+   * Such a run has no undos. It pays, makes its one call, and refunds in a `catch`. If it `forgets` to make that
+   * step not cancellable, the refund is refused.
+   */
+  readonly catches?: 'refunds' | 'forgets';
   /** It restarts until it has done this many laps. */
   readonly laps: number;
   readonly settings: Pick<Submission, 'key' | 'ordered' | 'concurrency' | 'finishWithinMs' | 'timeoutMs' | 'retry'> & {
@@ -43,6 +51,7 @@ export interface TripArguments {
 }
 
 const tripsCount = 8;
+const catchersCount = 2;
 const depthMax = 2;
 
 export const bookingsOf = ({ stages }: Plan): Booking[] => stages.flat(2);
@@ -55,24 +64,38 @@ export function tripsOf(dice: Dice): Plan[] {
   const line = dice
     .for('line of trips')
     .pick<Plan['settings']>({ overlap: 'cancel-previous' }, { ordered: true }, { concurrency: 1 });
-  return Array.from({ length: tripsCount }, (_, i) => {
+  const catchers = Array.from({ length: catchersCount }, (_, i) => catcherOf(`catcher-${i}`, dice));
+  const trips = Array.from({ length: tripsCount }, (_, i) => {
     const plan = planOf(`trip-${i}`, 'travel', 0, dice);
     // A run that awaits a retry gives up its place in a concurrency.
     const shared = { key: 'traveller', ...line, ...(line.concurrency && { retry: { attemptsMax: 1 } }) };
     return i < 3 ? { ...plan, settings: { ...plan.settings, ...shared } } : plan;
   });
+  return [...trips, ...catchers];
+}
+
+function catcherOf(name: string, all: Dice): Plan {
+  const dice = all.for(name);
+  const child = planOf(`${name}/stay`, dice.for('app').pick(...tripApps), 1, all);
+  const stay: Booking = { name: 'stay', dice, child, declares: 'nothing', mishap: undefined, undoMishap: undefined };
+  const catches = dice.for('catch').pick('refunds', 'forgets');
+  return { name, app: 'travel', dice, stages: [[[stay]]], isPlain: false, laps: 1, catches, settings: {} };
 }
 
 function planOf(name: string, app: TripApp, depth: number, all: Dice): Plan {
   const dice = all.for(name);
   const isPlain = depth > 0 && dice.unit('plain') < 0.3;
-  const booking = (step: string): Booking => {
+  const booking = (step: string, stage: number): Booking => {
     const own = dice.for(step);
     const isCall = depth < depthMax && own.unit('call') < 0.3 / (depth + 1);
     const childApp = own.for('app').pick(...tripApps);
-    const mishap = own.for('mishap').pick<Mishap>('fails', 'fails', 'is refused', 'times out', 'times out', 'hangs');
+    const mishap = own.for('mishap').pick<Mishap>('fails', 'fails', 'is refused', 'times out', 'is late', 'hangs');
+    const child = isCall ? planOf(`${name}/${step}`, childApp, depth + 1, all) : undefined;
+    // After the first stage, the caller has marks.
+    const mayLackUndo = child?.isPlain === false && stage > 0;
     return {
-      ...{ name: step, dice: own, child: isCall ? planOf(`${name}/${step}`, childApp, depth + 1, all) : undefined },
+      ...{ name: step, dice: own, child },
+      declares: mayLackUndo ? own.for('declares').pick('undo', 'keep', 'nothing') : 'undo',
       mishap: !isCall && own.unit('has mishap') < 0.2 ? mishap : undefined,
       undoMishap: own.unit('has undo mishap') < 0.2 ? own.for('undo mishap').pick('fails', 'is refused') : undefined,
     };
@@ -85,7 +108,7 @@ function planOf(name: string, app: TripApp, depth: number, all: Dice): Plan {
   const hasDeadline = dice.unit('has deadline') < 0.25 / (depth + 1);
   return {
     ...{ name, app, dice, isPlain, laps: depth === 0 && dice.unit('restarts') < 0.2 ? 2 : 1 },
-    stages: isPlain ? [] : names.map((stage) => stage.map((branch) => branch.map(booking))),
+    stages: isPlain ? [] : names.map((stage, i) => stage.map((branch) => branch.map((step) => booking(step, i)))),
     settings: {
       retry: { attemptsMax: dice.for('attempts').pick(1, 2, 3), delaysMs: [dice.for('delay').pick(0, 400)] },
       ...(hasDeadline && { finishWithinMs: dice.for('deadline').pick(200, 700, 2_000) }),

@@ -2,7 +2,7 @@
 import { worldEpochMs } from '../../../../src/runtime/sim/sim-clock.js';
 import { offsetOf, roundingMs, shardOf } from '../../budgets/notes.js';
 import type { Ledger } from '../ledger.js';
-import { type Books, type Effect, type Trip, wholeRun } from './books.js';
+import { type Books, caughtStep, type Effect, type Trip, wholeRun } from './books.js';
 import { bookingsOf, type Plan, withDescendants } from './plans.js';
 
 /** Without faults, a cancel reaches the worker within this time, and a deadline is stored within it. */
@@ -39,11 +39,36 @@ function* checkBalance(ledger: Ledger): Generator<string> {
     let [trip, step]: [Trip | undefined, string] = [effect.trip, effect.step];
     for (; trip !== undefined && !effect.isUndone; trip = books.trips.get(trip.caller ?? '')) {
       const runs = withReplays(books, trip);
+      if (trip.plan.catches) {
+        if (!answersForCatch(books, runs, effect))
+          yield `balance: "${effect.step}" of ${shown(effect.trip)} is not undone, but ${shown(runs.at(-1)!)} doesn't say so`;
+        break;
+      }
+      if (trip !== effect.trip && isKeptByCall(books, trip.plan, step)) break;
       if (step !== wholeRun && !runs.some((run) => keeps(run, effect) || names(run, step, run !== runs.at(-1))))
         yield `balance: "${effect.step}" of ${shown(effect.trip)} is not undone, but ${shown(runs.at(-1)!)} doesn't name "${step}"`;
       step = trip.plan.name.split('/').at(-1)!;
     }
   }
+}
+
+/** A call with `keep` need not name what a child has kept. */
+function isKeptByCall(books: Books, caller: Plan, call: string): boolean {
+  const { declares, child } = bookingsOf(caller).find(({ name }) => name === call)!;
+  return (
+    declares === 'keep' &&
+    tripsWith(books, ({ plan, view }) => plan === child && view!.state === 'SUCCEEDED').length > 0
+  );
+}
+
+/** A run without undos is flagged if a cancel has left its own work, or if it has no success and its child is flagged. */
+function answersForCatch(books: Books, runs: readonly Trip[], { step }: Effect): boolean {
+  const isFlagged = ({ view }: Trip): boolean => view!.isUndoIncomplete === true;
+  if (runs.some(isFlagged) || runs.at(-1)!.view!.state === 'SUCCEEDED') return true;
+  if (step === caughtStep) return runs.at(-1)!.view!.state !== 'CANCELLED';
+  return !runs.some(
+    ({ id, view }) => view!.state === 'CANCELLED' && tripsWith(books, ({ caller }) => caller === id).some(isFlagged),
+  );
 }
 
 /** The laps whose work stays. */
@@ -60,12 +85,15 @@ const keeps = (trip: Trip, { key }: Effect): boolean =>
 function names({ view }: Trip, step: string, isReplayed: boolean): boolean {
   const { isUndoIncomplete, isErased, error } = view!;
   const [left] = error.split(". The run's own error");
-  const text = isReplayed ? /the outcome of .* is unknown/.exec(left!)?.[0] : left;
+  const text = isReplayed ? left!.match(/the outcome of .* is unknown|the child of .* is not undone/g)?.join() : left;
   return isUndoIncomplete === true && (isErased === true || text?.includes(`"${step}"`) === true);
 }
 
 const effectsCount = (plan: Plan): number =>
-  plan.isPlain ? 1 : bookingsOf(plan).reduce((sum, { child }) => sum + (child ? effectsCount(child) : 1), 0);
+  bookingsOf(plan).reduce(
+    (sum, { child }) => sum + (child ? effectsCount(child) : 1),
+    plan.isPlain || plan.catches ? 1 : 0,
+  );
 
 /** A success and a restart keep all their effects. Only a caller may undo those of its child. */
 function* checkKept(trip: Trip, ledger: Ledger): Generator<string> {
@@ -135,6 +163,8 @@ function* checkFlag(trip: Trip, ledger: Ledger): Generator<string> {
   );
   const hasCause =
     hasAbortedChild ||
+    trip.plan.catches === 'forgets' ||
+    below.some((plan) => !plan.catches && bookingsOf(plan).some(({ declares }) => declares === 'nothing')) ||
     books.has(below, 'doubt', 'failed undo', 'force', 'erase') ||
     books.has(books.pathOf(trip.plan), 'erase') ||
     below.some(({ settings }) => settings.timeoutMs !== undefined) ||
