@@ -32,14 +32,19 @@ export const undoMutants: readonly MutantList[] = [
   ]),
   among(['undo'], 'a caller names a call that has no undo for the work of its child', [
     `${core}/stops/child-work.js`,
-    'hasUndos && !wait.keepsWork',
+    'end.hasUndos && !wait.keepsWork',
     'false',
   ]),
   among(['undo'], 'a call with keep is not named', [`${core}/stops/child-work.js`, ' && !wait.keepsWork', '']),
   among(['undo'], 'a caller without undos inherits an incomplete undoing', [
     `${core}/stops/child-work.js`,
-    "const isIncomplete = outcome === 'incomplete';",
+    "const isIncomplete = end.outcome === 'incomplete';",
     'const isIncomplete = false;',
+  ]),
+  among(['undo'], 'a caller names a child that has given up a try', [
+    'model/marks.js',
+    'if (hasLateTry)',
+    'if (false)',
   ]),
   among(['undo'], 'a try that was given up after its timeout is named', ['model/marks.js', ' || lateTries > 0', '']),
   among(['undo'], 'a try that has timed out or was aborted is named', ['model/marks.js', 'step.isUnknown || ', '']),

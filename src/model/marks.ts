@@ -34,6 +34,8 @@ export interface ChildEnd {
   readonly outcome: 'succeeded' | 'failed' | 'unknown' | 'incomplete';
   /** It leaves the work of steps that have an undo, its own or those of its children. */
   readonly hasUndos?: boolean;
+  /** It has succeeded, but a try that it has given up may still have its effect, even after an undo of its call. */
+  readonly hasLateTry?: boolean;
 }
 
 /** How messages describe a `ChildEnd`. */
@@ -45,11 +47,11 @@ interface EndFlags {
 
 export function childEndOf({ isUnknown, isUndoIncomplete, hasUndos }: EndFlags, hasSucceeded = false): ChildEnd {
   const outcome = hasSucceeded ? 'succeeded' : isUndoIncomplete ? 'incomplete' : isUnknown ? 'unknown' : 'failed';
-  return { outcome, hasUndos: hasUndos ?? false };
+  return { outcome, hasUndos: hasUndos ?? false, hasLateTry: hasSucceeded && isUnknown === true };
 }
 
 export const flagsOf = (end: ChildEnd | undefined): EndFlags => ({
-  ...((end?.outcome === 'incomplete' || end?.outcome === 'unknown') && { isUnknown: true }),
+  ...((end?.outcome === 'incomplete' || end?.outcome === 'unknown' || end?.hasLateTry) && { isUnknown: true }),
   ...(end?.outcome === 'incomplete' && { isUndoIncomplete: true }),
   ...(end?.hasUndos && { hasUndos: true }),
 });
@@ -106,11 +108,12 @@ export class Marks {
   }
 
   /** `call` is the id of any call of the run. With its `name`, it gets a mark if the child has left work behind. */
-  childEnded(call: number, end: ChildEnd['outcome'], name?: string): void {
+  childEnded(call: number, { outcome: end, hasLateTry }: ChildEnd, name?: string): void {
     if (end === 'incomplete' && name !== undefined && !this.#byId.has(call) && !this.has(name))
       this.#add(newMark(call, name, true));
     const mark = this.#byId.get(call);
     if (mark === undefined || mark.state > MarkState.TRYING) return;
+    if (hasLateTry) mark.lateTries++;
     if (end === 'succeeded') this.#succeed(mark);
     else mark.isUnknown = end !== 'failed';
   }
@@ -130,6 +133,10 @@ export class Marks {
   /** True if a step has succeeded, and is not undone. */
   get hasWork(): boolean {
     return [...this.#byId.values()].some(({ state }) => state === MarkState.DONE || state === MarkState.UNDO_FAILED);
+  }
+
+  get hasLateTry(): boolean {
+    return [...this.#byId.values()].some(({ lateTries }) => lateTries > 0);
   }
 
   /** Lets the undos that have failed be tried again. Returns the ids of their failures, which the journal must drop. */

@@ -91,7 +91,7 @@ export class HttpExecution {
   }
 
   /**
-   * False once the outcomes of steps are no longer awaited: after a timeout, or a second cancel. Whether a step is still
+   * False once the outcomes of steps are no longer awaited: after a timeout, or a forced cancel. Whether a step is still
    * executing is for the worker to know, because a stop can overtake the answer that the step is stored.
    */
   get mayFinish(): boolean {

@@ -192,7 +192,7 @@ export type Related = RunLinks & Pick<TaskContext, 'after'>;
  *   step with `cancellable: false`. Any other error is retried.
  * - After an hour, the run becomes a dead letter, whose replay goes on compensating. A pause doesn't use up that time.
  *   A replay doesn't undo the steps that its `fromStep` drops.
- * - A client's second cancel ends the run at once, with `isUndoIncomplete`, unless it has `force: false`.
+ * - Only a cancel with `force` ends the run sooner, with `isUndoIncomplete`.
  * - If the `catch` has done steps after `finishWithinMs`, the run's replay needs `fromStep`.
  */
 export interface StepDefaults {

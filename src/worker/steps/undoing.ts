@@ -66,7 +66,7 @@ export class Undoing {
   applied({ id, step }: JournalEntry): void {
     const isResult = step.kind === taskd.StepKind.STEP_KIND_RESULT;
     if (id !== 0) this.#marks.stored(step, id);
-    else if (isResult) this.#marks.childEnded(step.closes!, 'succeeded');
+    else if (isResult) this.#marks.childEnded(step.closes!, { outcome: 'succeeded' });
     if (isResult) this.#results.set(id === 0 ? step.closes! : step.name!, step);
     if (!step.isCancel) this.#progressed();
   }

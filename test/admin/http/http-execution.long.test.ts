@@ -65,11 +65,11 @@ t.test('a cancel does not wait for a worker that is in no step', (t) =>
   }),
 );
 
-t.test('a second cancel ends the wait for a step', (t) =>
+t.test('a forced cancel ends the wait for a step', (t) =>
   onStage(async (stage) => {
     const { id, state } = await begin(stage, false);
     for (const expected of ['CANCELLING', 'CANCELLED']) {
-      await stage.client.runs.cancel(id);
+      await stage.client.runs.cancel(id, { force: expected === 'CANCELLED' });
       await stage.elapse(15_000);
       t.equal(await state(), expected);
     }

@@ -134,8 +134,7 @@ export class Operator {
     const { seen, cancels } = this.#ledger.flow(plan.id);
     const fail = (problem: string): void => this.#ledger.fail(plan.id, problem);
     if (run.state !== (has(plan, 'forever') ? 'CANCELLED' : 'SUCCEEDED')) fail(`it is ${run.state}: ${run.error}`);
-    // A second cancel ends a run at once.
-    if (cancels === 1 && seen.size > 0 && !seen.has('undo')) fail('it was cancelled, but has not compensated');
+    if (cancels > 0 && seen.size > 0 && !seen.has('undo')) fail('it was cancelled, but has not compensated');
     if (has(plan, 'redo')) return;
     const timeline = await client.runs.timeline(run.id).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;

@@ -34,14 +34,13 @@ export function isBehind(later: Known, earlier: Known): boolean {
 
 /**
  * Once a run has started, those that it had to wait for do no more work, and neither do their descendants. The children of
- * a dead letter go on, and a replay is a run of its own. A second cancel frees the place.
+ * a dead letter go on, and a replay is a run of its own.
  */
 export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
   for (const { call, what, toMs } of works) {
     const { path } = call.run;
     const free = path.findIndex(
-      (run, i) =>
-        i > 0 && ((run.isDead && !run.isOverdue) || run.mayBeCancelledTwice || path[i - 1]!.replayOf !== undefined),
+      (run, i) => i > 0 && ((run.isDead && !run.isOverdue) || path[i - 1]!.replayOf !== undefined),
     );
     for (const holder of free < 0 ? path : path.slice(0, free)) {
       const next = runs.find(
@@ -60,8 +59,7 @@ export function* checkPlaces({ works, runs }: Ledger): Generator<string> {
 export function* checkKeptPlaces(ledger: Ledger): Generator<string> {
   for (const { call, what, toMs } of ledger.has('wrong clocks') ? [] : ledger.works) {
     const [child, holder] = [call.run.whole, call.run.whole.above];
-    if (!holder?.hasEnded || holder.isPart || holder.mayBeCancelledTwice || call.run.replayOf || child.replayOf)
-      continue;
+    if (!holder?.hasEnded || holder.isPart || call.run.replayOf || child.replayOf) continue;
     const endedMs = holder.view!.endedMs - worldEpochMs;
     // A replay takes the children over.
     const isReplayed = ledger.runs.some(({ replayOf }) => replayOf === holder);

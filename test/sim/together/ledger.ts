@@ -173,17 +173,6 @@ export class Known {
     return this.replayOf?.origin ?? this;
   }
 
-  /** True if a client's cancel may have come after another. One by a caller, a newer run or a deadline doesn't count. */
-  get mayBeCancelledTwice(): boolean {
-    return this.#cancels >= 2;
-  }
-
-  /** A replay that goes on compensating remembers the cancel of its dead letter. */
-  get #cancels(): number {
-    const own = this.actions.filter((action) => action === 'cancel').length;
-    return own + Number(this.actions.includes('bulk cancel')) + (this.replayOf ? this.replayOf.#cancels : 0);
-  }
-
   has(feature: Feature): boolean {
     return this.recipe?.features.has(feature) ?? false;
   }

@@ -63,11 +63,14 @@ function replaces(newer: Known, run: Known): boolean {
   return newer.has('cancel-previous') && areRivals(newer, run);
 }
 
-/** A cancelled flow undoes its stored step. A second cancel, an erasure or `timeoutMs` may cut that short. */
+/** A cancelled flow undoes its stored step. An erasure or `timeoutMs` may cut that short. */
 export function* checkUndoing(ledger: Ledger): Generator<string> {
   for (const run of ledger.runs) {
-    const isCutOff = run.whole.mayBeCancelledTwice || run.mayBeCancelledTwice || ledger.mayBeErased(run);
-    if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead) yield `undoing: nothing has cut off that of ${run}`;
+    const isCutOff = ledger.mayBeErased(run);
+    const inherits = (): boolean =>
+      ledger.runs.some((child) => child.above === run && (child.view?.isUndoIncomplete || ledger.mayBeErased(child)));
+    if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead && !inherits())
+      yield `undoing: nothing has cut off that of ${run}`;
     if (!run.isStopped || !run.did.has('write') || run.did.has('undo')) continue;
     const hasTried = ledger.works.some(({ call, what }) => call.run === run && what === 'undo');
     if (!isCutOff && !(hasTried && run.isDead && run.has('timeoutMs'))) yield `undoing: ${run} did none`;
@@ -82,7 +85,7 @@ export function* checkChildrenStop(ledger: Ledger): Generator<string> {
       const isChild = run.whole.above === call.run && run.recipe !== call.run.recipe!.undoer;
       return isChild && what === 'all' && toMs > fromMs && !run.replayOf && !run.whole.replayOf;
     });
-    if (late !== undefined && !call.run.mayBeCancelledTwice)
+    if (late !== undefined)
       yield `children stop: ${described(call)} begins "${what}" at ${fromMs.toFixed(0)} ms, while ${late.call.run} works`;
   }
 }

@@ -147,11 +147,11 @@ export const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['book', 'release', 'release'] },
   },
   {
-    name: 'a second cancel ends the undoing',
+    name: 'a cancel with force ends the undoing',
     code: booking([{ waitFor: 'paid' }], [{ ...release, tries: 2, fails: 1 }]),
     events: [
       { waitingAt: 'paid', cancel: true },
-      { waitingAt: 'release', cancel: true },
+      { waitingAt: 'release', cancel: true, force: true },
     ],
     expect: { state: 'CANCELLED', did: ['book', 'release'] },
   },

@@ -227,15 +227,15 @@ const cancels: readonly Story[] = [
       left: ['charge'],
     },
   },
-  ...[undefined, false].map(
+  ...[false, true].map(
     (force): Story => ({
-      name: `undo: a second cancel ${force === false ? 'with force: false lets a catch go on' : 'cuts a catch off, and the run says so'}`,
+      name: `undo: a second cancel ${force ? 'with force cuts a catch off, and the run says so' : 'lets a catch go on'}`,
       code: [{ step: 'book' }, { try: [paid], catch: [{ step: 'release', cancellable: false, tries: 2, fails: 1 }] }],
-      events: [cancel, { waitingAt: 'release', cancel: true, ...(force === false && { force }) }],
+      events: [cancel, { waitingAt: 'release', cancel: true, ...(force && { force }) }],
       expect: {
         state: 'CANCELLED',
-        did: force === false ? ['book', 'release', 'release'] : ['book', 'release'],
-        isUndoIncomplete: force !== false,
+        did: force ? ['book', 'release'] : ['book', 'release', 'release'],
+        isUndoIncomplete: force,
       },
     }),
   ),

@@ -21,7 +21,7 @@ t.test('code that goes on during an outage wakes its suspended run afterwards', 
 );
 
 for (const cancels of [1, 2]) {
-  t.test(`a slow first step is ${cancels === 1 ? 'undone after a cancel' : 'given up at a second cancel'}`, (t) =>
+  t.test(`a slow first step is ${cancels === 1 ? 'undone after a cancel' : 'given up at a forced cancel'}`, (t) =>
     onStage(async ({ client, worker, elapse, outage }) => {
       const done: string[] = [];
       await worker({
@@ -40,7 +40,7 @@ for (const cancels of [1, 2]) {
       await elapse(50_000);
       await outage(2_000);
       await elapse(50_000);
-      if (cancels === 2) await client.runs.cancel(id);
+      if (cancels === 2) await client.runs.cancel(id, { force: true });
       t.equal((await client.runs.result(id, cancels === 1 ? 150_000 : 12_000)).state, 'CANCELLED');
       t.same(done, cancels === 1 ? ['charged', 'refunded'] : []);
     }),

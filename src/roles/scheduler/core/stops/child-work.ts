@@ -12,12 +12,12 @@ export function awaitsEndOfChildren(state: State, caller: number): boolean {
 }
 
 /** Call this before the call's wait is closed. */
-export function noteChildEnd(state: State, caller: number, id: number, { outcome, hasUndos }: ChildEnd): void {
+export function noteChildEnd(state: State, caller: number, id: number, end: ChildEnd): void {
   const journal = state.journals.ensure(caller);
   const wait = journal.waits?.get(id);
-  journal.marks?.childEnded(id, outcome, wait?.name);
-  const isIncomplete = outcome === 'incomplete';
-  if (wait === undefined || !(isIncomplete || (hasUndos && !wait.keepsWork))) return;
+  journal.marks?.childEnded(id, end, wait?.name);
+  const isIncomplete = end.outcome === 'incomplete';
+  if (wait === undefined || !(isIncomplete || (end.hasUndos && !wait.keepsWork))) return;
   if (journal.marks?.has(wait.name) || keepsEarlierRules(state, caller)) return;
   // A cancelled call may learn of its child's end twice.
   if (journal.leftCalls?.at(-1)?.id !== id) (journal.leftCalls ??= []).push({ id, name: wait.name, isIncomplete });

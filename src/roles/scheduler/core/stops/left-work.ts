@@ -35,7 +35,8 @@ export function settleWork(
 ): ChildEnd {
   const { runs, relations, stopFacts, rules } = state;
   const leavesUndos = rules >= replayRulesStopping && hasUndos(journal);
-  if (runs.state.get(row) === taskd.RunState.SUCCEEDED) return { outcome: 'succeeded', hasUndos: leavesUndos };
+  if (runs.state.get(row) === taskd.RunState.SUCCEEDED)
+    return { outcome: 'succeeded', hasUndos: leavesUndos, hasLateTry: journal.marks?.hasLateTry ?? false };
   if (rules < replayRulesUndo) return { outcome: 'failed' };
   if (!runs.isDeadLetter(row)) stopFacts.remove(row, StopFact.BY_OTHERS);
   settleUndoing(state, row, journal, stopOf(state, row), how);

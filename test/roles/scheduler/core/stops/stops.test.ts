@@ -156,6 +156,19 @@ t.test('a cancelled caller without undos waits for the end of its child, and inh
   t.same([h.shown(caller.run)[0], h.left(caller.run)], ['CANCELLED', 'the outcome of "pay" is unknown']);
 });
 
+t.test('a try that a child has given up may land after the undo of its call', async (t) => {
+  const h = new Shard();
+  const caller = h.start();
+  const call = h.call(caller, 'pay', { hasUndo: true });
+  const child = h.dispatch();
+  h.mark(child, 'charge');
+  h.step(child, 'charge', { kind: StepKind.STEP_KIND_UNMARK, isUnknown: true, isLate: true });
+  h.book(child, 'charge');
+  h.end(child, OUTCOME_SUCCEEDED);
+  h.failAndUndo(caller, call);
+  t.equal(h.left(caller.run), 'the outcome of "pay" is unknown');
+});
+
 t.test('a late try keeps the outcome of its step unknown until its function has ended', async (t) => {
   for (const hasEnded of [true, false]) {
     const h = new Shard();
