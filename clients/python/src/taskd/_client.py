@@ -368,7 +368,13 @@ class Client:
         return erasure_of(self._send(erase_run(self._perform(resolve(run_id)), force=force)))
 
     def bulk_runs(
-        self, app: str, action: BulkAction, *, dry_run: bool = False, force: bool = False, **selector: Unpack[RunSelector]
+        self,
+        app: str,
+        action: BulkAction,
+        *,
+        dry_run: bool = False,
+        force: bool = False,
+        **selector: Unpack[RunSelector],
     ) -> BulkCount:
         """Applies the action to all runs that match, and returns their number. `dry_run` only counts them.
 
@@ -731,7 +737,13 @@ class AsyncClient:
         return erasure_of(await self._send(erase_run(await self._perform(resolve(run_id)), force=force)))
 
     async def bulk_runs(
-        self, app: str, action: BulkAction, *, dry_run: bool = False, force: bool = False, **selector: Unpack[RunSelector]
+        self,
+        app: str,
+        action: BulkAction,
+        *,
+        dry_run: bool = False,
+        force: bool = False,
+        **selector: Unpack[RunSelector],
     ) -> BulkCount:
         return await self._perform(bulk_steps(app, action, selector, dry_run=dry_run, force=force))
 

@@ -108,7 +108,11 @@ def bulk_steps(
     """Yields requests, whose answers must be sent in. Returns the number of runs."""
     path = path_of("apps", app, "bulk", "runs")
     # The count fixes the time of the selection, which makes all later requests safe to repeat.
-    body = {"action": action, **_conditions(selector, RunSelector.__optional_keys__), **({"force": force} if force else {})}
+    body = {
+        "action": action,
+        **_conditions(selector, RunSelector.__optional_keys__),
+        **({"force": force} if force else {}),
+    }
     answer = yield Request("POST", path, {**body, "dryRun": True}, repeatable=True, held=_ERASE_SECONDS)
     if action == "erase" and answer["next"] is None and body.keys() <= {"action", "job", "labels", "until", "force"}:
         answer = {**answer, "next": body}  # No run matches, but the audit trail may have removed jobs that do.
@@ -143,8 +147,7 @@ def remove_app(app: str, *, erase: bool, force: bool) -> Request:
     path = path_of("apps", app)
     query = "&".join(f"{name}=true" for name, is_set in (("erase", erase), ("force", force)) if is_set)
     if query:
-        # The server may wait for the app's own runs, and then for their children in other apps.
-        return Request("DELETE", f"{path}?{query}", repeatable=True, held=2 * _ERASE_SECONDS)
+        return Request("DELETE", f"{path}?{query}", repeatable=True, held=_ERASE_SECONDS)
     return Request("DELETE", path)
 
 
