@@ -48,7 +48,7 @@ export class HttpMarks {
   /** Call this for each entry of the journal, in order. `isOwn`: this execution has stored it. */
   note(id: number, step: Step, index: number, isOwn: boolean): void {
     if (step.closes != null) {
-      if (step.kind === StepKind.STEP_KIND_RESULT) this.#ledger.childEnded(step.closes, 'succeeded');
+      if (step.kind === StepKind.STEP_KIND_RESULT) this.#ledger.childEnded(step.closes, { outcome: 'succeeded' });
       return;
     }
     const name = step.name!;
