@@ -193,7 +193,7 @@ t.test('a step that awaits a throttled step, an unknown budget, and a cancel', (
     const booking = async (_: unknown, { step }: ProcessorContext): Promise<void> => {
       await step('book', () => 1);
       await step('pay', once(new Throttled(5_000))).catch(async (error) => {
-        await step('undo', undo);
+        await step('undo', undo, { cancellable: false });
         throw error;
       });
     };
