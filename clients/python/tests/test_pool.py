@@ -109,9 +109,9 @@ def test_a_stop_ends_the_child_and_its_programs(client: taskd.Client, app: str, 
     assert client.result(client.submit(app, "pid"), timeout=60)
 
 
-@pytest.mark.parametrize("cancels", [1, 2])
-def test_only_a_first_cancel_waits_for_a_step(
-    client: taskd.Client, app: str, start: Start, tmp_path: Path, cancels: int
+@pytest.mark.parametrize("force", [None, True])
+def test_only_a_cancel_without_force_waits_for_a_step(
+    client: taskd.Client, app: str, start: Start, tmp_path: Path, force: bool | None
 ) -> None:
     process, run_id = start(slots=2, start_method="fork"), client.submit(app, "pay")
     paying = pids(process)
@@ -120,13 +120,13 @@ def test_only_a_first_cancel_waits_for_a_step(
     holding = pids(process)
     client.cancel(later)
     wait_for_end(holding)  # So the time to stop has passed for the first run too.
-    if cancels == 2:
-        client.cancel(run_id)
+    client.cancel(run_id, force=force)
+    if force:
         wait_for_end(paying)
     (tmp_path / "go").touch()
     with pytest.raises(taskd.RunFailed, match="is CANCELLED"):
         client.result(run_id, timeout=60)
-    assert (tmp_path / "refunded").exists() == (cancels == 1)
+    assert (tmp_path / "refunded").exists() == (not force)
 
 
 def test_children_are_replaced(client: taskd.Client, app: str, start: Start) -> None:
