@@ -73,7 +73,7 @@ t.test('a run is compensated if it is cancelled in its first step, in a later on
   }),
 );
 
-t.test('a compensation that does not end is ended by a second cancel', (t) =>
+t.test('a compensation that does not end is ended only by force', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     const retry = { attemptsMax: 3, delaysMs: [compensationMsMax] };
     await worker({
@@ -88,7 +88,8 @@ t.test('a compensation that does not end is ended by a second cancel', (t) =>
       state: 'CANCELLING',
       waitReason: { first: { waits: [{ code: 'stepRetry', name: 'refund' }] } },
     });
-    t.match(await client.runs.cancel(id), { state: 'CANCELLED', error: /cancelled again/ });
+    t.match(await client.runs.cancel(id), { state: 'CANCELLING' });
+    t.match(await client.runs.cancel(id, { force: true }), { state: 'CANCELLED', error: /cancelled with force/ });
   }),
 );
 

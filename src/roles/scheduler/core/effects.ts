@@ -8,7 +8,7 @@ import { noBytes } from './hot-records.js';
 import { Flag } from './runs/run-table.js';
 import type { Tables } from './shard-state.js';
 import type { UntypedInput } from './steps/journal.js';
-import { keepsEarlierRules } from './stops/earlier-rules.js';
+import { keepsEarlierRules } from './stops/kept-rules.js';
 
 /**
  * Side effects that the core requests. The driver performs them in the order in which they were requested. If an effect

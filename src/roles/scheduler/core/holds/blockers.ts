@@ -80,6 +80,21 @@ export function childOf({ calls }: Tables<'calls'>, shard: number, callId: numbe
   return { shard: call !== undefined && call.shard >= 0 ? call.shard : shard, run: call?.child ?? -1 };
 }
 
+/** The descendants for whose ends a cancelled caller waits. An attempt that is being stopped ends by itself. */
+export function childrenBlockers(
+  { runs, windDowns }: Tables<'runs' | 'windDowns'>,
+  shard: number,
+  row: number,
+): Blockers {
+  const own = [...windDowns.byCaller.get(runs.id.get(row))];
+  const awaited = own.filter((each) => each.waiter !== undefined && !windDowns.awaitsOnlyStop(each));
+  return {
+    runs: awaited
+      .map((each) => windDowns.awaited(each))
+      .map((each) => ({ shard: each.shard < 0 ? shard : each.shard, run: each.run ?? -1 })),
+  };
+}
+
 export function* addressesOf({ runs }: Tables<'runs'>, shard: number, rows: Iterable<number>): Generator<RunAddress> {
   for (const row of rows) yield { shard, run: runs.id.get(row) };
 }

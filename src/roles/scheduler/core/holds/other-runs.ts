@@ -9,7 +9,7 @@ import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
 import type { WindDown, WindDowns } from '../steps/wind-downs.js';
 import { isOrderWaivable } from '../tasks/waivable.js';
-import { type Blockers, noBlockers, type RunAddress } from './blockers.js';
+import { type Blockers, childrenBlockers, noBlockers, type RunAddress } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { needsOf, pausedWorkersReason } from './worker-holds.js';
 
@@ -107,6 +107,10 @@ export const childrenHold: Hold = {
   keeps: ({ runs, journals, rules }, row) =>
     runs.compensates(row) && journals.hasStoppingChildren(row) && rules >= replayRulesUndo ? 'held' : undefined,
   reason: ({ journals }, _owner, row) => (journals.hasStoppingChildren(row) ? { code: 'childrenStop' } : undefined),
+  blockers: (state, _owner, row, { shard }) =>
+    state.runs.compensates(row) && state.journals.hasStoppingChildren(row)
+      ? childrenBlockers(state, shard, row)
+      : undefined,
 };
 
 /** See runs/part-group.ts. */

@@ -6,7 +6,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { ShardState, Tables } from '../shard-state.js';
 import type { ReadonlyJournal, Wait } from '../steps/journal.js';
-import { type Blockers, childOf, noBlockers, type RunAddress, type Search } from './blockers.js';
+import { type Blockers, childOf, childrenBlockers, noBlockers, type RunAddress, type Search } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { appBlockers, budgetBlockers, paymentBlockers } from './limit-blockers.js';
 
@@ -28,7 +28,7 @@ export const attemptHold: Hold = {
   blockers(state, owner, row, search) {
     const { runs, journals } = state;
     if (!journals.isUnderway(row) && !journals.isSuspended(row)) return undefined;
-    if (journals.awaitsChildren(row)) return noBlockers;
+    if (journals.awaitsChildren(row)) return childrenBlockers(state, search.shard, row);
     const blockers = journals.isSuspended(row) ? noBlockers : codeBlockers(state, owner, row, search);
     if (blockers === undefined) return noBlockers;
     const journal = journals.of(row);

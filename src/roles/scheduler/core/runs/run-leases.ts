@@ -8,7 +8,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { type LeasedFields, newLeasedFields, readLeased } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
 import type { StepMachine } from '../steps/step-machine.js';
-import { awaitsEndOfChildren } from '../stops/child-work.js';
+import { awaitsEndOfChildren } from '../stops/kept-rules.js';
 import { retryBytesMax } from './retry-policy.js';
 import { Flag, Place, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';

@@ -41,7 +41,7 @@ import { StepMachine } from '../steps/step-machine.js';
 import { needsUndoing } from '../steps/undoing.js';
 import { UnreadSignals } from '../steps/unread-signals.js';
 import { WindDownMachine } from '../steps/wind-down-machine.js';
-import { keepsEarlierRules } from '../stops/earlier-rules.js';
+import { keepsEarlierRules } from '../stops/kept-rules.js';
 import { endState } from '../stops/run-stop.js';
 import { StopMachine } from '../stops/stop-machine.js';
 import { stopOf, undoneState } from '../stops/stored-stop.js';

@@ -1,6 +1,6 @@
 /** Whether the summary of a parent runs without the parts that have not succeeded. See part-group.ts. */
 import type { Tables } from '../shard-state.js';
-import { keepsEarlierRules } from '../stops/earlier-rules.js';
+import { keepsEarlierRules } from '../stops/kept-rules.js';
 
 /** `parent` is the row of a run that has a `PartGroup`. */
 export function allowsFailures(state: Tables<'runs' | 'relations' | 'rules' | 'stopFacts'>, parent: number): boolean {

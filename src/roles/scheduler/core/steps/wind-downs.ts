@@ -25,7 +25,7 @@ import type { Debounces } from '../runs/debounces.js';
 import type { RunRelations } from '../runs/part-group.js';
 import type { RunLines } from '../runs/run-lines.js';
 import { Place, type RunTable, Trait } from '../runs/run-table.js';
-import { awaitsEndOfChildren } from '../stops/child-work.js';
+import { awaitsEndOfChildren } from '../stops/kept-rules.js';
 import type { StopFacts } from '../stops/stop-facts.js';
 import type { Journals } from './journals.js';
 

@@ -2,14 +2,9 @@
 import { type ChildEnd, named } from '../../../../model/marks.js';
 import type { Tables } from '../shard-state.js';
 import type { ReadonlyJournal } from '../steps/journal.js';
-import { keepsEarlierRules } from './earlier-rules.js';
+import { keepsEarlierRules } from './kept-rules.js';
 
 type State = Tables<'journals' | 'stopFacts' | 'rules'>;
-
-/** True if a cancelled caller waits until its children have undone their steps, and have ended. */
-export function awaitsEndOfChildren(state: State, caller: number): boolean {
-  return !keepsEarlierRules(state, caller) || state.journals.hasMarks(caller);
-}
 
 /** Call this before the call's wait is closed. */
 export function noteChildEnd(state: State, caller: number, id: number, end: ChildEnd): void {

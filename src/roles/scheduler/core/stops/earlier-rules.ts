@@ -1,4 +1,4 @@
-/** A run that was under way before `replayRulesStopping` keeps the rules that its code was written for, until it restarts. */
+/** Where the replay rules before `replayRulesStopping` meet the later ones. See also kept-rules.ts. */
 import type { Sliced } from '../../../../base/sliced.js';
 import { replayRulesStopping, replayRulesUndo } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
@@ -6,11 +6,7 @@ import type { Tables } from '../shard-state.js';
 import { StopFact } from './stop-facts.js';
 import { stopOf } from './stored-stop.js';
 
-export function keepsEarlierRules({ rules, stopFacts }: Tables<'rules' | 'stopFacts'>, row: number): boolean {
-  return rules < replayRulesStopping || stopFacts.has(row, StopFact.EARLIER_RULES);
-}
-
-/** Call this when the shard gets those rules. A dead letter counts too, because its replay takes its journal over. */
+/** Call this when the shard gets the later rules. A dead letter counts too, because its replay takes its journal over. */
 export function* noteRunsUnderWay(state: Tables<'runs' | 'journals' | 'relations' | 'stopFacts'>): Sliced {
   const { runs, journals, relations, stopFacts } = state;
   yield* runs.eachRow((row) => {

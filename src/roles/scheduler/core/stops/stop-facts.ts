@@ -22,7 +22,7 @@ export const StopFact = {
   UNDOES: 32,
   /** `RunStop.isHurried`. */
   LATE: 64,
-  /** The run was under way when its shard got `replayRulesStopping`. See earlier-rules.ts. */
+  /** The run was under way when its shard got `replayRulesStopping`. See kept-rules.ts. */
   EARLIER_RULES: 128,
 } as const;
 
