@@ -218,7 +218,10 @@ class Flow:
             time.sleep(op["lateSeconds"])
             self._notes.add("did", f"{op['step']} ends late")
 
-        await _outcome(asyncio.to_thread(work) if self._is_async else work())
+        if self._is_async:
+            await asyncio.to_thread(work)
+        else:
+            work()
 
     async def _until_stopped(self) -> None:
         with contextlib.suppress(taskd.Interrupted):

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import threading
 import time
 from pathlib import Path
@@ -169,3 +170,19 @@ def test_a_try_that_was_given_up_stays_unknown(
         assert 'the outcome of "room" is unknown' in str(client.get(run_id).error)
     is_over.set()
     assert undone == ["room"]
+
+
+def leaves_a_thread(ctx: taskd.Context) -> int:
+    with contextlib.suppress(TimeoutError):
+        ctx.step("fetch", lambda _: time.sleep(600), timeout=0.1)
+    return os.getpid()
+
+
+@pytest.mark.heavy
+def test_a_pool_ends_the_process_of_a_try_that_was_given_up(server: Taskd, app: str) -> None:
+    worker = taskd.Worker(app, url=server.url, slots=1, pool="process")
+    task = worker.task(leaves_a_thread)
+    with worker:
+        pid = task.run()
+        with pytest.raises(ProcessLookupError):
+            until(lambda: os.kill(pid, 0))

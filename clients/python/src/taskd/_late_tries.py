@@ -68,6 +68,7 @@ class LateTries:
         finally:
             lease.count_steps(-1)
             self._is_closed = True
+        lease.has_late_try = bool(self._tries)
         for each in self._tries:
             cause = f"a try of the step {each.name!r} is given up, because its function goes on after the timeout"
             lease.warn(f"{cause}: give the function's requests a timeout of their own")

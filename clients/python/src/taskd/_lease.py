@@ -54,6 +54,8 @@ class Lease:
     """The error that has ended the execution."""
     result: object = None
     """What the processor has returned."""
+    has_late_try = False
+    """The execution has ended while the function of a step goes on."""
     has_stored = False
     """This execution has added to the run's steps."""
     on_stop_waits: Callable[[], object] | None = None

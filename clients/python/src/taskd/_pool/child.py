@@ -195,7 +195,7 @@ class _Child:
         self._runs += 1
         flush_output()
         with self._sending:
-            self.send(lease, "end", encoded, self._is_worn())
+            self.send(lease, "end", encoded, lease.has_late_try or self._is_worn())
             self._lease = None
             self._member_stops.clear()
 
