@@ -68,7 +68,11 @@ export function* checkUndoing(ledger: Ledger): Generator<string> {
   for (const run of ledger.runs) {
     const isCutOff = ledger.mayBeErased(run);
     const inherits = (): boolean =>
-      ledger.runs.some((child) => child.above === run && (child.view?.isUndoIncomplete || ledger.mayBeErased(child)));
+      ledger.runs.some(
+        (child) =>
+          (child.above === run || (child.whole === run && child !== run)) &&
+          (child.view?.isUndoIncomplete || ledger.mayBeErased(child)),
+      );
     if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead && !inherits())
       yield `undoing: nothing has cut off that of ${run}`;
     if (!run.isStopped || !run.did.has('write') || run.did.has('undo')) continue;

@@ -158,10 +158,10 @@ class Flow {
   async #inStep(op: Step, info: StepInfo): Promise<unknown> {
     this.#notes.add('did', op.step, info.idempotencyKey);
     const calls = this.#notes.count('did', op.step);
-    // Real time: a step's time limit is its worker's, and doesn't follow the story's clock.
     if (calls <= (op.timesOut ?? 0)) {
       // On a busy machine, the time limit of 1 s may come late.
       await poll(() => peekReason(info.signal) !== undefined);
+      // Real time: a step's time limit is its worker's, and doesn't follow the story's clock.
       await delay(((op.lateSeconds ?? 2) - 1) * 1_000, undefined, { ref: false });
       if (op.lateSeconds !== undefined) this.#notes.add('did', `${op.step} ends late`);
     }

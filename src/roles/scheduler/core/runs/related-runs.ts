@@ -3,6 +3,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { successOf } from '../jobs/successes.js';
 import type { ShardState } from '../shard-state.js';
 import type { Children } from '../steps/children.js';
+import { notePartEnd } from '../stops/left-work.js';
 import type { Part, PartGroup } from './part-group.js';
 import { Trait } from './run-table.js';
 import { allowsFailures } from './summaries.js';
@@ -61,6 +62,7 @@ export class RelatedRuns {
     if (runs.isDeadLetter(row)) group.deadLetters++;
     const parent = runs.find(group.parent);
     runs.watches.touch(parent);
+    notePartEnd(this.#state, row, parent);
     if (!group.isComplete) return;
     const isJoined = parent === 0 || !runs.hasTrait(parent, Trait.PARENT);
     // A parent that needs a cancelled or purged part would only die again.

@@ -7,7 +7,7 @@ import type { Children } from '../steps/children.js';
 import type { StepMachine } from '../steps/step-machine.js';
 import type { UnreadSignals } from '../steps/unread-signals.js';
 import type { WindDownMachine } from '../steps/wind-down-machine.js';
-import { type Ending, settleWork } from '../stops/left-work.js';
+import { answersForParts, type Ending, settleWork } from '../stops/left-work.js';
 import { markUnprepared } from '../tasks/marks.js';
 import type { Debouncer } from './debouncer.js';
 import { RelatedRuns } from './related-runs.js';
@@ -72,6 +72,7 @@ export class RunEnds {
     this.#memory.freeArguments(row);
     this.#state.relations.keys.ended(row, runs.id.get(row), this.#state.rules >= replayRulesTogether ? state : 0);
     this.#steps.runEnded(row);
+    if (answersForParts(this.#state, row)) this.#state.journals.ensure(row);
     const journal = this.#state.journals.edit(row);
     if (journal !== undefined && !runs.isDeadLetter(row)) this.#windDowns.beginOpen(journal);
     const plainEnd = state === RunState.SUCCEEDED ? succeeded : failed;

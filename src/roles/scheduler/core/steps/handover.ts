@@ -91,7 +91,7 @@ function failedUndos(journal: Journal): Rewind {
   return { isDropped: (step) => failed.has(step), isOrigin: false };
 }
 
-/** Drops all from the first undone step on, and what the failure or the cancel has ended before that. */
+/** Drops all from the first undone step on, apart from calls whose work was kept, and what the failure or the cancel has ended before that. */
 function afterUndoing(journal: Journal, fromStep: number | undefined): Rewind {
   const { since, cancelled, calls, hasWorked } = journal.undoing!;
   const undone = journal.marks?.withState(MarkState.UNDONE) ?? [];
@@ -100,8 +100,9 @@ function afterUndoing(journal: Journal, fromStep: number | undefined): Rewind {
   const ended = stepsWith(journal, [...cancelled, ...open.map(({ id }) => id)]);
   const redone = stepsToRedo(journal);
   const wasUndone = undone.length > 0 || hasWorked;
+  const kept = new Set(journal.keptCalls?.filter((id) => fromStep === undefined || id < fromStep));
   return {
-    isDropped: (step) => step >= from || ended.has(step) || redone.has(step),
+    isDropped: (step) => (step >= from && !kept.has(step)) || ended.has(step) || redone.has(step),
     isOrigin: wasUndone || fromStep !== undefined,
     wasUndone,
     renewed: [...calls, ...open.map(({ name }) => name)],

@@ -175,6 +175,8 @@ export class Journal {
   undoing: Undoing | undefined;
   /** See stops/child-work.ts. Undefined if there are none. */
   leftCalls: LeftCall[] | undefined;
+  /** The ids of the calls with `Step.keeps_work` that have succeeded. Undefined if there are none. */
+  keptCalls: number[] | undefined;
   /** The calls that must not adopt their cancelled children, by name. Each has the id of the replay that is its origin. */
   renewedCalls: Map<string, number> | undefined;
   /** See `JournalHead.stable_run`. */

@@ -226,6 +226,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     marks: journal.marks === undefined ? null : [...journal.marks.values()],
     undoing: journal.undoing === undefined ? null : { ...journal.undoing, calls: [...journal.undoing.calls] },
     leftCalls: journal.leftCalls ?? null,
+    keptCalls: journal.keptCalls ?? null,
     stableRun: journal.stable?.run ?? null,
     stableMs: journal.stable?.ms ?? null,
     acceptedAt: journal.acceptedAt,
@@ -264,6 +265,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   for (const { name, ids } of saved.tries as taskd.SavedTries[]) (journal.tries ??= new Map()).set(name, ids);
   if (saved.marks.length > 0) journal.marks = new Marks(saved.marks as taskd.SavedMark[]);
   if (saved.leftCalls.length > 0) journal.leftCalls = saved.leftCalls as taskd.SavedLeftCall[];
+  if (saved.keptCalls.length > 0) journal.keptCalls = saved.keptCalls;
   if (saved.undoing != null) journal.undoing = restoredUndoing(saved.undoing as taskd.SavedUndoing);
   if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
   for (const { name, ids } of saved.renewedCalls as taskd.SavedTries[])

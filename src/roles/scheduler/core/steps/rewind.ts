@@ -59,6 +59,8 @@ export function dropSteps(journal: Journal, isDropped: (step: number) => boolean
   for (const [name, ids] of journal.tries ?? []) if (isDropped(ids[0]!)) journal.tries!.delete(name);
   journal.leftCalls = journal.leftCalls?.filter(({ id }) => !isDropped(id));
   if (journal.leftCalls?.length === 0) journal.leftCalls = undefined;
+  journal.keptCalls = journal.keptCalls?.filter((id) => !isDropped(id));
+  if (journal.keptCalls?.length === 0) journal.keptCalls = undefined;
   journal.marks?.drop(isDropped);
   if (journal.marks?.size === 0) journal.marks = undefined;
   const returned = journal.taken?.filter(({ at }) => closers.has(at)) ?? [];

@@ -11,6 +11,7 @@ export function noteChildEnd(state: State, caller: number, id: number, end: Chil
   const journal = state.journals.ensure(caller);
   const wait = journal.waits?.get(id);
   journal.marks?.childEnded(id, end, wait?.name);
+  if (wait?.keepsWork && end.outcome === 'succeeded') (journal.keptCalls ??= []).push(id);
   const isIncomplete = end.outcome === 'incomplete';
   if (wait === undefined || !(isIncomplete || (end.hasUndos && !wait.keepsWork))) return;
   if (journal.marks?.has(wait.name) || keepsEarlierRules(state, caller)) return;

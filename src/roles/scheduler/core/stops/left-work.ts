@@ -8,6 +8,7 @@ import type { ShardState, Tables } from '../shard-state.js';
 import { childrenOf } from '../steps/dead-letter-waits.js';
 import type { Journal } from '../steps/journal.js';
 import { hasUndos, leftByChildren } from './child-work.js';
+import { keepsEarlierRules } from './kept-rules.js';
 import { isUndoing, type RunStop } from './run-stop.js';
 import { StopFact } from './stop-facts.js';
 import { stopOf } from './stored-stop.js';
@@ -48,6 +49,18 @@ export function settleWork(
   return { outcome: isUnknown ? 'unknown' : 'failed', hasUndos: leavesUndos };
 }
 
+/** Call this when a part has ended. Its parent answers for it, as a caller does for its child. */
+export function notePartEnd(state: Tables<'runs' | 'stopFacts' | 'rules'>, part: number, parent: number): void {
+  const { runs, stopFacts } = state;
+  if (!stopFacts.has(part, StopFact.UNDO_INCOMPLETE) || parent === 0 || !runs.isLive(parent)) return;
+  if (!keepsEarlierRules(state, parent)) stopFacts.add(parent, StopFact.PART_INCOMPLETE);
+}
+
+/** True if `settleWork` must see the run's end, even if the run has no journal. */
+export function answersForParts({ stopFacts }: Tables<'stopFacts'>, row: number): boolean {
+  return stopFacts.has(row, StopFact.PART_INCOMPLETE);
+}
+
 /** Call this when an attempt has failed by its timeout. */
 export function noteTimeout(
   { relations, stopFacts, rules }: Tables<'relations' | 'stopFacts' | 'rules'>,
@@ -70,8 +83,11 @@ function settleUndoing(
     refusedStep &&
     `${JSON.stringify(refusedStep)} was refused after the cancel: if it undoes work, give it cancellable: false`;
   const own = marks === undefined ? refused : marks.left(hasCompensated, undoing?.undoError);
+  const byParts = answersForParts({ stopFacts }, row) && 'a part has left work behind, which its error names';
   const goesOn = undoing !== undefined && marks?.hasWork && runs.isDeadLetter(row);
-  const left = [own, ...leftByChildren(journal), goesOn && 'a replay goes on undoing'].filter(Boolean).join('; ');
+  const left = [own, ...leftByChildren(journal), byParts, goesOn && 'a replay goes on undoing']
+    .filter(Boolean)
+    .join('; ');
   const isCutOff = marks === undefined && (stop.isForced || isUndoing(stop)) && !hasCompensated;
   if (left !== '' || (isCutOff && journal.length + journals.facts.restarts(row) > 0))
     stopFacts.setIncomplete(row, left);

@@ -24,6 +24,8 @@ export const StopFact = {
   LATE: 64,
   /** The run was under way when its shard got `replayRulesStopping`. See kept-rules.ts. */
   EARLIER_RULES: 128,
+  /** The run is a parent, and one of its parts has ended with UNDO_INCOMPLETE. */
+  PART_INCOMPLETE: 256,
 } as const;
 
 /** Why runs were stopped, and how their undoing has ended, by row. It is filled only from `replayRulesUndo` on. */

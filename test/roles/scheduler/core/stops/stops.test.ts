@@ -2,7 +2,7 @@ import { replayRulesFloor } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
 import t from '../../../../support/tap.js';
-import { Outcome } from '../harness.js';
+import { encode, Outcome } from '../harness.js';
 import { UndoingShard } from '../steps/undoing-shard.js';
 
 const { StepKind } = taskd;
@@ -109,6 +109,28 @@ t.test('a caller that undoes its work names a call whose child has work that cou
     h.failAndUndo(caller, ...('hasUndo' in fields ? [call] : []));
     t.equal(h.left(caller.run), Object.keys(fields).length === 0 ? notUndone('pay') : undefined);
   }
+});
+
+t.test('the replay of an undone run does not repeat kept work, unless it is told to', async (t) => {
+  for (const isFromCall of [false, true]) {
+    const h = new Shard();
+    const caller = h.start();
+    const seat = h.book(caller, 'seat');
+    const call = h.pay(caller, { keepsWork: true });
+    h.failAndUndo(caller, seat);
+    const replay = h.replay(caller.run, isFromCall ? call : null);
+    t.equal(h.entries(replay).includes(call), !isFromCall);
+    t.notOk(h.entries(replay).includes(seat));
+  }
+});
+
+t.test('a parent that does not succeed inherits the incomplete undoing of a part', async (t) => {
+  const h = new Shard();
+  const parent = h.client(encode.submit({ policy: { parts: 1 } }));
+  const part = h.dispatch();
+  h.book(part, 'charge');
+  h.leaveWork(part);
+  t.match(h.shown(parent), ['DEAD', /^the undoing is incomplete: a part has left work behind/]);
 });
 
 t.test('a caller without undos keeps that work, and its own caller answers for it', async (t) => {
