@@ -184,8 +184,8 @@ export type Related = RunLinks & Pick<TaskContext, 'after'>;
  *   So does each later step, call, wait and `restart`. Give each step or call that undoes work `cancellable: false`.
  * - If a step or call is refused after that, and the flow has none with `cancellable: false`, the run gets
  *   `isUndoIncomplete`, and its `error` names that step.
- * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the attempts of
- *   the cancelled children have stopped. It doesn't wait for an attempt that has timed out or lost its worker.
+ * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the cancelled
+ *   children have ended. It doesn't wait for an attempt that has timed out or lost its worker.
  * - A step or child that still succeeds gives its result. A step that fails throws `AttemptStopped`, with its own error
  *   as the `cause`. If the flow's last step succeeds, nothing throws, nothing is undone, and the run ends as SUCCEEDED.
  * - The run ends as CANCELLED when the processor returns or rethrows the cancel, and no other branch goes straight on to a
