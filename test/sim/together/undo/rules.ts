@@ -116,7 +116,9 @@ function* checkStop(trip: Trip, ledger: Ledger): Generator<string> {
     if (isAfterUndo || (isCalm && atMs > stoppedMs + recallMs))
       yield `no further step: ${shown(trip)} begins "${name}" at ${atMs.toFixed(0)} ms`;
   }
-  if (view!.state === 'SUCCEEDED' && (undo !== undefined || trip.stoppedMs !== undefined))
+  // With `force`, nothing is undone, so code that has come to its end keeps its success.
+  const mustUndo = trip.stoppedMs !== undefined && !ledger.books.has([trip.plan], 'force');
+  if (view!.state === 'SUCCEEDED' && (undo !== undefined || mustUndo))
     yield `no further step: ${shown(trip)} was stopped before`;
 }
 
