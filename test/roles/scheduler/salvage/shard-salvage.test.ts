@@ -375,3 +375,15 @@ t.test('a repair brings no erased run back, also if the record of its erasure is
   t.notMatch(losses.join(), /lost its/);
   t.notOk(log.records.some(({ value }) => Buffer.from(value!).includes('made')));
 });
+
+t.test('a repair keeps a flow erased whose end is lost, although replay then refuses its erasure', async (t) => {
+  const log = begun();
+  const run = log.submit();
+  const token = log.lease(run);
+  log.step(run, token, 1, { value: Buffer.from('made') });
+  const report = log.report(run, token);
+  log.erasures = [{ cause: log.add(RecordType.RUN_ERASE, taskd.RunErase, { appId, runs: [run] }), runs: [run] }];
+  const { core } = await log.repair(report);
+  const view = core.views.run(run)!;
+  t.same([view.isErased, view.arguments?.length ?? 0], [true, 0]);
+});

@@ -14,16 +14,18 @@ t.test('a query that waits for one record does not see half of the next', async 
   for (const name of ['a', 'b']) await client.jobs.put('shop', name, { processor: 'p' });
   const { shard, appId } = (await client.apps.list())[0]!;
   const log = rig.logs.jobs[shard]!;
-  const { waiters, core } = rig.scheduler!.shardSet!.drivers[shard]!;
+  const { waiters, core, staleGuard } = rig.scheduler!.shardSet!.drivers[shard]!;
   rig.runtime.clock.breakMs = () => 5;
-  const jobs = new Promise((resolve) => {
-    const done = (): void => resolve(core.views.jobs(appId, '', 10).length);
+  const seen = new Promise<[boolean, number]>((resolve) => {
+    const done = (): void => resolve([staleGuard.isInRecord, core.views.jobs(appId, '', 10).length]);
     waiters.awaitApplied(log.nextOffset, Number.POSITIVE_INFINITY, { done });
   });
   const value = taskd.AppDelete.encode({ appId }).finish();
   void log.append([encode.submit({ appId })], BatchClass.CLIENT);
   void log.append([{ type: taskd.RecordType.APP_DELETE, value }], BatchClass.CLIENT);
-  t.equal(await jobs, 0);
+  const [isInRecord, jobs] = await seen;
+  // After a long turn, the second record waits for the next one. The query then comes before it.
+  t.same([isInRecord, jobs === 0 || jobs === 2], [false, true]);
 });
 
 t.test('without the log, queries get the last known state only between two records', async (t) => {
