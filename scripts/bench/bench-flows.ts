@@ -93,7 +93,9 @@ class Trial {
     await this.#phase('erase', apps, () => client.runs.erase(`${this.#shard}:${runs[1]}`, { force: true }));
     // A worker would execute each cancelled flow, so that it can compensate.
     await this.#workers[0]!.stop();
-    await this.#phase('remove', others, () => insist('the app was removed', () => client.apps.remove(large)));
+    await this.#phase('remove', others, () =>
+      insist('the app was removed', () => client.apps.remove(large, { force: true })),
+    );
     await this.#phase('eraseApp', others, async () => {
       await insist('the app was erased', () => client.apps.remove(large, { erase: true, force: true }));
       // The other scheduler answers only when it has replayed everything too.

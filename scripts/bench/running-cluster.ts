@@ -49,8 +49,8 @@ export function withOwnApp<T>(server: string, load: Load<T>, lastingApp?: string
     try {
       return await whileAnswering(load(app), () => apps.stats(app).catch(unlessAbsent));
     } finally {
-      // Two steps, because a cluster that is compatible with an old release can't erase.
-      if (await removed(`the app ${app}`, apps.remove(app), `apps rm ${app} --erase --yes`)) {
+      // Two steps, because an erasure can take long, or fail while a broker is down.
+      if (await removed(`the app ${app}`, apps.remove(app, { force: true }), `apps rm ${app} --erase --yes`)) {
         await apps.remove(app, { erase: true, force: true }).catch((error: Error) => {
           tell(`the runs of ${app} stay in the history until they expire: ${error.message}`);
         });

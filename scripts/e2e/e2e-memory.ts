@@ -194,7 +194,7 @@ async function fill(server: LimitedServer, { send, processors, settings, isSmall
     await server.start(options.servers);
     await sleep(settleMs);
     await report('started again after kill -9');
-    for (const name of apps) await client.apps.remove(name);
+    for (const name of apps) await client.apps.remove(name, { force: true });
     await until('runs were accepted', async () => server.hasDied || !(await isRefused(probe())));
     await report('runs are accepted again');
   } finally {

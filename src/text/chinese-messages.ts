@@ -40,6 +40,7 @@ export const chineseMessages: Readonly<Record<string, string>> = {
   'the child was stopped, because its time was over': '子运行因时间用完而被停止',
   'replaced by a newer run with its debounce key[. The last attempt: {error}]': '已被防抖键相同的更新运行取代[。上一次尝试：{error}]',
   'the erasure is not complete, because it would cut off the undoing of {runs}: repeat it later, or with force to skip that undoing': '擦除未完成，因为这会中断 {runs} 的撤销：请稍后重试，或强制擦除以跳过撤销',
+  'the removal is not complete, because it would cut off the undoing of {runs}: repeat it later, or with force to skip that undoing': '删除未完成，因为这会中断 {runs} 的撤销：请稍后重试，或强制删除以跳过撤销',
   '{failed} of its {total} parts did not succeed': '{total} 个分片中有 {failed} 个未成功',
   "{failed} of its {total} parts did not succeed, so its summary did not run: replay it, with allowFailures if a part can't succeed": '{total} 个分片中有 {failed} 个未成功，因此未执行汇总：请重放；如有分片无法成功，请在重放时加上 allowFailures',
   'its worker {worker} has been disconnected for {seconds} s[, and no new worker has replaced it]': '执行器 {worker} 已断开 {seconds} 秒，且没有新的执行器接替',

@@ -145,7 +145,7 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
     event.preventDefault();
     setBusy(true);
     try {
-      const query = { erase: erases ? 'true' : '', force: erases && isForced ? 'true' : '' };
+      const query = { erase: erases ? 'true' : '', force: isForced ? 'true' : '' };
       const erased = await send<Erased | undefined>('DELETE', pathOf(['apps', app], query));
       const warning = undoIncompleteText(erased?.undoIncomplete);
       notify(`${text(erases ? 'appErased' : 'appRemoved', app)} ${warning}`.trim(), warning !== '');
@@ -163,7 +163,7 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
           <input type="checkbox" checked={erases} onChange={() => setErases(!erases)} />
           {text('eraseAll')}
         </label>
-        {erases && <ForceSwitch {...{ isForced, setForced }} />}
+        <ForceSwitch {...{ isForced, setForced }} />
         {erases ? <ErasedCount app={app} /> : <p class="quiet">{text('keepsRunsNote')}</p>}
         <label>
           {text('typeName', app)}

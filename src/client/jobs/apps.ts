@@ -1,5 +1,5 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { invalid } from '../../base/errors.js';
+import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
@@ -42,7 +42,7 @@ const wipeMsMax = 600_000;
 export interface RemoveAppOptions {
   /** Also erases all runs of the app and their children, as `runs.erase` does. Default: false. */
   readonly erase?: boolean | undefined;
-  /** With `erase`: the runs are erased at once, and don't undo their steps. Default: false. */
+  /** True: the runs end at once, and don't undo their steps. Default: false. */
   readonly force?: boolean | undefined;
 }
 
@@ -334,8 +334,10 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * Cancels all runs of the app, and deletes its jobs, dead letters, calendars, limits, budgets, pauses and idempotency
    * keys. The app is no longer listed until something is stored under its name again. Its history expires as usual.
    *
-   * With `erase`, its runs are erased instead. Unfinished ones first get 10 s to undo their steps. If one needs longer, the
-   * app stays, and the call rejects as `runs.erase` does. An erasure also works for an app that was removed before. If the call fails, repeat it.
+   * Unfinished runs first get 10 s to undo their steps. If one needs longer or has no worker, the app stays, and the call
+   * rejects with CONFLICT, which names that run. Repeat it later, or give `force`.
+   *
+   * With `erase`, its runs are erased too. That also works for an app that was removed before. If the call fails, repeat it.
    */
   remove(appName: string, options: RemoveAppOptions & { readonly erase: true }): Promise<Erased>;
   remove(appName: string, options?: RemoveAppOptions): Promise<void>;
@@ -344,7 +346,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     const { erase = false, force = false } = options;
     checkBoolean(erase, 'erase');
     checkBoolean(force, 'force');
-    if (force && !erase) throw invalid('force is an option of the erasure: give erase too, or omit it');
     let stopped: Erased | undefined;
     const what = erase ? 'the erasure of the app' : 'the deletion of the app';
     const deletedAt = new Map<number, number>();
@@ -365,7 +366,15 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
       await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
       for (const place of [...extras.map((extra) => extra.app), app]) {
-        const { stored } = await this.#log.command(place, what, taskd.RecordType.APP_DELETE, value, deadline);
+        const remove = (): ReturnType<ShardLog['command']> =>
+          this.#log.command(place, what, taskd.RecordType.APP_DELETE, value, deadline);
+        // Reading all unfinished runs takes long, so a plain removal does it only if the shard finds an undoing at stake.
+        const { stored } = await remove().catch(async (error: unknown) => {
+          if (erase || !isTaskdError(error, ErrorCode.CONFLICT)) throw error;
+          completed(await this.#runs.erasing((eraser) => eraser.cancelRunsOf(appName)), 'removal');
+          deadline.renew();
+          return remove();
+        });
         deletedAt.set(place.shard, stored.offset);
         if (erase) await this.#log.obeyed(place, what, stored, deadline);
       }

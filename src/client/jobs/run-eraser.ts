@@ -58,11 +58,11 @@ export interface ErasureOutcome extends Erased {
 }
 
 /** Throws CONFLICT if the erasure has spared runs. @internal */
-export function completed({ undoing, undoIncomplete }: ErasureOutcome): Erased {
+export function completed({ undoing, undoIncomplete }: ErasureOutcome, what = 'erasure'): Erased {
   if (undoing.length === 0) return { undoIncomplete };
   // A later erasure no longer selects these.
   const note = undoIncomplete.length === 0 ? '' : `. Erased with an incomplete undoing: ${namedRuns(undoIncomplete)}`;
-  const problem = `the erasure is not complete, because it would cut off the undoing of ${namedRuns(undoing)}`;
+  const problem = `the ${what} is not complete, because it would cut off the undoing of ${namedRuns(undoing)}`;
   throw new TaskdError(ErrorCode.CONFLICT, `${problem}: repeat it later, or with force to skip that undoing${note}`);
 }
 
@@ -128,10 +128,9 @@ export class RunEraser {
     const first = await this.#look(read);
     const serving = await this.#servingUndoings(first);
     const mustWait = serving.size > 0 || first.unfinished.some(mayHaveBegun);
-    const tree = mustWait ? await this.#stop(first, read, serving, mayHaveBegun) : first;
+    const tree = mustWait ? await this.#stop(first, () => this.#look(read), serving, mayHaveBegun) : first;
 
-    const undoing = this.#isForced ? [] : tree.unfinished.filter((run) => run.mayUndo || serving.has(run.id));
-    for (const { id } of undoing) this.undoing.add(id);
+    const undoing = this.#spare(tree, serving);
     // An undoing needs the runs below it, and a later erasure finds it by the runs above it.
     const tops = tree.topsOf(undoing);
     const spared = new Set(tops.concat(await this.#descendants(tops)).flatMap((run) => [run.id, ...formerIds(run)]));
@@ -154,6 +153,12 @@ export class RunEraser {
     return tree.runs.length - runs.length;
   }
 
+  #spare({ unfinished }: ErasedTree, serving: ReadonlySet<string>): Target[] {
+    const undoing = this.#isForced ? [] : unfinished.filter((run) => run.mayUndo || serving.has(run.id));
+    for (const { id } of undoing) this.undoing.add(id);
+    return undoing;
+  }
+
   async #look(read: Read): Promise<ErasedTree> {
     const runs = await read();
     for (const run of runs) await this.#placeOf(run);
@@ -165,7 +170,7 @@ export class RunEraser {
   /** Stops the unfinished runs, except those in `serving`, and waits a limited time for all of them. */
   async #stop(
     tree: ErasedTree,
-    read: Read,
+    look: () => Promise<ErasedTree>,
     serving: ReadonlySet<string>,
     mayHaveBegun: (run: Target) => boolean,
   ): Promise<ErasedTree> {
@@ -182,7 +187,7 @@ export class RunEraser {
       endMs ??= clock.monotonicMs() + compensationMsMax;
       await elapse(clock, Math.min(doubledMs(pollMsMin, pollMsMax, polls), Math.max(0, endMs - clock.monotonicMs())));
       this.deadline.renew();
-      tree = await this.#look(read);
+      tree = await look();
     }
     return tree;
   }
@@ -219,17 +224,27 @@ export class RunEraser {
 
   /** Call this before the runs of an app are erased without `force`. Stops its unfinished runs if an undoing is at stake. */
   async awaitUndoingsOf(app: string): Promise<void> {
-    const filter = runFilterOf({ app, states: runStates.filter((state) => isUnfinished({ state })) });
-    const read = async (): Promise<Target[]> => {
-      const runs: Target[] = [];
-      for await (const page of searchPages(this.#sources, { filter }, this.deadline)) {
-        for (const found of page.runs) if (!found.run!.isErased) runs.push(targetOf(foundRunOf(found)));
-      }
-      return runs;
-    };
+    const read = (): Promise<Target[]> => this.#unfinishedOf(app);
     const runs = await read();
     if (runs.some((run) => run.mayUndo) || (await this.#servingUndoings(new ErasedTree(runs, []))).size > 0)
       await this.erase(read);
+  }
+
+  /** Only cancels the unfinished runs of an app, and waits for them as an erasure does. */
+  async cancelRunsOf(app: string): Promise<void> {
+    const look = async (): Promise<ErasedTree> => new ErasedTree(await this.#unfinishedOf(app), []);
+    const first = await look();
+    const serving = await this.#servingUndoings(first);
+    this.#spare(await this.#stop(first, look, serving, () => true), serving);
+  }
+
+  async #unfinishedOf(app: string): Promise<Target[]> {
+    const filter = runFilterOf({ app, states: runStates.filter((state) => isUnfinished({ state })) });
+    const runs: Target[] = [];
+    for await (const page of searchPages(this.#sources, { filter }, this.deadline)) {
+      for (const found of page.runs) if (!found.run!.isErased) runs.push(targetOf(foundRunOf(found)));
+    }
+    return runs;
   }
 
   /** `erased` has the runs as they were before their erasure. */
@@ -367,11 +382,15 @@ export class RunEraser {
 
   /** The record changes nothing for a run that has ended meanwhile, or that is already compensating. */
   async #cancel(runs: readonly Target[]): Promise<void> {
-    const storing = runs.map(async (target) => {
+    const cancel = async (target: Target): Promise<void> => {
       const value = taskd.RunCancel.encode({ run: parseRunId(target.id).run }).finish();
       await this.#log.append(await this.#placeOf(target), taskd.RecordType.RUN_CANCEL, value, this.deadline);
-    });
-    await Promise.all(storing);
+    };
+    const size = pageSize(this.#sources.schedulers, erasedRunsMax);
+    for (let from = 0; from < runs.length; from += size) {
+      this.deadline.renew();
+      await Promise.all(runs.slice(from, from + size).map(cancel));
+    }
   }
 
   /** Resolves once no call returns the values of these runs. */

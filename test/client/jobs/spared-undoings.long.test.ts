@@ -1,4 +1,4 @@
-/** An erasure without `force` cuts no undoing off. */
+/** Without `force`, neither an erasure nor the removal of an app cuts an undoing off. */
 import { ErrorCode } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
@@ -143,10 +143,40 @@ t.test('a run that begins after the erasure has read it is not cut off either', 
   }),
 );
 
+t.test('the removal of an app lets its runs undo their steps, and erases nothing', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const { bank, processors } = shop();
+    await worker(processors);
+    for (const processor of ['declared', 'caught', 'calling', 'above']) {
+      bank.tries = 1;
+      const { id } = await client.runs.submit('a', { processor, labels });
+      await elapse(3_000);
+      await client.apps.remove('a');
+      t.match(await client.runs.get(id), { state: 'CANCELLED', labels, isUndoIncomplete: undefined }, processor);
+      t.equal(bank.tries, 2);
+    }
+  }),
+);
+
+t.test('an app stays while a refund is open, unless it is removed with force', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const { bank, processors } = shop();
+    await worker(processors);
+    await client.jobs.put('a', 'j', { processor: 'declared' });
+    const { id } = await client.runs.submit('a', { processor: 'declared' });
+    await elapse(3_000);
+    await t.rejects(client.apps.remove('a'), naming(id));
+    t.match(await client.jobs.get('a', 'j'), { processor: 'declared' });
+    await client.apps.remove('a', { force: true });
+    await elapse(60_000);
+    t.match([await client.runs.get(id), bank.tries], [{ state: 'CANCELLED', isUndoIncomplete: true }, 1]);
+    t.same(await client.jobs.list('a'), []);
+  }),
+);
+
 t.test('force is refused where nothing is erased', (t) =>
   onStage(async ({ client }) => {
     await client.runs.submit('a', { processor: 'nobody' });
-    await t.rejects(client.apps.remove('a', { force: true }), { code: ErrorCode.INVALID });
     await t.rejects((await client.bulk.runs('a', 'cancel')).apply({ force: true }), { code: ErrorCode.INVALID });
     await t.rejects(client.runs.erase('0:1', { force: 'yes' as never }), { code: ErrorCode.INVALID });
   }),

@@ -397,7 +397,7 @@ class Client:
     def remove_app(self, app: str, *, erase: bool = False, force: bool = False) -> Erased:
         """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs.
 
-        The erasure waits and raises as the method `erase` does. With `force`, the runs don't undo their steps first.
+        It waits and raises as the method `erase` does. With `force`, the runs don't undo their steps first.
         """
         return erasure_of(self._send(remove_app(app, erase=erase, force=force)))
 

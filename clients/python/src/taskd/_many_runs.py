@@ -146,9 +146,7 @@ def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:
 def remove_app(app: str, *, erase: bool, force: bool) -> Request:
     path = path_of("apps", app)
     query = "&".join(f"{name}=true" for name, is_set in (("erase", erase), ("force", force)) if is_set)
-    if query:
-        return Request("DELETE", f"{path}?{query}", repeatable=True, held=_ERASE_SECONDS)
-    return Request("DELETE", path)
+    return Request("DELETE", f"{path}?{query}" if query else path, repeatable=erase, held=_ERASE_SECONDS)
 
 
 def get_retention(app: str) -> Request:

@@ -50,7 +50,7 @@ export const appSettingRoutes: readonly Route[] = [
       "Cancel an app's runs, and delete its jobs, dead runs, calendars, limits, budgets, pauses and idempotency keys.",
     query: z.strictObject({
       erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app'),
-      force: z.enum(['true', 'false']).optional().describe('With "erase": the runs don\'t undo their steps first'),
+      force: z.enum(['true', 'false']).optional().describe("The runs don't undo their steps first"),
     }),
     status: 204,
     answer: erased,

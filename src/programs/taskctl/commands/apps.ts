@@ -189,26 +189,23 @@ function addRemove(apps: Command, withSession: WithSession): void {
       'cancel all runs of an app, and delete its jobs, dead letters, calendars, limits, budgets, pauses and idempotency keys',
     )
     .option('--erase', 'also erase all its runs, including the ended ones; works for a deleted app too')
-    .option('--force', "with --erase: the runs don't undo their steps first, so their effects may remain")
+    .option('--force', "the runs don't undo their steps first, so their effects may remain")
     .option(
       '--yes',
       'required, unless --erase asks at a terminal; without it, the command only shows what would be deleted',
     )
     .addHelpText('after', '\nExamples:\n  taskctl apps rm mail --yes\n  taskctl apps rm mail --erase')
-    .action(
-      (typed: string, { yes, erase, force }: Partial<Record<'yes' | 'erase' | 'force', true>>, command: Command) => {
-        if (force && !erase) command.error('error: --force needs --erase');
-        return withSession(async (session) => {
-          const { client, output } = session;
-          const app = await appName(client, typed);
-          if (erase) return removeAndErase(session, app, { yes, force });
-          const contents = await contentsOf(session, app);
-          if (!yes) return unconfirmed(output, `app ${app} would be deleted with ${contents}`);
-          await client.apps.remove(app);
-          output.done(`app ${app} is deleted with ${contents}`, { app });
-          return undefined;
-        });
-      },
+    .action((typed: string, { yes, erase, force }: Partial<Record<'yes' | 'erase' | 'force', true>>) =>
+      withSession(async (session) => {
+        const { client, output } = session;
+        const app = await appName(client, typed);
+        if (erase) return removeAndErase(session, app, { yes, force });
+        const contents = await contentsOf(session, app);
+        if (!yes) return unconfirmed(output, `app ${app} would be deleted with ${contents}`);
+        await client.apps.remove(app, { force });
+        output.done(`app ${app} is deleted with ${contents}`, { app });
+        return undefined;
+      }),
     );
 }
 

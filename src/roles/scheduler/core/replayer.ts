@@ -32,6 +32,7 @@ import { AppMachine } from './app-machine.js';
 import { applyAudited, applyingAudited, isAudited } from './audit/audit-recorder.js';
 import { applyBudgetPut } from './budgets/budget-machine.js';
 import { carryOutline } from './checkpoints/log-space.js';
+import { cutOffProblem } from './erasure/cut-offs.js';
 import { Eraser } from './erasure/eraser.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import { BatchMachine } from './jobs/batch-machine.js';
@@ -578,8 +579,10 @@ export class Replayer {
       case RecordType.APP_DELETE: {
         const message = this.#command(taskd.AppDelete, value, offset);
         if (message === undefined) return false;
+        const problem = message.force ? '' : yield* cutOffProblem(state, message.appId);
+        if (problem !== '') return state.refuse(offset, ErrorCode.CONFLICT, problem);
         const erases = message.erase && state.rules >= replayRulesErasure;
-        if (erases && !(yield* this.#eraser.appErased(message, offset, appendMs))) return false;
+        if (erases && !(yield* this.#eraser.appErased(message.appId, offset, appendMs))) return false;
         this.#batches.appDeleted(message.appId);
         return yield* this.#apps.deleted(message.appId, offset, appendMs);
       }

@@ -41,7 +41,7 @@ export const appOperations: readonly Operation[] = [
     library: ({ apps }, options, { app }) => apps.remove(app, options),
     taskctl: 'apps rm {app} --yes',
     python: 'remove_app {app}',
-    rows: { erase: { value: true }, force: { value: true, with: { erase: true } } },
+    rows: { erase: { value: true }, force: { value: true } },
   },
   {
     id: 'pauseApp',

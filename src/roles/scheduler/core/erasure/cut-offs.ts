@@ -1,7 +1,7 @@
-/** An erasure without `force` must not cut an undoing off. Its client waits for that, but a run can begin at the last moment. */
-import type { NumberList } from '../../../../base/number-list.js';
+/** Without `force`, neither an erasure nor the removal of an app may cut an undoing off. The shard refuses such a record. */
 import { eachBelow, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesStopping } from '../../../../model/replay-rules.js';
+import { newestFirst } from '../runs/saved-runs.js';
 import type { Tables } from '../shard-state.js';
 import { stopOf } from '../stops/stored-stop.js';
 
@@ -12,19 +12,18 @@ export function mayUndo(state: Tables<'runs' | 'journals' | 'stopFacts'>, row: n
   return !stopOf(state, row).isForced;
 }
 
-/** Returns why these runs of the app can't be erased without `force`, or ''. */
-export function* cutOffProblem(
-  state: Tables<'runs' | 'queues' | 'journals' | 'stopFacts' | 'rules'>,
-  appId: number,
-  ids: readonly number[] | NumberList,
-): Sliced<string> {
+type State = Tables<'runs' | 'queues' | 'journals' | 'stopFacts' | 'rules'>;
+
+/** Returns why these runs of the app, or all of them, can't be ended without `force`, or ''. */
+export function* cutOffProblem(state: State, appId: number, given?: readonly number[]): Sliced<string> {
   const { runs, queues, rules } = state;
   if (rules < replayRulesStopping) return '';
+  const ids = given ?? (yield* newestFirst(runs, (row) => runs.isLive(row) && queues.of(row).app.id === appId));
   let count = 0;
   yield* eachBelow(ids.length, (i) => {
     const row = runs.find(ids.at(i)!);
     if (row !== 0 && queues.of(row).app.id === appId && mayUndo(state, row)) count++;
   });
   if (count === 0) return '';
-  return `the erasure would cut off the undoing of ${count} of its runs: cancel them, and repeat it when they have ended`;
+  return `that would cut off the undoing of ${count} of the app's runs: cancel them, and repeat it when they have ended`;
 }

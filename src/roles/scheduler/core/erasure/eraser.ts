@@ -98,15 +98,13 @@ export class Eraser {
   }
 
   /** What `AppDelete.erase` does before the app is deleted. Returns false if the record is refused. */
-  *appErased({ appId, force }: taskd.AppDelete, offset: number, appendMs: number): Sliced<boolean> {
+  *appErased(appId: number, offset: number, appendMs: number): Sliced<boolean> {
     const { runs, queues, jobs, erasures } = this.#state;
     if (!this.#admits(offset)) return false;
-    const ids = yield* newestFirst(runs, (row) => queues.of(row).app.id === appId);
-    const problem = force ? '' : yield* cutOffProblem(this.#state, appId, ids);
-    if (problem !== '') return this.#state.refuse(offset, ErrorCode.CONFLICT, problem);
     const entry = erasures.entry(appId, offset, appendMs);
     entry.isWholeApp = true;
     erasures.coverApp(appId, offset);
+    const ids = yield* newestFirst(runs, (row) => queues.of(row).app.id === appId);
     for (const job of jobs.ofApp(appId)) entry.records.push(job.version);
     // The deletion drops the keys, so hashing them would be wasted.
     yield* queues.app(appId).idempotencyKeys?.clear() ?? [];

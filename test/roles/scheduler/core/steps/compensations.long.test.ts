@@ -257,13 +257,15 @@ t.test("neither the next fires of 'cancel-previous' nor the job's deletion inter
   t.end();
 });
 
-t.test('the runs of a deleted app do not compensate', (t) => {
+t.test('an app whose runs may compensate is deleted only with force, and then they do not', (t) => {
   const h = new TwinShard();
   const [compensates, suspended, running] = [compensating(h), h.start(), h.start()];
   h.suspend(compensates);
   h.wait(suspended, 'packed');
   h.suspend(suspended);
   h.client({ type: RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId }).finish() });
+  t.same(listed(h, RunState.CANCELLED), []);
+  h.client({ type: RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId, force: true }).finish() });
   h.step(running, 'late');
   h.end(running, OUTCOME_CANCELLED);
   t.same(listed(h, RunState.CANCELLED), [running.run, suspended.run, compensates.run]);
