@@ -27,7 +27,7 @@ import {
 } from './app-pauses.js';
 import { allProcessors, type ProcessorList, processorsOf } from './app-processors.js';
 import type { Controls } from './controls.js';
-import { completed, type Erased } from './run-eraser.js';
+import { completed, type Erased, type RunEraser } from './run-eraser.js';
 import type { Runs } from './runs.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -360,8 +360,10 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
         extraShards.map((shard) => this.#schedulers.locateIn(appName, shard, { deadline })),
       );
       if (erase && !force) {
-        stopped = completed(await this.#runs.erasing((eraser) => eraser.awaitUndoingsOf(appName)));
-        deadline.renew();
+        const wait = async (eraser: RunEraser): Promise<void> => {
+          if (await eraser.awaitUndoingsOf(appName)) deadline.renew();
+        };
+        stopped = completed(await this.#runs.erasing(wait));
       }
       await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.

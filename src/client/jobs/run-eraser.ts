@@ -222,12 +222,14 @@ export class RunEraser {
     return serving;
   }
 
-  /** Call this before the runs of an app are erased without `force`. Stops its unfinished runs if an undoing is at stake. */
-  async awaitUndoingsOf(app: string): Promise<void> {
+  /** Call this before an app's runs are erased without `force`. If an undoing is at stake, it stops them, and returns true. */
+  async awaitUndoingsOf(app: string): Promise<boolean> {
     const read = (): Promise<Target[]> => this.#unfinishedOf(app);
     const runs = await read();
-    if (runs.some((run) => run.mayUndo) || (await this.#servingUndoings(new ErasedTree(runs, []))).size > 0)
-      await this.erase(read);
+    const isAtStake =
+      runs.some((run) => run.mayUndo) || (await this.#servingUndoings(new ErasedTree(runs, []))).size > 0;
+    if (isAtStake) await this.erase(read);
+    return isAtStake;
   }
 
   /** Only cancels the unfinished runs of an app, and waits for them as an erasure does. */
