@@ -70,7 +70,7 @@ t.test("a replay gets its task's present settings, and the items of a map never 
         run: (_, { signal }) => stage.elapse(500).then(() => signal.throwIfAborted()),
       });
     const first = await work(stage, [item, sum(100)]);
-    const { id } = await runs.map(app, { processor: 'item', items: [1], summary: 'sum' });
+    const { id } = await runs.map(app, { processor: 'item', items: [1], summary: 'sum', allowFailures: true });
     t.match(await runs.result(id), { state: 'TIMED_OUT', attempt: 3 });
     await first.drain();
     await work(stage, [item, sum(9_000)]);

@@ -52,6 +52,7 @@ function callWith(fakes: Values, sent: Values): object {
   const gone = new AbortController().signal;
   const fake: Values = {
     accept: () => {},
+    noteRefusal: () => {},
     use: (_id: string, _token: string, work: (worker: object) => unknown) => work(fake),
     withSteps: (_token: number, work: (execution: object) => unknown) => work(fake),
   };

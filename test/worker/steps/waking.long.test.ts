@@ -121,33 +121,31 @@ t.test('a late failure wakes the run after growing delays, whatever its name, an
 );
 
 for (const app of ['a', 'other']) {
-  for (const cancels of [1, 2]) {
-    t.test(
-      `a child in "${app}" that is not cancellable ${cancels === 1 ? 'outlasts a' : 'gets the second'} cancel`,
-      (t) =>
-        onStage(async ({ client, worker, elapse, outage }) => {
-          const done: string[] = [];
-          const refund = (_: unknown, { sleep }: ProcessorContext) =>
-            sleep('bank', 60_000).then(() => done.push('refund'));
-          await worker({ refund }, { app: 'other' });
-          await worker({
-            refund,
-            async p(_, { call, step }) {
-              await call('refund', { app, processor: 'refund', cancellable: false });
-              for (const name of ['gets the cancel', 'first', 'second'])
-                await step(name, () => done.push(name)).catch(String);
-              await call('again', { app, processor: 'refund', cancellable: false });
-            },
-          });
-          const { id } = await client.runs.submit('a', { processor: 'p' });
-          await elapse(5_000);
-          await outage(100);
-          for (let i = 0; i < cancels; i++) await elapse(10_000).then(() => client.runs.cancel(id));
-          await elapse(200_000);
-          t.equal((await client.runs.get(id)).state, 'CANCELLED');
-          for await (const { text } of client.runs.logs(id)) done.push(text.split(',')[0]!);
-          t.same(done, cancels === 1 ? ['refund', 'refund', 'step "first" has not begun'] : []);
-        }),
+  for (const force of [false, true]) {
+    t.test(`a child in "${app}" that is not cancellable ${force ? 'gets a forced' : 'outlasts a second'} cancel`, (t) =>
+      onStage(async ({ client, worker, elapse, outage }) => {
+        const done: string[] = [];
+        const refund = (_: unknown, { sleep }: ProcessorContext) =>
+          sleep('bank', 60_000).then(() => done.push('refund'));
+        await worker({ refund }, { app: 'other' });
+        await worker({
+          refund,
+          async p(_, { call, step }) {
+            await call('refund', { app, processor: 'refund', cancellable: false });
+            for (const name of ['gets the cancel', 'first', 'second'])
+              await step(name, () => done.push(name)).catch(String);
+            await call('again', { app, processor: 'refund', cancellable: false });
+          },
+        });
+        const { id } = await client.runs.submit('a', { processor: 'p' });
+        await elapse(5_000);
+        await outage(100);
+        for (const options of [{}, { force }]) await elapse(10_000).then(() => client.runs.cancel(id, options));
+        await elapse(200_000);
+        t.equal((await client.runs.get(id)).state, 'CANCELLED');
+        for await (const { text } of client.runs.logs(id)) done.push(text.split(',')[0]!);
+        t.same(done, force ? [] : ['refund', 'refund', 'step "first" has not begun']);
+      }),
     );
   }
 }

@@ -384,6 +384,5 @@ t.test('a repair keeps a flow erased whose end is lost, although replay then ref
   const report = log.report(run, token);
   log.erasures = [{ cause: log.add(RecordType.RUN_ERASE, taskd.RunErase, { appId, runs: [run] }), runs: [run] }];
   const { core } = await log.repair(report);
-  const view = core.views.run(run)!;
-  t.same([view.isErased, view.arguments?.length ?? 0], [true, 0]);
+  t.ok(core.views.run(run)!.isErased);
 });

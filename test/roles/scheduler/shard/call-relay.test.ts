@@ -149,13 +149,14 @@ for (const ending of ['is cancelled', 'has succeeded']) {
       from.end(grandchild, cancelled);
       grandchild = from.dispatch();
       await turns();
-      to.end(to.dispatch(), cancelled);
-      await turns();
+      t.same(to.take('dispatch'), [], 'and for its end');
     }
-    for (const core of [from.core, from.reloaded()[0]]) {
-      t.strictSame(core.views.run(next)!.waitReason, { code: 'descendantEnd', shard: 0, run: grandchild.run });
-    }
+    const awaited = ending === 'is cancelled' ? { shard: 1, run: child.run } : { shard: 0, run: grandchild.run };
+    for (const core of [from.core, from.reloaded()[0]])
+      t.strictSame(core.views.run(next)!.waitReason, { code: 'descendantEnd', ...awaited });
     from.end(grandchild, cancelled);
+    await turns();
+    if (ending === 'is cancelled') to.end(to.dispatch(), cancelled);
     await turns();
     t.equal(from.dispatch().run, next);
     for (const { core } of [from, to]) t.same([core.calls.guests.size, core.windDowns.byId.size], [0, 0]);
