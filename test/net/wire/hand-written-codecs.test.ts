@@ -104,7 +104,17 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   t.strictSame(notRead('RunLeased', read('RunLeased', readLeased, leased), leased), []);
   t.strictSame(
     notRead('RunReport', read('RunReport', readReport, report), { ...report, resultArtifact: report.artifact }),
-    ['unfit', 'delayByRule', 'errorCopy', 'awaitedStep', 'progress', 'signalsRead', 'leftArtifacts', 'accepted'],
+    [
+      'unfit',
+      'delayByRule',
+      'errorCopy',
+      'awaitedStep',
+      'progress',
+      'signalsRead',
+      'leftArtifacts',
+      'accepted',
+      'refusedStep',
+    ],
     'replay decodes the four messages, and ignores the others',
   );
   t.match(
