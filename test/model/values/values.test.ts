@@ -234,10 +234,9 @@ t.test('any other symbol key throws when it is read, also after it was sent on',
     for (const { row } of [first, read(asResult(first))]) {
       t.throws(() => row[key], /row\["Symbol\((id)?\)"\] in they has not arrived, because its key is a symbol/);
       t.throws(() => row.close, /has not arrived/);
-      deepStrictEqual(
-        [row, { ...row }, inspect(row), row[Symbol('other')]],
-        [{ a: 1 }, { a: 1 }, '{ a: 1 }', undefined],
-      );
+      deepStrictEqual([row, { ...row }, row[Symbol('other')]], [{ a: 1 }, { a: 1 }, undefined]);
+      // Newer versions of Node.js say that it is a proxy.
+      t.match(inspect(row), /^(Proxy\()?\{ a: 1 \}\)?$/);
     }
     t.throws(() => asArguments(first.row), /an earlier result/);
     for (const entity of [first.entity, read(asArguments(new Entity()))]) t.throws(() => entity[key], /is a symbol/);
