@@ -217,6 +217,12 @@ const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['room', 'charge'], isUndoIncomplete: true, left: ['room', 'charge'] },
   },
   {
+    name: 'undo: a cancel with force names a call whose child has not ended',
+    code: [room, { call: 'meal', child: [charge, paid] }],
+    events: [{ hour: 1, cancel: true, force: true }],
+    expect: { state: 'CANCELLED', isUndoIncomplete: true, left: ['room', 'meal'] },
+  },
+  {
     name: 'undo: a cancel with force ends an undoing that has begun',
     code: [slowCharge, room, paid],
     events: [cancel, { waitingAt: 'undo charge', cancel: true, force: true }],

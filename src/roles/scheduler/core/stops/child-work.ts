@@ -2,6 +2,7 @@
 import { type ChildEnd, named } from '../../../../model/marks.js';
 import type { Tables } from '../shard-state.js';
 import type { ReadonlyJournal } from '../steps/journal.js';
+import { openCalls } from '../steps/undoing.js';
 import { keepsEarlierRules } from './kept-rules.js';
 
 type State = Tables<'journals' | 'stopFacts' | 'rules'>;
@@ -24,9 +25,14 @@ export function hasUndos({ marks, leftCalls }: ReadonlyJournal): boolean {
   return marks?.hasWork === true || (leftCalls?.some(({ isIncomplete }) => !isIncomplete) ?? false);
 }
 
-/** Names the work of its children that a run without success leaves. One that declares no undo keeps theirs, as its own. */
-export function leftByChildren({ marks, leftCalls = [] }: ReadonlyJournal): string[] {
-  const incomplete = leftCalls.filter(({ isIncomplete }) => isIncomplete);
+/**
+ * Names the work of its children that a run without success leaves. One that declares no undo keeps theirs, as its own.
+ * `isCutOff`: its undoing has not waited for them, so it never learns how they end.
+ */
+export function leftByChildren(journal: ReadonlyJournal, isCutOff: boolean): string[] {
+  const { marks, leftCalls = [] } = journal;
+  const open = isCutOff && marks !== undefined ? openCalls(journal).filter(({ name }) => !marks.has(name)) : [];
+  const incomplete = [...leftCalls.filter(({ isIncomplete }) => isIncomplete), ...open];
   const undoable = marks === undefined ? [] : leftCalls.filter(({ isIncomplete }) => !isIncomplete);
   return [
     named(incomplete, (names) => `the outcome of ${names} is unknown`),

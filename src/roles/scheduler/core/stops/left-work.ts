@@ -70,12 +70,13 @@ export function noteTimeout(
 }
 
 function settleUndoing(
-  { runs, journals, stopFacts }: Tables<'runs' | 'journals' | 'stopFacts'>,
+  state: Tables<'runs' | 'journals' | 'stopFacts' | 'rules'>,
   row: number,
   journal: Journal,
   stop: RunStop,
   { hasCompensated = false, refusedStep }: Ending = {},
 ): void {
+  const { runs, journals, stopFacts } = state;
   const { marks, undoing } = journal;
   if (undoing?.endsAttempt) runs.attempts.set(row, runs.attempts.get(row) + 1);
   if (undoing !== undefined && hasCompensated && !marks?.hasWork) stopFacts.add(row, StopFact.UNDONE);
@@ -85,9 +86,8 @@ function settleUndoing(
   const own = marks === undefined ? refused : marks.left(hasCompensated, undoing?.undoError);
   const byParts = answersForParts({ stopFacts }, row) && 'a part has left work behind, which its error names';
   const goesOn = undoing !== undefined && marks?.hasWork && runs.isDeadLetter(row);
-  const left = [own, ...leftByChildren(journal), byParts, goesOn && 'a replay goes on undoing']
-    .filter(Boolean)
-    .join('; ');
+  const byChildren = leftByChildren(journal, stop.isForced && !keepsEarlierRules(state, row));
+  const left = [own, ...byChildren, byParts, goesOn && 'a replay goes on undoing'].filter(Boolean).join('; ');
   const isCutOff = marks === undefined && (stop.isForced || isUndoing(stop)) && !hasCompensated;
   if (left !== '' || (isCutOff && journal.length + journals.facts.restarts(row) > 0))
     stopFacts.setIncomplete(row, left);
