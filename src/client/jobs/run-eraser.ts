@@ -58,11 +58,11 @@ export interface ErasureOutcome extends Erased {
 }
 
 /** Throws CONFLICT if the erasure has spared runs. @internal */
-export function completed({ undoing, undoIncomplete }: ErasureOutcome, what = 'erasure'): Erased {
+export function completed({ undoing, undoIncomplete }: ErasureOutcome, what = 'the erasure is not complete'): Erased {
   if (undoing.length === 0) return { undoIncomplete };
   // A later erasure no longer selects these.
   const note = undoIncomplete.length === 0 ? '' : `. Erased with an incomplete undoing: ${namedRuns(undoIncomplete)}`;
-  const problem = `the ${what} is not complete, because it would cut off the undoing of ${namedRuns(undoing)}`;
+  const problem = `${what}, because it would cut off the undoing of ${namedRuns(undoing)}`;
   throw new TaskdError(ErrorCode.CONFLICT, `${problem}: repeat it later, or with force to skip that undoing${note}`);
 }
 
