@@ -7,7 +7,7 @@ import t from '../../../support/tap.js';
 import { appId, encode, Harness } from './harness.js';
 import { result, StepShard, sleep } from './steps/step-shard.js';
 
-const removal = { type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId }).finish() };
+const removal = { type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId, force: true }).finish() };
 const start = { cause: -1, run: -1 };
 
 function submit(h: Harness, count: number, fields: (index: number) => taskd.IRunSubmit = () => ({})): number[] {
