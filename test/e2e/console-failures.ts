@@ -88,5 +88,5 @@ export async function retryGroup(t: Test, page: Page, client: TaskdClient, serve
   t.equal((await client.runs.result(charge)).state, 'CANCELLED');
   t.equal((await client.dead.list(app)).length, 1, 'the dead letter stays');
   await worker.stop();
-  await client.apps.remove(app);
+  await client.apps.remove(app, { force: true });
 }

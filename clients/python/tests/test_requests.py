@@ -147,7 +147,7 @@ def test_zeros_nulls_and_fractions_arrive(net: Network) -> None:
         (calling("retention", "a"), "GET /apps/a/retention", "repeats"),
         (calling("set_retention", "a"), "PUT /apps/a/retention", "repeats"),
         (calling("wipe", "a"), "POST /apps/a/wipe", "repeats slow"),
-        (calling("remove_app", "a"), "DELETE /apps/a", ""),
+        (calling("remove_app", "a"), "DELETE /apps/a", "slow"),
         (calling("remove_app", "a", erase=True), "DELETE /apps/a?erase=true", "repeats slow"),
         (calling("tasks", "a"), "GET /apps/a/tasks", "repeats"),
         (calling("get_task", "a", "t"), "GET /apps/a/tasks/t", "repeats"),
