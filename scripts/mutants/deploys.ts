@@ -13,8 +13,8 @@ export const deployMutants: readonly MutantList[] = [
   ]),
   among(['deploys'], 'a rollback needs no command', [
     `${tasks}/elections.js`,
-    'this.#owner.monoMs >= leftMs + absenceMs',
-    'false',
+    'if (candidate.workers === 0)',
+    'if (false)',
   ]),
   among(['deploys'], 'a backlog follows the current limits', [
     `${tasks}/applied-limits.js`,
@@ -48,8 +48,8 @@ export const deployMutants: readonly MutantList[] = [
   ]),
   among(['deploys'], 'a job that returns to its set is still paused', [
     `${core}/jobs/batch-machine.js`,
-    '...paused.slice(pausesMax)',
-    '...paused',
+    '...newest((job) => job.paused), ',
+    '',
   ]),
   among(['deploys', 'split'], 'the extra shards of a split app follow a deploy', [
     `${tasks}/task-copies.js`,

@@ -131,6 +131,8 @@ const ofRunsAndJobs = {
   lastRunDead: 'its last run is dead',
   calendarEnded:
     'its last date was {date}, so its jobs fire on the next holidays: add the coming dates, or take it out of its jobs',
+  mixedReleases:
+    'for over an hour, its workers have had different declarations of {names|, }[ and {more} more]: stop the workers of the old release, or give each program its own jobSet and task names',
   deadRecords: 'dead records: {count}, the latest at {time}; see "taskctl dlq ls --group {group}"',
   groupStuck: "it has a lag of {lag}, and hasn't moved since {time}: check the handlers of its consumers",
   groupUnread:

@@ -22,6 +22,7 @@ export const problemKinds = [
   'backlog',
   'mixedFires',
   'calendarEnded',
+  'mixedReleases',
   'paused',
   'dead',
   'refused',

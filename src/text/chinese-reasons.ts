@@ -112,6 +112,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
 
   lastRunDead: '最近一次运行已失败，不会再重试',
   calendarEnded: '它的最后一个日期是 {date}，之后的节假日任务仍会触发：请补充新的日期，或不再让任务使用它',
+  mixedReleases:
+    '一个多小时以来，它的执行器对 {names|、}[ 及另外 {more} 项] 的声明不一致：请停止旧版本的执行器，或让每个程序使用各自的 jobSet 和任务名',
   deadRecords: '有 {count} 条死信，最新一条产生于 {time}；请查看“taskctl dlq ls --group {group}”',
   groupStuck: '积压 {lag} 条，自 {time} 起没有进展：请检查消费者的处理逻辑',
   groupUnread: '积压 {lag} 条且没有消费者，自 {time} 起没有进展：请启动消费者，或删除该消费者组',

@@ -154,8 +154,8 @@ export interface TaskWorkerOptions<T extends TaskMap<T> = AnyTasks, O = never>
   readonly tasks: readonly DeclaredTask[];
   /**
    * A name for this program's schedules, such as 'web'. The worker then brings a job for each task that has a schedule, and
-   * those of the newest release hold. A job that leaves the set stops firing, but keeps its runs and its pause. Needs the
-   * right `manage`. Default: the worker changes no job.
+   * those of the newest release hold. A job that no connected worker of the set declares stops firing, but keeps its runs and
+   * its pause. Needs the right `manage`. Default: the worker changes no job.
    */
   readonly jobSet?: string | undefined;
 }

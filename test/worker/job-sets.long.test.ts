@@ -45,18 +45,17 @@ t.test('the newest release holds when it has started, and a rollback needs no co
     await start(stage, first);
     await stage.outage(1_000);
     await stage.elapse(2 * absenceMs);
-    t.same(await namesIn(stage), ['new', 'poll', 'same']);
+    t.same(await namesIn(stage), ['new', 'old', 'poll', 'same']);
     t.match(await jobs.get(app, 'poll'), { cron: '0 4 * * *', set: 'web' });
     t.same(
-      (await audit.list({ app, limit: 3 })).entries.map(({ action, name, via }) => [action, name, via]),
+      (await audit.list({ app, limit: 2 })).entries.map(({ action, name, via }) => [action, name, via]),
       [
-        ['job.delete', 'old', second.workerId],
         ['job.change', 'poll', second.workerId],
         ['job.create', 'new', second.workerId],
       ],
     );
     await second.drain();
-    await stage.elapse(absenceMs + 1_000);
+    await stage.elapse(100);
     t.same(await namesIn(stage), ['old', 'poll', 'same']);
     t.match(await jobs.get(app, 'same'), { version: same.version, nextFireMs: same.nextFireMs });
   }),
@@ -67,9 +66,10 @@ t.test('a job that leaves its set stops firing, and its waiting run still gets i
     const { jobs, runs, apps } = stage.client;
     const seen: unknown[] = [];
     const run = (args: unknown) => void seen.push(args);
-    await start(stage, [task({ app, name: 'tick', everyMs: 5_000, arguments: { n: 1 }, run })]);
+    const old = await start(stage, [task({ app, name: 'tick', everyMs: 5_000, arguments: { n: 1 }, run })]);
     await apps.pause(app);
     await stage.elapse(5_000);
+    await old.drain();
     await start(stage, [task({ app, name: 'tick', run })]);
     await t.rejects(jobs.run(app, 'tick'), { code: ErrorCode.NOT_FOUND });
     await stage.outage(1_000);
@@ -118,10 +118,12 @@ t.test('a program moves from jobs.sync to jobSet, and back', (t) =>
     await jobs.sync(app, tasks);
     await jobs.sync(app, [daily('stale')], { set: 'web' });
     const { version } = await jobs.get(app, 'j');
-    await start(stage, tasks);
+    const old = await start(stage, tasks);
     t.same([await namesIn(stage), (await jobs.get(app, 'j')).version], [['j', 'k'], version]);
     t.match(await jobs.sync(app, tasks), { unchanged: ['j', 'k'] });
     await start(stage, tasks.slice(0, 1));
+    await old.drain();
+    await stage.elapse(100);
     t.same(await namesIn(stage), ['j']);
   }),
 );
@@ -177,9 +179,9 @@ t.test('an HTTP worker brings its jobs', async (t) => {
 
 t.test('a job that has left its set can be erased like a removed one', (t) =>
   onStage(async (stage) => {
-    const { jobs, runs, audit } = stage.client;
-    await start(stage, [daily('j', { arguments: 'secret', labels: { tenant: 'acme' } })]);
-    await jobs.pause(app, 'j');
+    const { runs, audit } = stage.client;
+    const old = await start(stage, [daily('j', { arguments: 'secret', labels: { tenant: 'acme' } })]);
+    await old.drain();
     await start(stage, [daily('k')]);
     await runs.erasing((eraser) => eraser.eraseRemovedJobs(app, { labels: [{ name: 'tenant', value: 'acme' }] }));
     t.notMatch(JSON.stringify(await audit.list({ app })), /secret|acme/);

@@ -152,7 +152,7 @@ def test_a_worker_brings_its_jobs(server: Taskd, client: taskd.Client, app: str)
     with deploy("first"):
         assert (jobs(), client.get_job(app, "first").raw["set"]) == (["first"], "web")
         with deploy("second"), deploy("first"):
-            assert jobs() == ["second"], "an old process that restarts changes nothing"
+            assert jobs() == ["first", "second"], "a job stays while a worker declares it"
     with deploy():
         assert jobs() == []
 

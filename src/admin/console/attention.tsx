@@ -25,6 +25,7 @@ const titles: Readonly<Record<ProblemKind, TextKey>> = {
   unchecked: 'unchecked',
   blocked: 'blockedBacklog',
   cannotFire: 'cannotFire',
+  mixedReleases: 'mixedReleases',
   slower: 'slowProcessor',
   budgetExhausted: 'budgetExhausted',
   backlog: 'chartBacklog',
@@ -42,6 +43,7 @@ const mildKinds: readonly ProblemKind[] = [
   'paused',
   'mixedFires',
   'calendarEnded',
+  'mixedReleases',
 ];
 
 const columns = (shares: Shares | undefined): Column<Problem>[] => [
@@ -124,6 +126,7 @@ function linkOf(problem: Problem): string {
   const backlog = backlogOf(problem);
   if (kind === 'unhealthy' || kind === 'unchecked') return linkTo(['servers']);
   if (kind === 'slower') return linkTo(['apps', app, 'tasks'], { sort: 'durationMedian' });
+  if (kind === 'mixedReleases') return linkTo(['apps', app, 'workers']);
   if (kind === 'budgetExhausted') return linkTo(['apps', app, 'budgets']);
   if (backlog && run === null) return readyLink(backlog);
   return alarms ? linkTo(['alarms']) : causeLink({ kind, app, job, run, group });

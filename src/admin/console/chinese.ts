@@ -359,6 +359,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   moreProblems: '另有 {0} 项未显示。',
   unchecked: '未能检查',
   cannotFire: '任务无法触发',
+  mixedReleases: '多个版本并存',
   slowProcessor: '运行缓慢的任务定义',
   blockedBacklog: '受阻',
   budgetExhausted: '运行预算已用尽',

@@ -359,6 +359,7 @@ export const english = {
   moreProblems: '{0} more are not shown.',
   unchecked: 'Not checked',
   cannotFire: 'Job cannot fire',
+  mixedReleases: 'Mixed releases',
   slowProcessor: 'Slow task',
   blockedBacklog: 'Blocked',
   budgetExhausted: 'Budget of runs exhausted',

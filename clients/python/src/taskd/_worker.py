@@ -62,8 +62,8 @@ class Worker:
 
     Values keep their types, or are converted to their annotations. With `plain_json`, processors get plain JSON.
 
-    With a name in `job_set`, the worker brings the jobs of its tasks, which needs the right "manage". The newest
-    workers with that name decide which jobs the set has, so give each program a name of its own.
+    With a name in `job_set`, the worker brings the jobs of its tasks, which needs the right "manage". A job stays
+    while a connected worker with that name declares it, so give each program a name of its own.
 
     With a `taskd.outbox.Outbox` in `outbox`, the worker runs a relay for it until its drain has ended. That needs the
     right "submit" for the app of each row.

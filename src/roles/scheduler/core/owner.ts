@@ -40,7 +40,8 @@ export interface Owner {
   readonly declarations: {
     isAwaitedBy(session: Session): boolean;
     isBehind(appId: number): boolean;
-    leftMs(appId: number, name: string, hash: string): number;
+    expectedBack(appId: number, name: string): readonly string[];
+    mixed(): Iterable<[appId: number, names: ReadonlySet<string>]>;
   };
   /** See tasks/preparations.ts. */
   readonly preparations: { hold(row: number): void; oldest(): Iterable<number>; unfinished(): TaskEntry[] };

@@ -60,9 +60,10 @@ export class PrintShop extends User {
     await this.#deployed;
     const calmMs = () => Math.max(0, ...ledger.troubles.map(({ toMs }) => toMs), ...ledger.takeoversMs);
     const sinceMs = ledger.nowMs;
-    const settlingMs = this.#last === this.#old ? absenceMs + 2_000 : 1_000;
+    // A new owner waits for the workers of the other release.
+    const settlingMs = absenceMs + 2_000;
     while (ledger.nowMs < Math.max(sinceMs, calmMs()) + settlingMs) await this.wait(1_000);
-    await this.#expect(this.#last);
+    await this.#expect(this.#last, [this.#last], () => true);
     const resumedMs = ledger.nowMs;
     await this.persist(() => client.apps.resume(app, { processor: 'bind' }));
     for (const run of this.#placed) await this.#read(run);
@@ -74,9 +75,12 @@ export class PrintShop extends User {
 
   async #deploy(): Promise<void> {
     const dice = this.#dice;
+    const both = [this.#new, this.#old];
+    // A cut connection counts as a rollback.
+    const isSure = (): boolean => this.ledger.isCalm();
     await this.#underLoad(this.#replace(0, this.#new));
-    await this.#expect(this.#new);
-    // Some seeds go on for longer than a rollback would need.
+    let current = this.#new;
+    await this.#expect(current, both, isSure);
     for (const [turn, pauseMs] of dice
       .for('turns')
       .pick([0, 500], [500, 2_000, 0], [0, absenceMs + 2_000])
@@ -84,7 +88,8 @@ export class PrintShop extends User {
       await this.wait(pauseMs);
       const index = dice.for('restart', turn).pick(...indexes);
       await this.#underLoad(this.#replace(index, index === 0 ? this.#new : this.#old));
-      await this.#expect(this.#new);
+      if (index === 0) current = this.#old;
+      await this.#expect(current, both, isSure);
     }
     for (const index of this.#last === this.#old ? [0] : indexes.slice(1))
       await this.#underLoad(this.#replace(index, this.#last));
@@ -129,14 +134,19 @@ export class PrintShop extends User {
     this.#placed.push({ id: answer.value.id, task, order, attemptsMax });
   }
 
-  async #expect({ name, attemptsMax, everyMs }: Release): Promise<void> {
+  async #expect(
+    { name, attemptsMax, everyMs }: Release,
+    connected: readonly Release[],
+    isSure: () => boolean,
+  ): Promise<void> {
     const { client, ledger } = this;
     const { settings } = await this.persist(() => client.tasks.get(app, 'print'));
-    if (settings.attemptsMax !== attemptsMax) ledger.broken(`deploys: the ${name} release's task doesn't hold`);
     const jobs = await this.persist(() => client.jobs.list(app));
+    if (!isSure()) return;
+    if (settings.attemptsMax !== attemptsMax) ledger.broken(`deploys: the ${name} release's task doesn't hold`);
     const shown = jobs.map((job) => `${job.name} ${job.everyMs ?? job.paused}`).join();
-    if (shown !== `${name}-only ${name === 'old'},tick ${everyMs}`)
-      ledger.broken(`deploys: the ${name} release's jobs don't hold: ${shown}`);
+    const own = connected.map((each) => `${each.name}-only ${each.name === 'old'}`);
+    if (shown !== `${own},tick ${everyMs}`) ledger.broken(`deploys: the ${name} release's jobs don't hold: ${shown}`);
   }
 
   async #read(run: Placed): Promise<void> {

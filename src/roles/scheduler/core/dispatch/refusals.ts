@@ -4,7 +4,7 @@
  *
  * A run waits for each *candidate*: a worker that could take it and has not refused it. A worker that is busy, blocked or
  * reconnecting counts too. The refusal that leaves no candidate ends the run. But if only outdated workers have refused, and
- * one with the current declaration has just left, the run waits for its restart, as long as that declaration does.
+ * one that had the current declaration has just left, the run waits `absenceMs` for its restart.
  * A paused worker is no candidate, but in the same case the run waits for its resume.
  *
  * Workers whose declaration no refuser has are asked first. Equal declarations may still have different schemas, so the
@@ -44,7 +44,7 @@ type State = Tables<'runs' | 'queues' | 'tasks' | 'ownership'>;
 /** What this uses of the `Owner`. */
 export interface RefusalsOwner {
   readonly sessions: SessionTable;
-  readonly declarations: { leftMs(appId: number, name: string, hash: string): number };
+  readonly declarations: { expectedBack(appId: number, name: string): readonly string[] };
   readonly monoMs: number;
   readonly activeSinceMs: number;
 }
@@ -139,10 +139,11 @@ export class Refusals {
     const { monoMs, activeSinceMs, declarations, sessions } = this.#owner;
     const takeoverMs = this.#state.ownership.generation > 1 ? activeSinceMs : Number.NEGATIVE_INFINITY;
     if (monoMs - takeoverMs < leaseMs) return true;
+    if (declarations.expectedBack(app.id, processor).some((hash) => !hashes.has(hash))) return true;
     const task = this.#state.tasks.find(app.id, processor);
     if (task?.current === undefined || hashes.has(task.newest!)) return false;
     if (sessions.pausedFor(queue).some(({ info }) => hashOf(info, queue) === task.newest)) return true;
-    return monoMs - Math.max(takeoverMs, declarations.leftMs(app.id, processor, task.newest!)) < absenceMs;
+    return monoMs - takeoverMs < absenceMs;
   }
 
   /** The workers that could take the runs of this queue, now or soon. */

@@ -2,12 +2,14 @@ import { ErrorCode } from '../../../../base/errors.js';
 import { batchJobsMax } from '../../../../model/job-set.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
+import { returnMs } from './job-batches.js';
 import type { JobMachine } from './job-machine.js';
+import type { Job } from './job-table.js';
 
 /** Maximum number of waiting JobsProposed of an app. */
 const proposedMax = 1_000;
-/** An app keeps the pauses of this many jobs that have left their sets. */
-const pausesMax = 1_000;
+/** An app keeps the pauses of this many jobs that have left their sets, and as many fires. */
+const keptMax = 1_000;
 
 type State = Tables<'jobs' | 'jobBatches' | 'jobSets' | 'accept' | 'refuse'>;
 
@@ -60,7 +62,7 @@ export class BatchMachine {
     }
     if (proposal == null) {
       jobSets.declared(message, offset, appendMs);
-      this.#dropRetired(appId);
+      this.#dropRetired(appId, appendMs);
     } else if (code === 0) this.#state.accept(proposal);
     else this.#state.refuse(proposal, code, message.message);
     return true;
@@ -75,12 +77,18 @@ export class BatchMachine {
     jobSets.appDeleted(appId);
   }
 
-  /** A retired job stays only for its unfinished runs and its pause. */
-  #dropRetired(appId: number): void {
+  /** A retired job stays only for its unfinished runs, its pause and its next fire. */
+  #dropRetired(appId: number, appendMs: number): void {
     const { jobs } = this.#state;
     const idle = jobs.ofApp(appId).filter((job) => job.isRetired && job.liveCount + job.proposals.length === 0);
-    const paused = idle.filter((job) => job.paused).sort((a, b) => b.version - a.version);
-    for (const job of [...idle.filter((job) => !job.paused), ...paused.slice(pausesMax)]) jobs.delete(job);
+    const newest = (isKept: (job: Job) => boolean): Job[] =>
+      idle
+        .filter(isKept)
+        .sort((a, b) => b.version - a.version)
+        .slice(0, keptMax);
+    const mayReturn = ({ keptFireMs }: Job): boolean => keptFireMs !== undefined && appendMs <= keptFireMs + returnMs;
+    const kept = new Set([...newest((job) => job.paused), ...newest(mayReturn)]);
+    for (const job of idle) if (!kept.has(job)) jobs.delete(job);
   }
 }
 

@@ -6,8 +6,12 @@
 
 import type { NumberList } from '../../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { dayMs } from '../../../../base/typed-numbers.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Section } from '../checkpoints/section.js';
+
+/** See `Job.keptFireMs`. Long enough for a rollback, and too short for a forgotten process of an old release. */
+export const returnMs: number = dayMs;
 
 export interface ProposedBatch {
   readonly message: taskd.JobsProposed;

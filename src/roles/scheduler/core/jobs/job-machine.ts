@@ -13,6 +13,7 @@ import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../mo
 import { lengthProblem } from '../../../../model/policy-rules.js';
 import {
   replayRulesCentre,
+  replayRulesDeploys,
   replayRulesFirst,
   replayRulesJobChanges,
   replayRulesTasks,
@@ -163,6 +164,7 @@ export class JobMachine {
 
   /** The job has left its set. Its runs go on. */
   retire(job: Job): void {
+    if (this.#state.rules >= replayRulesDeploys) job.keptFireMs = job.nextFireMs;
     this.#arm(job, undefined);
     this.#release(job);
     this.#state.jobs.fired(job, 0);
@@ -305,6 +307,7 @@ export class JobMachine {
       // The log has not kept the result for a retired job.
       job.success = undefined;
       job.isRetired = false;
+      job.keptFireMs = undefined;
     }
     job.queue = queue;
     job.spec = spec;

@@ -13,6 +13,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
 import { runSpec } from '../runs/retry-policy.js';
 import type { Tables } from '../shard-state.js';
+import { returnMs } from './job-batches.js';
 import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
 
@@ -83,7 +84,9 @@ export class JobPlanner {
   judge(job: Job, proposal: Proposal, wallMs: number, hasDialects: boolean): Plan {
     const plan = this.#fromNow(job, proposal, wallMs, hasDialects);
     const { put = job.put } = proposal;
-    if (!plan.accepted || !job.isInForce || proposal.kind === 'pause' || proposal.put?.paused === true) return plan;
+    if (!plan.accepted || proposal.kind === 'pause' || proposal.put?.paused === true) return plan;
+    if (!job.isInForce)
+      return { ...plan, nextFireMs: this.#keptFire(job, put!, plan.dialect, wallMs) ?? plan.nextFireMs };
     const isSame = plan.dialect === job.dialect && isSameSchedule(put!, job.put!);
     if (job.nextFireMs === undefined || job.nextFireMs > wallMs || jobPolicyOf(put!).afterEndMs > 0) return plan;
     // The planned fire is overdue, for example after an outage. Keep the overdue fires that the new schedule has too.
@@ -91,6 +94,14 @@ export class JobPlanner {
       ? job.nextFireMs
       : this.#firstInBoth(job, this.#schedule(job, put!, plan.dialect), wallMs);
     return nextFireMs === undefined ? plan : { ...plan, nextFireMs };
+  }
+
+  /** Returns `Job.keptFireMs` if the job has missed it lately, and the new schedule has it too. */
+  #keptFire(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect, wallMs: number): number | undefined {
+    const fireMs = job.keptFireMs;
+    if (fireMs === undefined || fireMs > wallMs || fireMs < wallMs - returnMs) return undefined;
+    if (job.isHeld || jobPolicyOf(put).afterEndMs > 0) return undefined;
+    return this.#schedule(job, put, dialect)?.next(fireMs - 1) === fireMs ? fireMs : undefined;
   }
 
   /** Returns the job's earliest overdue fire that `schedule` has too, or undefined if there is none. */

@@ -138,6 +138,8 @@ export class Job {
    * unfinished runs.
    */
   isRetired = false;
+  /** For a retired job: the fire that was next when it left. If the job returns within `returnMs` of it, it goes on from there. */
+  keptFireMs: number | undefined;
   /** Number of runs that refer to this job. */
   references = 0;
   /** Why this process can't compute the next fire, or empty. */

@@ -60,6 +60,7 @@ function savedJob({ jobs }: Tables<'jobs'>, job: Job): taskd.SavedJob.$Propertie
     limitedAt: job.limitedAt || null,
     isDeleted: job.isDeleted,
     isRetired: job.isRetired,
+    keptFireMs: job.keptFireMs ?? null,
     isUnplanned: jobs.unplanned.has(job),
     nextFireMs: job.nextFireMs ?? null,
     handled: job.handled.saved(),
@@ -121,6 +122,7 @@ function restoreJob(
     jobs.propose(job, { offset, kind, put: put == null ? undefined : ownPut(put), author: author ?? undefined });
   }
   job.nextFireMs = saved.nextFireMs ?? undefined;
+  job.keptFireMs = saved.keptFireMs ?? undefined;
   if (saved.isRetired) jobs.retire(job);
   if (saved.isDeleted) jobs.delete(job);
 }

@@ -1,4 +1,4 @@
-/** Finds the problems that one shard can judge alone: those of jobs and calendars. The list and the alarms both use it. */
+/** Finds the problems that one shard can judge alone: those of jobs, calendars and declarations. The list and the alarms both use it. */
 
 import { isoTime } from '../../../../base/reason.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
@@ -15,6 +15,7 @@ import { jobProblem } from './job-problem.js';
 
 /** A date is over in all zones this long after its midnight in UTC. */
 const dateOverMs = dayMs + 12 * hourMs;
+const namesMax = 5;
 const lastRunDead: OwnReason = { code: 'lastRunDead' };
 
 export interface ShardProblem {
@@ -67,6 +68,14 @@ export class ShardProblems {
         if (ended !== undefined && ended.sinceMs <= wallMs) visit({ kind: 'calendarEnded', appId, calendar, ...ended });
         yield;
       }
+    }
+    for (const [appId, all] of this.#owner().declarations.mixed()) {
+      const names = [...all].slice(0, namesMax);
+      visit({
+        kind: 'mixedReleases',
+        appId,
+        reason: { code: 'mixedReleases', names, more: all.size - names.length || undefined },
+      });
     }
     return isComplete;
   }

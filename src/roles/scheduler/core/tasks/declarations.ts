@@ -1,3 +1,4 @@
+import { SetMap } from '../../../../base/set-map.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Session } from '../dispatch/session.js';
 import type { BatchDecider } from '../jobs/batch-decider.js';
@@ -48,9 +49,16 @@ export class Declarations {
     return this.#tasks.isAwaitedBy(session) || this.sets.isAwaitedBy(session);
   }
 
-  /** `Elections.leftMs` for a task. */
-  leftMs(appId: number, name: string, hash: string): number {
-    return this.#tasks.leftMs(appId, name, hash);
+  /** `Elections.expectedBack` for a task. */
+  expectedBack(appId: number, name: string): string[] {
+    return this.#tasks.expectedBack(appId, name);
+  }
+
+  /** By app: the names of the job sets and tasks that are `Elections.mixed`. */
+  mixed(): SetMap<number, string> {
+    const names = new SetMap<number, string>();
+    for (const [appId, name] of [...this.sets.mixed(), ...this.#tasks.mixed()]) names.add(appId, name);
+    return names;
   }
 
   /** See `TaskCopies.isBehind`. */

@@ -2,7 +2,7 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 
 /** A process of an older release than this many deploys ago counts as new when it restarts. */
 const hashesMax = 100;
-/** How long a declaration stays current without its workers: longer than a restart usually takes. */
+/** How long the workers of a declaration are expected back: longer than a restart or a reconnection usually takes. */
 export const absenceMs = 30_000;
 /** An app keeps the ranks of this many tasks that have no current declaration, and of as many job sets. */
 const withdrawnMax = 2_000;

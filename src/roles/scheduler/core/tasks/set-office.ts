@@ -4,9 +4,12 @@
  *
  * - A declared job is created or changed, and keeps its pause. One that has no set keeps none, so that `jobs.sync` of the
  *   program's previous release still works. One of another set moves to this set.
- * - A job that has left the set is retired: see `Job.isRetired`.
+ * - A job that no connected worker of the set declares is retired: see `Job.isRetired`.
  * - A job that the connected workers of two sets declare belongs to the set that has changed last. When it leaves that set,
  *   it moves to the other.
+ *
+ * The *extra* jobs are those that only the other connected declarations of the set have. A batch of their own stores and
+ * retires them whenever these declarations change, so that a bad one holds no release up.
  */
 
 import { ErrorCode, notReady, TaskdError } from '../../../../base/errors.js';
@@ -36,6 +39,10 @@ export class SetOffice implements Office<taskd.JobSet> {
   readonly #elections: Elections<taskd.JobSet>;
   /** By app and name: the declarations to apply. Undefined withdraws the current one. */
   readonly #due = new Map<number, Map<string, OfferedSet | undefined>>();
+  /** By app and name: the sets whose extra jobs may be out of date. False while none may be retired. */
+  readonly #regrouped = new Map<number, Map<string, boolean>>();
+  /** The apps whose latest batch is one of extra jobs. */
+  readonly #writesExtras = new Set<number>();
 
   constructor(state: State, owner: Owner, batches: BatchDecider, decidesFor: SetOffice['decidesFor']) {
     this.#state = state;
@@ -72,7 +79,12 @@ export class SetOffice implements Office<taskd.JobSet> {
   isAwaitedBy(session: Session): boolean {
     const { appId, jobSet } = session.info;
     if (jobSet === undefined) return false;
-    return this.#due.get(appId)?.has(jobSet.declaration.name) || this.#elections.isAwaitedBy(session);
+    const isOpen = [this.#due, this.#regrouped].some((sets) => sets.get(appId)?.has(jobSet.declaration.name));
+    return isOpen || this.#elections.isAwaitedBy(session);
+  }
+
+  mixed(): Iterable<[appId: number, name: string]> {
+    return this.#elections.mixed();
   }
 
   decide(): void {
@@ -80,14 +92,23 @@ export class SetOffice implements Office<taskd.JobSet> {
     for (const [appId, due] of this.#due) {
       for (const [set, offered] of due) {
         if (this.#batches.isPending(appId)) break;
+        this.#writesExtras.delete(appId);
         if (!this.#write(appId, set, offered)) this.#finish(appId, set);
       }
+    }
+    for (const [appId, sets] of this.#regrouped) {
+      for (const [set, mayRetire] of sets) {
+        if (this.#batches.isPending(appId) || this.#due.has(appId)) break;
+        if (this.#writeExtras(appId, set, mayRetire)) this.#writesExtras.add(appId);
+        else sets.delete(set);
+      }
+      if (sets.size === 0) this.#regrouped.delete(appId);
     }
   }
 
   /** Call this when a JobsChanged about a set has taken effect. */
   applied({ appId, set }: taskd.JobsChanged): void {
-    this.#finish(appId, set);
+    if (!this.#writesExtras.delete(appId)) this.#finish(appId, set);
   }
 
   /** The workers that are connected don't bring the jobs of a deleted app back. */
@@ -110,6 +131,10 @@ export class SetOffice implements Office<taskd.JobSet> {
     if (!(verdict instanceof TaskdError)) this.#makeDue(appId, name, offered as OfferedSet | undefined);
     else this.#owner.effects.add({ kind: 'setRefused', appId, name, problem: verdict.message });
     return !(verdict instanceof TaskdError);
+  }
+
+  regrouped(appId: number, name: string, isComplete: boolean): void {
+    this.#regrouped.set(appId, (this.#regrouped.get(appId) ?? new Map()).set(name, isComplete));
   }
 
   /** A set stays while it has a job, so that its next release can retire that job. */
@@ -142,8 +167,44 @@ export class SetOffice implements Office<taskd.JobSet> {
     return this.#batches.write(batch, { set, hash, declaration, author }) === undefined;
   }
 
-  #batchOf(appId: number, offered: Offered<taskd.JobSet>): Batch {
-    const { name: set, jobs: declared } = offered.declaration;
+  /** Returns false if there is nothing to write. Without workers, all jobs stay. */
+  #writeExtras(appId: number, set: string, mayRetire: boolean): boolean {
+    const { current: declaration, newest: hash } = this.ranksOf(appId).get(set) ?? {};
+    const connected = this.#elections.connected(appId, set) as OfferedSet[];
+    if (declaration === undefined || connected.length === 0) return false;
+    const current = { hash: hash!, declaration };
+    const extras = [...this.#extrasOf(appId, current).values()].filter(
+      ({ name }) => (this.#inForce(appId, name!)?.policy.set ?? set) === set,
+    );
+    const batch = this.#batchOf(appId, current, extras, mayRetire);
+    if (batch.puts.length + batch.removals.length === 0) return false;
+    const { author } =
+      connected.findLast((each) => namesOf(each.declaration).has(batch.puts[0]?.name ?? '')) ?? connected.at(-1)!;
+    const refusal = this.#batches.write(batch, { set, ...current, author });
+    if (refusal !== undefined)
+      this.#owner.effects.add({ kind: 'setRefused', appId, name: set, problem: refusal.message });
+    return refusal === undefined;
+  }
+
+  /** By name, as the highest declaration has them. One that was never accepted has none. */
+  #extrasOf(appId: number, { declaration }: Offered<taskd.JobSet>): Map<string, taskd.JobPut.$Properties> {
+    const ranks = this.ranksOf(appId).get(declaration.name);
+    const others = this.#elections
+      .connected(appId, declaration.name)
+      .filter(({ hash }) => (ranks?.rankOf(hash) ?? -1) >= 0);
+    const extras = new Map(others.flatMap((each) => each.declaration.jobs.map((put) => [put.name!, put] as const)));
+    for (const name of namesOf(declaration)) extras.delete(name);
+    return extras;
+  }
+
+  /** Stores `declared`. With `mayRetire`, it also retires the jobs that are neither in `offered` nor extra. */
+  #batchOf(
+    appId: number,
+    offered: Offered<taskd.JobSet>,
+    declared = offered.declaration.jobs,
+    mayRetire = true,
+  ): Batch {
+    const set = offered.declaration.name;
     const isCurrent = this.#isCurrent(appId, offered);
     const rivals = this.#rivals(appId, set);
     const puts: taskd.JobPut[] = [];
@@ -159,13 +220,18 @@ export class SetOffice implements Office<taskd.JobSet> {
       if (!(isCurrent && rivals.has(put.name!) && this.#inForce(appId, put.name!))) store(put, set);
     }
     const names = namesOf(offered.declaration);
+    const extras = this.#extrasOf(appId, offered);
     const earlier = namesOf(this.ranksOf(appId).get(set)?.current);
-    for (const job of this.#state.jobs.ofApp(appId)) {
+    for (const job of mayRetire ? this.#state.jobs.ofApp(appId) : []) {
       const { name, version, policy } = job;
       const isMember = policy.set === set || (policy.set === '' && earlier.has(name));
       if (!job.isInForce || !isMember || names.has(name) || removals.length === batchJobsMax) continue;
       const rival = rivals.get(name);
-      if (rival === undefined) removals.push(new taskd.JobVersion({ name, version }));
+      const extra = extras.get(name);
+      if (extra !== undefined) {
+        // Once this declaration is current, only its field would tell that the job belongs to the set.
+        if (policy.set === '') puts.push(Object.assign(definitionOf(extra, set), { paused: job.paused }));
+      } else if (rival === undefined) removals.push(new taskd.JobVersion({ name, version }));
       else store(rival.put, rival.set);
     }
     return { appId, puts, removals };

@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
-import { dayMs } from '../../../../../src/base/typed-numbers.js';
+import { atOnce } from '../../../../../src/base/sliced.js';
+import { dayMs, hourMs } from '../../../../../src/base/typed-numbers.js';
 import { replayRulesUndo } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { appTasksMax, offeredTasks } from '../../../../../src/roles/scheduler/core/tasks/offered-tasks.js';
@@ -58,33 +59,51 @@ t.test('a new release holds at once, and an old process that restarts changes no
   t.end();
 });
 
-t.test('a rollback takes over when the newer workers have been gone for a while, and is then the newest', (t) => {
+t.test('a rollback takes over when the last newer worker has left, and is then the newest', (t) => {
   const shard = Deploys.owned();
   shard.start(1);
-  shard.pass(absenceMs);
-  shard.stop(shard.start(2));
-  shard.pass(absenceMs - 1_000);
-  shard.stop(shard.start(2));
-  shard.pass(absenceMs - 1_000);
-  t.equal(shard.release, 2, 'a restart of the new release begins the time again');
-  shard.pass(1_001);
+  const [first, second] = [shard.start(2), shard.start(2)];
+  shard.stop(first);
+  t.equal(shard.release, 2);
+  shard.stop(second);
   t.equal(shard.release, 1);
+  for (let crashes = 0; crashes < 5; crashes++) shard.stop(shard.start(2));
   shard.start(2);
   shard.pass(2 * absenceMs);
+  t.same([shard.release, shard.records], [1, 3]);
+  t.end();
+});
+
+t.test('the highest release that is connected holds, and a draining worker counts as gone', (t) => {
+  const shard = Deploys.owned();
+  const [first, second, third] = [1, 2, 3].map((release) => shard.start(release));
+  shard.core.draining(third!);
+  shard.settle();
+  t.equal(shard.release, 2);
+  shard.stop(first!);
+  shard.stop(second!);
+  t.equal(shard.release, 2);
+  shard.start(1);
   t.equal(shard.release, 1);
   t.end();
 });
 
-t.test('each higher release must have been gone for that time, and a draining worker counts as gone', (t) => {
+t.test('two declarations that are both connected for an hour are a problem', (t) => {
   const shard = Deploys.owned();
-  const [, second, third] = [1, 2, 3].map((release) => shard.start(release));
-  shard.core.draining(third!);
-  shard.pass(absenceMs - 1_000);
-  shard.stop(second!);
-  shard.pass(absenceMs - 1_000);
-  t.equal(shard.release, 3);
-  shard.pass(1_001);
-  t.equal(shard.release, 1);
+  const problems = (): unknown[] => {
+    const found: unknown[] = [];
+    atOnce(shard.core.problems.scan(shard.wallMs, ({ kind, reason }) => found.push([kind, reason])));
+    return found;
+  };
+  const old = shard.start(1);
+  shard.pass(hourMs);
+  shard.start(2);
+  shard.pass(hourMs - 1_000);
+  t.same(problems(), []);
+  shard.pass(1_000);
+  t.same(problems(), [['mixedReleases', { code: 'mixedReleases', names: ['p'], more: undefined }]]);
+  shard.stop(old);
+  t.same(problems(), []);
   t.end();
 });
 

@@ -30,6 +30,7 @@ function proposal(jobs: Jobs, removals: taskd.JobVersion.$Properties[] = []): Ne
 /** No worker has the processor of the jobs, so their runs wait. */
 class Sets extends Harness {
   #workers = 0;
+  readonly #deployed = new Map<string, number>();
 
   static owned(rules?: number): Sets {
     const shard = new Sets();
@@ -39,6 +40,18 @@ class Sets extends Harness {
 
   start(...args: Parameters<typeof offer>): number {
     return this.worker(`w${++this.#workers}`, { jobSet: offer(...args) });
+  }
+
+  stop(session: number): void {
+    this.core.detach(session, true);
+    this.settle();
+  }
+
+  /** Starts a release, and stops the one that this method has started before. */
+  deploy(jobs: Jobs, name = 'web'): void {
+    const before = this.#deployed.get(name);
+    this.#deployed.set(name, this.start(jobs, name));
+    if (before !== undefined) this.stop(before);
   }
 
   /** Attaches a worker, and decides nothing. */
@@ -78,11 +91,11 @@ class Sets extends Harness {
 t.test('a job that leaves keeps its runs and its pause, also in a checkpoint, and has them when it returns', (t) => {
   const first = Sets.owned();
   const j = { cron: 'every 1000', jobPolicy: { overlap: taskd.Overlap.OVERLAP_SKIP } };
-  first.start({ j, k: slow });
+  first.deploy({ j, k: slow });
   first.pass(1_000);
   const [run] = first.core.views.upstream(appId, 'j')!.liveRuns();
   first.client(encode.pause('k'));
-  first.start({});
+  first.deploy({});
   t.same([first.names('j', 'k'), first.state(run!)], ['', RunState.READY]);
   t.match(first.core.views.verdict(first.client(encode.resume('k'))), { code: ErrorCode.NOT_FOUND });
 
@@ -97,14 +110,69 @@ t.test('a job that leaves keeps its runs and its pause, also in a checkpoint, an
   t.end();
 });
 
+t.test('a job stays while a worker of its set declares it, as the highest of them declares it', (t) => {
+  const shard = Sets.owned();
+  const mail = shard.start({ a: slow });
+  shard.start({ b: slow });
+  t.equal(shard.names(...'ab'), 'ab');
+  const newer = shard.start({ a: { ...slow, priority: 1 } });
+  t.equal(shard.job('a')!.priority, 1);
+  shard.stop(newer);
+  t.same([shard.names(...'ab'), shard.job('a')!.priority], ['ab', 0]);
+  shard.stop(mail);
+  t.equal(shard.names(...'ab'), 'b');
+  shard.start({ a: slow }, 'web', true);
+  t.equal(shard.names(...'ab'), 'ab');
+  t.end();
+});
+
+t.test('a job without a set that a release has taken over goes with the last worker of that release', (t) => {
+  const shard = Sets.owned();
+  shard.client(proposal({ a: slow }));
+  shard.deploy({ a: slow });
+  shard.deploy({});
+  t.equal(shard.names('a'), '');
+  t.end();
+});
+
+t.test('a job of an older release that has become bad keeps no other job from changing', (t) => {
+  const shard = Sets.owned();
+  shard.start({ a: slow });
+  shard.start({ bad: { ...slow, jobPolicy: { calendars: ['gone'] } } }, 'web', true);
+  shard.start({ b: slow });
+  t.same([shard.names('a', 'b', 'bad'), shard.take('claimed').length], ['ab', 3]);
+  t.end();
+});
+
+t.test('a job that returns within a day of a fire that it has missed gets that fire, also from a new owner', (t) => {
+  const periodMs = 5 * dayMs;
+  const j = { cron: `every ${periodMs}` };
+  const firesAfter = (lateMs: number, returning = j): number => {
+    const first = Sets.owned();
+    first.deploy({ j });
+    const fireMs = first.job('j')!.nextFireMs!;
+    first.deploy({});
+    first.deploy({ other: slow });
+    const shard = first.restored();
+    shard.nowMs += fireMs + lateMs - shard.wallMs;
+    shard.acquire();
+    shard.start({ j: returning });
+    shard.pass(1_000);
+    return shard.job('j')!.fires;
+  };
+  t.same([firesAfter(-5_000), firesAfter(5_000), firesAfter(dayMs - 5_000), firesAfter(dayMs + 5_000)], [0, 1, 1, 0]);
+  t.equal(firesAfter(5_000, { cron: `every ${periodMs + 1}` }), 0, 'another schedule has missed nothing');
+  t.end();
+});
+
 t.test('a checkpoint at any record gives the state of the replay', (t) => {
   const shard = Sets.owned();
-  shard.start({ a: { cron: 'every 1000', arguments: Uint8Array.of(1) }, b: slow, c: slow });
+  shard.deploy({ a: { cron: 'every 1000', arguments: Uint8Array.of(1) }, b: slow, c: slow });
   shard.pass(1_000);
   shard.client(encode.pause('b'));
-  shard.start({ c: { ...slow, priority: 1 }, d: slow });
+  shard.deploy({ c: { ...slow, priority: 1 }, d: slow });
   shard.client(proposal({ e: slow, f: slow }, [{ name: 'd', version: shard.job('d')!.version }]));
-  shard.start({ a: slow, b: slow });
+  shard.deploy({ a: slow, b: slow });
   const records = shard.log.flatMap((batch) =>
     batch.records.map((record) => ({ ...batch, baseOffset: record.offset, records: [record] })),
   );
@@ -142,7 +210,7 @@ t.test('an owner that dies within a batch has changed nothing, and the next owne
   next.acquire();
   next.start({ a: slow });
   next.pass(absenceMs - 1_000);
-  t.equal(next.names(...'ad'), 'd', 'a new owner knows the ranks, and waits for the newer workers');
+  t.equal(next.names(...'ad'), 'ad', 'a new owner knows the ranks, and waits for the newer workers');
   next.pass(1_001);
   t.equal(next.names(...'ad'), 'a');
   t.end();
@@ -193,18 +261,18 @@ t.test('a pause that overtakes a batch is kept, and a pending fire is not repeat
 t.test('a job moves between sets, and fires as long as the workers of one declare it', (t) => {
   const shard = Sets.owned();
   const setOfJob = () => shard.job('j')?.jobPolicy?.set;
-  shard.start({ j: slow }, 'api');
-  shard.start({ j: slow }, 'web');
-  shard.start({ j: slow }, 'api');
+  shard.deploy({ j: slow }, 'api');
+  shard.deploy({ j: slow }, 'web');
+  shard.deploy({ j: slow }, 'api');
   t.equal(setOfJob(), 'web');
-  shard.start({}, 'web');
+  shard.deploy({}, 'web');
   t.equal(setOfJob(), 'api');
-  shard.start({}, 'api');
+  shard.deploy({}, 'api');
   t.equal(setOfJob(), undefined);
 
   shard.core.detach(shard.start({ j: slow }, 'renamed'), true);
-  shard.start({ j: slow, k: slow }, 'web');
-  shard.start({ k: slow }, 'web');
+  shard.deploy({ j: slow, k: slow }, 'web');
+  shard.deploy({ k: slow }, 'web');
   t.equal(setOfJob(), undefined, 'a set without workers gets nothing back');
   t.end();
 });
