@@ -35,6 +35,8 @@ const ofRunsAndJobs = {
   compensation: 'its processor to compensate[, which needs {first}]; a cancel with force ends it without that',
   undoing: 'its steps to be undone[, which needs {first}]; only a cancel with force skips that',
   childrenStop: 'its cancelled children to stop',
+  mismatch:
+    'a worker whose code fits its steps. The code has come to the new step {"step"}, but not to the stored step {"missing"}. Start a worker of the release that has stored it, put the change behind patched, give the new step catchUp, or use "taskctl runs catch-up" to go on anyway. Code that depends on something outside steps looks the same: move that into a step',
   steps: '{waits|, }[, and {more} more]',
   signal: 'the signal {"name"}[ until {time}]',
   child: 'the child of its call {"name"}',
@@ -96,6 +98,7 @@ const ofRunsAndJobs = {
     'running: {running}[, waiting between steps: {resting}][, earlier runs that wait for a worker: {ahead}], waiting for the limit: {waiting}',
   deadlock:
     'the slots of worker {worker} are held by processors that wait for other runs: use context.call there, which holds no slot',
+  workerMismatch: "{worker}, whose code doesn't fit this run's steps",
   workerUnfit: '{worker}, which lacks something that this run needs',
   workerRefused: '{worker}, which has refused its arguments',
   workerFailed: '{worker}, where it has failed',
@@ -131,6 +134,7 @@ const ofRunsAndJobs = {
   lastRunDead: 'its last run is dead',
   calendarEnded:
     'its last date was {date}, so its jobs fire on the next holidays: add the coming dates, or take it out of its jobs',
+  mismatches: 'stopped runs: {count}. One waits for {wait}',
   mixedReleases:
     'for over an hour, its workers have had different declarations of {names|, }[ and {more} more]: stop the workers of the old release, or give each program its own jobSet and task names',
   deadRecords: 'dead records: {count}, the latest at {time}; see "taskctl dlq ls --group {group}"',

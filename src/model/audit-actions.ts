@@ -7,7 +7,7 @@ export type AuditKind = (typeof auditKinds)[number];
 // biome-ignore format: one line for each kind
 export const auditActions = [
   'job.create', 'job.change', 'job.pause', 'job.resume', 'job.delete', 'job.erase',
-  'run.start', 'run.backfill', 'run.cancel', 'run.signal', 'run.hurry', 'run.replay', 'run.purge', 'run.erase',
+  'run.start', 'run.backfill', 'run.cancel', 'run.signal', 'run.hurry', 'run.catch-up', 'run.replay', 'run.purge', 'run.erase',
   'app.pause', 'app.resume', 'app.split', 'app.merge', 'app.delete', 'app.erase', 'app.retention',
   'worker.pause', 'worker.resume',
   'calendar.create', 'calendar.change', 'calendar.delete',

@@ -11,6 +11,7 @@ export const problemKinds = [
   'failing',
   'undoIncomplete',
   'noWorker',
+  'mismatch',
   'blocked',
   'deadlock',
   'groupStuck',

@@ -80,7 +80,7 @@ export const replayRulesCentre = 30;
 export const replayRulesLibraries = 31;
 /** Only `force` skips undoing, a caller answers for its children, and a summary needs all parts. See core/stops/. */
 export const replayRulesStopping = 32;
-/** A job that has left its set keeps its next fire. */
+/** A run waits for code that fits its steps, and a job that has left its set keeps its next fire. */
 export const replayRulesDeploys = 33;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */

@@ -26,6 +26,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   compensation: '任务代码完成补偿[，补偿正在等待{first}]；强制取消可跳过补偿并结束运行',
   undoing: '它的步骤撤销完毕[，撤销正在等待{first}]；只有强制取消才会跳过撤销',
   childrenStop: '已取消的子运行停止',
+  mismatch:
+    '代码与其步骤相符的执行器。代码执行到了新步骤 {"step"}，却没有执行到已保存的步骤 {"missing"}。请启动保存该步骤的版本的执行器，用 patched 包住改动，给新步骤加上 catchUp，或用“taskctl runs catch-up”强制继续。依赖步骤之外内容的代码也会如此：请把这部分移入步骤',
   steps: '{waits|、}[，以及另外 {more} 项]',
   signal: '信号 {"name"}[（截至 {time}）]',
   child: '调用 {"name"} 的子运行',
@@ -82,6 +84,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   atATime: '同时 {count} 个',
   limitCounts: '运行中：{running}[，在步骤之间等待：{resting}][，等待执行器的更早运行：{ahead}]，等待名额：{waiting}',
   deadlock: '执行器 {worker} 的槽位都被等待其他运行的任务代码占用：请在这些代码中改用不占槽位的 context.call',
+  workerMismatch: '{worker}（代码与此运行的步骤不符）',
   workerUnfit: '{worker}（缺少此运行所需的条件）',
   workerRefused: '{worker}（已拒绝此运行的参数）',
   workerFailed: '{worker}（此运行曾在其上失败）',
@@ -112,6 +115,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
 
   lastRunDead: '最近一次运行已失败，不会再重试',
   calendarEnded: '它的最后一个日期是 {date}，之后的节假日任务仍会触发：请补充新的日期，或不再让任务使用它',
+  mismatches: '{count} 个运行已停下，其中一个在等待{wait}',
   mixedReleases:
     '一个多小时以来，它的执行器对 {names|、}[ 及另外 {more} 项] 的声明不一致：请停止旧版本的执行器，或让每个程序使用各自的 jobSet 和任务名',
   deadRecords: '有 {count} 条死信，最新一条产生于 {time}；请查看“taskctl dlq ls --group {group}”',

@@ -135,6 +135,7 @@ const runOptionNames: OptionNames<TaskRunOptions> = {
   start: true,
   close: true,
   stepRetry: true,
+  catchUp: true,
 };
 const processorNames = {
   ...runOptionNames,

@@ -66,6 +66,7 @@ export type {
 export type { TaskRunOptions } from './processors/task-code.js';
 export type {
   Call,
+  CatchUpOption,
   ChildRun,
   SignalMessage,
   StepInfo,
@@ -195,6 +196,7 @@ const workerOptions: OptionNames<TaskWorkerOptions> = {
   codec: true,
   retryRule: true,
   stepRetry: true,
+  catchUp: true,
   discoveryCache: true,
   logger: true,
   runtime: true,

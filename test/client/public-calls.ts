@@ -53,6 +53,7 @@ export const chosen: Calls = {
   'runs.cancel': (c, { id }) => c.runs.cancel(id),
   'runs.erase': (c, { id }) => c.runs.erase(id),
   'runs.retryNow': (c, { id }) => c.runs.retryNow(id),
+  'runs.catchUp': (c, { id }) => c.runs.catchUp(id),
   'runs.signal': (c, { id }) => c.runs.signal(id, 'go'),
   'runs.signal submitting': (c) => c.runs.signal({ app, idempotencyKey: 'k' }, 'go', 1, { submit: work }),
   'runs.result': (c, { id, limitMs }) => c.runs.result(id, limitMs),

@@ -45,6 +45,10 @@ export const needs: Readonly<Record<string, Need>> = {
     lackedBy: ['Python kit'],
     isIn: ({ events, expect }) => uses(events, 'deploy') && uses(expect, 'left'),
   },
+  "code that doesn't fit its run": {
+    lackedBy: ['Python kit'],
+    isIn: ({ events }) => uses(events, 'isHeld'),
+  },
   'a signal that is repeated or refused': {
     lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'idempotencyKey', 'refused'),

@@ -40,6 +40,7 @@ export interface Step extends Failing {
   /** Its `retry`, with 20 minutes between the tries. */
   readonly tries?: number;
   readonly cancellable?: false;
+  readonly catchUp?: true;
   /** The budget `ample` always has room. Any other is missing, unless the story has it in `budgets`. */
   readonly uses?: Costs;
   /** What its function passes to `used`. */
@@ -111,7 +112,8 @@ export interface Signal {
 
 type Action =
   | Signal
-  | { readonly cancel: true; readonly force?: boolean }
+  /** `isHeld`: until then, the run has waited for code that fits it. */
+  | { readonly cancel: true; readonly force?: boolean; readonly isHeld?: true }
   | { readonly deploy: Code }
   /** With `code`, the replay gets new arguments, which have this code. */
   | { readonly replay: true; readonly fromStep?: string; readonly code?: Code }

@@ -223,6 +223,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
       list: answer('runs.list', [run]),
       cancel: answer('runs.cancel', run),
       retryNow: answer('runs.retryNow', run),
+      catchUp: answer('runs.catchUp', run),
       result: answer('runs.result', run),
       logPage: answer('runs.logPage', { lines: logLines, next: '7', isComplete: false }),
       chart: answer('runs.chart', chart),

@@ -13,6 +13,7 @@ t.test("retries follow the task's delays, and only with that option", async (t) 
     app: 'shop',
     name: 'flaky',
     retry: { attemptsMax: 4, delaysMs: [hour] },
+    catchUp: true,
     async run(_: undefined, { attempt, step }) {
       await step(`attempt ${attempt}`, () => {});
       if (attempt < 4) throw attempt === 2 ? new RetryAfter(5 * hour, 'busy') : new Error('down');
@@ -31,6 +32,20 @@ t.test("retries follow the task's delays, and only with that option", async (t) 
     error: { message: 'down' },
     steps: [{ name: 'attempt 2' }, { name: 'attempt 3' }],
   });
+});
+
+t.test("code that doesn't fit its run is refused with the names of both steps", async (t) => {
+  const flaky = task({
+    app: 'shop',
+    name: 'flaky',
+    async run(_: undefined, { attempt, step }) {
+      await step(`attempt ${attempt}`, () => {});
+      throw new Error('down');
+    },
+  });
+  const error = await runProcessor(flaky, undefined, { retries: true }).catch((thrown) => thrown);
+  t.match(error.message, /"attempt 2".*"attempt 1".*catchUp/);
+  t.notMatch(error.message, 'timeoutMs');
 });
 
 t.test('a throttle uses no attempt, and one that never ends is refused', async (t) => {

@@ -122,6 +122,7 @@ class Flow:
                 retry = taskd.Retry(op["tries"], [HOUR / 3]) if "tries" in op else None
                 finish = _outcome if self._is_async else _without_loop
                 options = {"retry": retry, "uses": op.get("uses"), **spared, **self._undo_of(name, op)}
+                options["catch_up"] = op.get("catchUp")
                 options["timeout"] = 1 if "timesOut" in op else None
                 return ctx.step(name, lambda key: finish(self._in_step(op, key)), **options)
             case {"stable": name}:

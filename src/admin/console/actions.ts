@@ -91,6 +91,15 @@ export const retryNow: Action<Run> = {
   perform: ({ id }) => send('POST', pathOf(['runs', id, 'retry-now'])),
 };
 
+export const catchUp: Action<Run> = {
+  name: 'catchUp',
+  isAllowed: maySubmit,
+  question: 'catchUpNote',
+  look: 'danger',
+  applies: (run) => reasonsIn(run.waitReason).some(({ code }) => code === 'mismatch'),
+  perform: ({ id }) => send('POST', pathOf(['runs', id, 'catch-up'])),
+};
+
 export const skipUndoing: Action<Run> = {
   name: 'skipUndoing',
   isAllowed: maySubmit,

@@ -25,6 +25,7 @@ const titles: Readonly<Record<ProblemKind, TextKey>> = {
   unchecked: 'unchecked',
   blocked: 'blockedBacklog',
   cannotFire: 'cannotFire',
+  mismatch: 'mismatch',
   mixedReleases: 'mixedReleases',
   slower: 'slowProcessor',
   budgetExhausted: 'budgetExhausted',

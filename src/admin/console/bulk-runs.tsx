@@ -16,6 +16,7 @@ import { timeText } from './time-text.js';
 const actions = {
   cancel: { action: 'cancelRuns', right: 'submit' },
   retry: { action: 'retryNow', right: 'submit' },
+  catchUp: { action: 'catchUp', right: 'submit', warning: 'catchUpNote' },
   replay: { action: 'replay', right: 'submit' },
   purge: { action: 'purge', right: 'manage', warning: 'purgeNote' },
   erase: { action: 'erase', right: 'manage', warning: 'eraseNote' },

@@ -18,7 +18,7 @@ function stateName({ state, waitReason }: HasState): TextKey {
   const has = (...codes: string[]): boolean => reasonsIn(waitReason).some(({ code }) => codes.includes(code));
   if (has('stepRetry')) return 'stepRetry';
   if (has('sleep')) return 'sleeping';
-  return has('steps', 'stepPaymentRetry', 'childrenStop', 'parts', 'partsStop') ? 'waiting' : 'notStarted';
+  return has('steps', 'mismatch', 'stepPaymentRetry', 'childrenStop', 'parts', 'partsStop') ? 'waiting' : 'notStarted';
 }
 
 export function State({ of: run }: { of: HasState }): VNode {

@@ -119,6 +119,7 @@ function actionStates(action: BulkRunAction, { failure }: RunFilter): readonly R
   if (action === 'cancel') return cancellableStates;
   // In a group of failures, a SCHEDULED run waits for another try of a step.
   if (action === 'retry') return failure ? ['SCHEDULED', 'RETRY_WAIT'] : ['RETRY_WAIT'];
+  if (action === 'catchUp') return failure ? [] : ['SCHEDULED'];
   return action === 'erase' ? runStates : deadStates;
 }
 

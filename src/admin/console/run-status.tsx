@@ -1,7 +1,7 @@
 /** The top of a run's page: what the run waits for, or why it has failed, and the action that helps. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { Reason } from '../../base/reason.js';
-import { delayCodes, purgeRun, replayWith, retryNow, skipUndoing } from './actions.js';
+import { catchUp, delayCodes, purgeRun, replayWith, retryNow, skipUndoing } from './actions.js';
 import type { TimelineStep } from './generated/api.js';
 import { ActionButton } from './list.js';
 import { attempt } from './notices.js';
@@ -140,6 +140,7 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
         </button>
       )}
       <ActionButton action={retryNow} row={run} name={run.id} onDone={onChanged} />
+      <ActionButton action={catchUp} row={run} name={run.id} onDone={onChanged} />
       {has('appPaused') && <PauseButton app={run.app} isPaused onDone={onChanged} />}
       {has('processorPaused') && <PauseButton app={run.app} processor={run.processor} isPaused onDone={onChanged} />}
       {(run.hasUndo || steps.length > 0) && (

@@ -1,4 +1,5 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
+import type { Redo } from '../../model/flow-rules.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { elapse, orAfter } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
@@ -9,7 +10,14 @@ import type { Step, Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpLinger } from './http-linger.js';
 import type { TryEnd } from './http-marks.js';
-import { HttpSteps, type MarkedTry, type NamedStep, type StepRequest, type ToldStep } from './http-steps.js';
+import {
+  type FailureFacts,
+  HttpSteps,
+  type MarkedTry,
+  type NamedStep,
+  type StepRequest,
+  type ToldStep,
+} from './http-steps.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
 import { StepPermits } from './step-permits.js';
@@ -43,6 +51,22 @@ interface Changes {
   readonly mustLeave?: true;
 }
 
+export interface StepUse {
+  /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
+  readonly steps?: boolean;
+  /** True if the worker asks before it begins a step. */
+  readonly announcesSteps?: boolean;
+  /** True if the worker marks and undoes steps. Otherwise it gets no run that has marks. */
+  readonly undoesSteps?: boolean;
+  /** True if the worker holds back what doesn't fit a run's stored steps. */
+  readonly checksSteps?: boolean;
+  /** True if the worker can't say which steps are not cancellable, so that a cancel refuses none unless the run is undoing. */
+  readonly beginsStepsAfterCancel?: boolean;
+}
+
+/** See `LeftOff.step`. */
+export type Mismatch = { readonly step: string; readonly missing: string };
+
 /**
  * One execution by an HTTP worker with steps. For each request, it first tells the log how far the code has come, then
  * stores the step, and then decides whether the worker may go on.
@@ -62,8 +86,8 @@ export class HttpExecution {
   readonly #linger: HttpLinger;
   #timer: Timer | undefined;
 
-  /** `isLenient`: see `StepUse.beginsStepsAfterCancel`. */
-  constructor(context: TaskContext, announces: boolean, isDraining: () => boolean, undoes = false, isLenient = false) {
+  constructor(context: TaskContext, use: StepUse, isDraining: () => boolean) {
+    const { announcesSteps: announces = false, undoesSteps: undoes = false, beginsStepsAfterCancel: isLenient } = use;
     this.#attempt = AttemptContext.attemptOf(context);
     const { link: journalLink, start: journalStart, acceptance } = this.#attempt.flow;
     this.#clock = this.#attempt.stepHost!.clock;
@@ -81,7 +105,7 @@ export class HttpExecution {
     };
     const start = isLenient ? { ...journalStart, beginsStepsAfterCancel: true } : journalStart;
     // A draining HTTP worker finishes its runs.
-    this.steps = new HttpSteps(journal, start, () => (this.permits.isHeld ||= !isDraining()));
+    this.steps = new HttpSteps(journal, start, () => (this.permits.isHeld ||= !isDraining()), use.checksSteps);
     this.#linger = new HttpLinger(this.#attempt, this);
     this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.adoption?.earlier);
   }
@@ -172,6 +196,7 @@ export class HttpExecution {
       if (this.steps.wasReached(step.name) && stored!.step.state !== 'waiting') this.log.drop();
       if (!stored?.isSeen) this.log.release();
       if (kind === 'call' && stored === undefined && !this.#mayGoOn()) return this.#dismiss();
+      if (kind === 'call') this.steps.begins(step.name);
       if (kind === 'step') this.payments.end(step.name);
     }
     if (await this.#mayBegin(requests[0])) {
@@ -216,17 +241,25 @@ export class HttpExecution {
   }
 
   /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */
-  async checkSuspension(throttle: Report | undefined): Promise<void> {
-    if ((await this.steps.isAwaiting()) || this.#isReady || (throttle ?? this.payments.awaited) !== undefined) return;
+  async checkSuspension(throttle: Report | undefined, mismatch?: Mismatch): Promise<void> {
+    const cause = throttle ?? mismatch ?? this.payments.awaited;
+    if ((await this.steps.isAwaiting()) || this.#isReady || cause !== undefined) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 
   /** `throttle`: the report of a step that was throttled. */
-  suspend(throttle?: Report): void {
+  suspend(throttle?: Report, mismatch?: Mismatch): void {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
     if (throttle !== undefined) this.#attempt.flow.throttle = { ...throttle, knownEntries: this.steps.known };
+    this.#attempt.flow.leftOff = this.steps.leftOff('suspends', mismatch);
     this.#attempt.flow.link.suspend(this.steps.known, this.#isReady, this.payments.awaited);
+  }
+
+  /** Call this before a failure is reported. */
+  failed(facts: FailureFacts): Redo {
+    this.#attempt.flow.leftOff = this.steps.leftOff('fails');
+    return this.steps.toRedo(facts);
   }
 
   /** Passes on what the worker's schemas have accepted, with the next stored step or the report. */

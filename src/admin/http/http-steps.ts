@@ -13,12 +13,14 @@ import {
   type Redo,
   toRedo,
 } from '../../model/flow-rules.js';
+import { isAside, type PastCheck } from '../../model/past-check.js';
 import { beginsWait, isMarkEntry } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type {
   JournalEntry,
   JournalLink,
   JournalStart,
+  LeftOff,
   Refusal,
   SignalsRead,
   Step,
@@ -26,6 +28,7 @@ import type {
 import { isDueWithin } from '../../worker/steps/linger.js';
 import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
 import { HttpMarks, type OpenUndo, type TryEnd } from './http-marks.js';
+import { HttpPast, type StoredName } from './http-past.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
 
 const { StepKind } = taskd;
@@ -55,6 +58,8 @@ export interface ToldStep extends ListedStep {
   readonly order?: { readonly index: number; readonly place: number };
   /** A wait with a list has `signals`. It has a `signal` once one has closed it. */
   readonly wait?: { readonly signal?: string; readonly signals?: string[]; readonly number: number };
+  /** As in its first entry. */
+  readonly checks?: { readonly isChecked: true } | { readonly isAside: true };
   /** For a reply: the name of its wait. */
   readonly repliesTo?: string;
   /** For an undo: the name of its step. */
@@ -91,6 +96,8 @@ export class HttpSteps {
   readonly #start: JournalStart;
   readonly #mustSuspend: () => void;
   readonly #marks = new HttpMarks();
+  /** Undefined unless the worker checks its steps. A cancelled run is exempt. */
+  readonly #past: HttpPast | undefined;
   /** The names of the undos that the worker has got with the run. */
   #toldUndos = new Set<string>();
   /** The entries of each step, without marks. The steps are in the order of their last entries. */
@@ -134,7 +141,8 @@ export class HttpSteps {
   readonly #mutex = new Mutex();
 
   /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
-  constructor(link: Pick<JournalLink, 'store' | 'read'>, start: JournalStart, mustSuspend: () => void) {
+  constructor(link: Pick<JournalLink, 'store' | 'read'>, start: JournalStart, mustSuspend: () => void, checks = false) {
+    this.#past = checks && !start.isCancelled ? new HttpPast(start) : undefined;
     this.#mustSuspend = mustSuspend;
     this.#link = link;
     this.#start = start;
@@ -251,6 +259,40 @@ export class HttpSteps {
   asked(name: string): void {
     if (!this.#asked.has(name)) this.#inferred.push(name);
     this.#asked.add(name);
+    this.begins(name);
+  }
+
+  /** The worker wants to begin this step or call, whether or not it may. */
+  begins(name: string): void {
+    if (!this.#hasEntry(name)) this.#past?.begins(name);
+  }
+
+  #hasEntry(name: string): boolean {
+    return this.#byName.has(name) || this.#marks.of(name) !== undefined;
+  }
+
+  /** Says which of the names in the trail must wait. `catchUp` has those that are aside. */
+  check(trail: readonly string[], catchUp: readonly string[]): Promise<PastCheck['verdict']> {
+    const stored = (name: string): StoredName => {
+      const entries = this.#byName.get(name);
+      if (entries === undefined) return this.#hasEntry(name) ? { isAside: false, place: undefined } : undefined;
+      return {
+        isAside: isAside(entries[0]!.step!),
+        place: placeOf(entries.at(-1)!.step!, this.#places.get(name)!.last),
+      };
+    };
+    const fits = { fits: true, held: [], missing: [] };
+    return this.#mutex.run(async () => this.#past?.verdict(trail, new Set(catchUp), stored) ?? fits);
+  }
+
+  /** For the report of a suspension or a failure. */
+  leftOff(how: 'suspends' | 'fails', mismatch?: Pick<LeftOff, 'step' | 'missing'>): LeftOff | undefined {
+    if (this.#past === undefined) return undefined;
+    const mayRedo = ({ isOpenCall, outcome }: JournalStep): boolean =>
+      isOpenCall || outcome?.kind === StepKind.STEP_KIND_FAILURE;
+    const redone = how === 'fails' ? this.#journalSteps().filter(mayRedo) : [];
+    const underWay = this.#past.leftUnderWay(redone.map(({ name }) => name));
+    return underWay.length === 0 && mismatch === undefined ? undefined : { underWay, ...mismatch };
   }
 
   /**
@@ -283,6 +325,7 @@ export class HttpSteps {
   async #add(requests: readonly StepRequest[]): Promise<void> {
     const fresh = new Map<string, NamedStep>();
     for (const request of requests) for (const step of this.#toStore(request, fresh)) fresh.set(step.name, step);
+    for (const step of fresh.values()) this.#past?.storing(step);
     await this.#store(...fresh.values());
     for (const { step } of requests) {
       const { name } = step;
@@ -360,8 +403,17 @@ export class HttpSteps {
       const name = patchName(patch);
       for (const each of [...reached, name]) if (this.#byName.has(each)) this.#reached.add(each);
       if (!this.#byName.has(name)) {
-        const value = Buffer.from(String(!this.#hasPassed(trail)));
-        await this.#store({ kind: StepKind.STEP_KIND_RESULT, name, value, ...(trail && { inOrder: true }) });
+        const isAside = this.#hasPassed(trail);
+        const value = Buffer.from(String(!isAside));
+        const step = {
+          kind: StepKind.STEP_KIND_RESULT,
+          name,
+          value,
+          ...(trail && { inOrder: true }),
+          ...(isAside && { isAside }),
+        };
+        this.#past?.storing(step);
+        await this.#store(step);
       }
       return Buffer.from(this.tell(name).outcome?.value ?? []).toString() === 'true';
     });
@@ -404,7 +456,8 @@ export class HttpSteps {
     const [first, last] = [entries[0]!.step!, entries.at(-1)!.step!];
     const index = this.#places.get(name)!.last;
     const order = { index, place: this.#sharedPlaces.get(index) ?? placeOf(last, index) };
-    const listed = { ...this.#get(name), isSeen: this.#isSeen(name), order };
+    const checks = first.isAside ? ({ isAside: true } as const) : first.isChecked && ({ isChecked: true } as const);
+    const listed = { ...this.#get(name), isSeen: this.#isSeen(name), order, ...(checks && { checks }) };
     if (listed.step.kind !== 'waitFor') {
       const retry = first.kind === StepKind.STEP_KIND_RETRY && {
         tries: listed.step.tries!,
@@ -546,6 +599,7 @@ export class HttpSteps {
 
   #note({ id, step, childRun = '', appendMs = 0 }: JournalEntry): void {
     const last = this.#length++;
+    this.#past?.read(step, id, last);
     this.#marks.note(id, step, last, last >= this.#start.length);
     if (isMarkEntry(step)) return;
     if (step.isCancel) this.#cancelId = Math.min(this.#cancelId, id);

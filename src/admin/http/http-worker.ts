@@ -21,7 +21,7 @@ import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
-import { HttpExecution } from './http-execution.js';
+import { HttpExecution, type Mismatch, type StepUse } from './http-execution.js';
 import type { OpenUndo } from './http-marks.js';
 import { HttpPreparations } from './http-preparations.js';
 import { type FailureFacts, refused, type ToldStep } from './http-steps.js';
@@ -82,17 +82,6 @@ interface Waker {
 function wakerOf({ context }: HttpRun): Waker {
   const attempt = AttemptContext.attemptOf(context);
   return { wake: attempt.stepHost!.wakerOf!(attempt), log: attempt.lateLog() };
-}
-
-export interface StepUse {
-  /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
-  readonly steps?: boolean;
-  /** True if the worker asks before it begins a step. */
-  readonly announcesSteps?: boolean;
-  /** True if the worker marks and undoes steps. Otherwise it gets no run that has marks. */
-  readonly undoesSteps?: boolean;
-  /** True if the worker can't say which steps are not cancellable, so that a cancel refuses none unless the run is undoing. */
-  readonly beginsStepsAfterCancel?: boolean;
 }
 
 interface HttpWorkerOptions extends StepUse {
@@ -166,9 +155,7 @@ export class HttpWorker {
   readonly #runs = new Map<number, HeldRun>();
   readonly #wakers = new BoundedMap<number, Waker>(wakersMax, 'drop oldest');
   readonly #usesSteps: boolean;
-  readonly #announcesSteps: boolean;
-  readonly #undoesSteps: boolean;
-  readonly #isLenient: boolean;
+  readonly #stepUse: StepUse;
   #poll: { readonly isExchange: boolean; end(): void } | undefined;
   #lostWhy: string | undefined;
   #stopsInOrder = false;
@@ -183,6 +170,7 @@ export class HttpWorker {
       steps = false,
       announcesSteps = false,
       undoesSteps = false,
+      checksSteps = false,
       beginsStepsAfterCancel = false,
       slots = Number.POSITIVE_INFINITY,
       heldStepBytesMax = Number.POSITIVE_INFINITY,
@@ -192,9 +180,7 @@ export class HttpWorker {
   ) {
     this.id = id;
     this.#usesSteps = steps;
-    this.#announcesSteps = announcesSteps;
-    this.#undoesSteps = undoesSteps;
-    this.#isLenient = beginsStepsAfterCancel;
+    this.#stepUse = { announcesSteps, undoesSteps, checksSteps, beginsStepsAfterCancel };
     this.#slots = slots;
     this.#heldStepBytesMax = heldStepBytesMax;
     this.batches = batches ?? new Map();
@@ -403,12 +389,12 @@ export class HttpWorker {
   }
 
   /** Reports that a run only waits, may not begin its next step, or was throttled in one. Settles like `succeeded`. */
-  async suspend(token: number, throttle?: Report, knownEntries = 0): Promise<void> {
-    await this.withSteps(token, (execution) => execution.checkSuspension(throttle));
+  async suspend(token: number, throttle?: Report, knownEntries = 0, mismatch?: Mismatch): Promise<void> {
+    await this.withSteps(token, (execution) => execution.checkSuspension(throttle, mismatch));
     const run = this.#removeForReport(token);
     this.#wakers.set(token, wakerOf(run));
     run.execution!.steps.knows(knownEntries);
-    run.execution!.suspend(throttle);
+    run.execution!.suspend(throttle, mismatch);
     await this.#stored(run);
   }
 
@@ -478,7 +464,7 @@ export class HttpWorker {
     if (failure.refusesArguments) report.refusesArguments = true;
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
-    Object.assign(report, run.execution?.steps.toRedo(facts));
+    Object.assign(report, run.execution?.failed(facts));
     // The error may be the dismissal itself.
     if (run.execution?.isDismissed) run.execution.suspend(throttle);
     else run.reject(new ReportedFailure(throttle ?? report));
@@ -620,13 +606,7 @@ export class HttpWorker {
   }
 
   async #load(run: HeldRun): Promise<void> {
-    run.execution = new HttpExecution(
-      run.context,
-      this.#announcesSteps,
-      () => this.#isDraining,
-      this.#undoesSteps,
-      this.#isLenient,
-    );
+    run.execution = new HttpExecution(run.context, this.#stepUse, () => this.#isDraining);
     run.execution.steps.heldBytesMax = this.#heldStepBytesMax;
     try {
       if (run.isGiven) {

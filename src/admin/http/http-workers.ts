@@ -11,7 +11,8 @@ import { failAfter } from '../../runtime/waiting.js';
 import type { WorkerProfile } from '../../worker/owner-session.js';
 import type { Placement } from '../../worker/placement.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
-import { HttpWorker, type StepUse } from './http-worker.js';
+import type { StepUse } from './http-execution.js';
+import { HttpWorker } from './http-worker.js';
 import { HttpProblem } from './problems.js';
 
 /** What a slot counts in the pool `httpWorkers`. */
@@ -81,8 +82,9 @@ export class HttpWorkers {
     if (profile.announcesSteps && !profile.steps) {
       throw new TaskdError(ErrorCode.INVALID, '"announcesSteps" is only for workers with steps: add "steps": true');
     }
-    if (profile.undoesSteps && !profile.announcesSteps) {
-      throw invalid('"undoesSteps" is only for workers that announce their steps: add "announcesSteps": true');
+    for (const name of ['undoesSteps', 'checksSteps'] as const) {
+      if (!profile[name] || profile.announcesSteps) continue;
+      throw invalid(`"${name}" is only for workers that announce their steps: add "announcesSteps": true`);
     }
     const batches = checkedBatches(profile);
     const suffix = `-${randomBytes(8).toString('hex')}`;

@@ -28,10 +28,10 @@ const parallelMax = 200;
 const combinationsMax = 1_000;
 
 export const jobActions = ['pause', 'resume', 'remove'] as const;
-export const runActions = ['cancel', 'replay', 'purge', 'erase', 'retry'] as const;
+export const runActions = ['cancel', 'replay', 'purge', 'erase', 'retry', 'catchUp'] as const;
 /** What `bulk.jobs` can do to the selected jobs. */
 export type JobAction = (typeof jobActions)[number];
-/** What `bulk.runs` can do to the selected runs. 'replay' and 'purge' apply to dead letters. 'retry' ends the wait for a retry. */
+/** What `bulk.runs` can do to the selected runs. 'replay' and 'purge' apply to dead letters. 'retry' ends the wait for a retry, and 'catchUp' that for fitting code. */
 export type RunAction = (typeof runActions)[number];
 
 /** The verb of the right that an action needs. @internal */
@@ -101,7 +101,7 @@ interface Selected {
   readonly isPart: boolean;
 }
 
-type RunSource = Pick<Runs, 'list' | 'matching' | 'otherAppsWith' | 'cancelIn' | 'erasing' | 'retryNow'>;
+type RunSource = Pick<Runs, 'list' | 'matching' | 'otherAppsWith' | 'cancelIn' | 'erasing' | 'retryNow' | 'catchUp'>;
 
 const jobSelectorNames: OptionNames<JobSelector> = { name: true, processor: true };
 const runSelectorNames: OptionNames<RunSelector> = { ...conditionNames, newerThan: true, diedUntilMs: true };
@@ -119,6 +119,7 @@ const statesFor: Readonly<Record<RunAction, readonly RunState[]>> = {
   purge: deadStates,
   erase: runStates,
   retry: ['RETRY_WAIT'],
+  catchUp: ['SCHEDULED'],
 };
 
 /** Applies one action to all jobs or runs of an app that match a filter. */
@@ -163,7 +164,7 @@ export class Bulk {
   /**
    * Selects runs for an action. `cancel` selects only unfinished runs, and `replay` and `purge` only dead letters.
    * `retry` does what `runs.retryNow` does, to runs in RETRY_WAIT. With `failure`, it also selects the group's runs that
-   * wait for another try of a step.
+   * wait for another try of a step. `catchUp` does what `runs.catchUp` does, to the runs that wait for code that fits them.
    *
    * `erase` selects runs in any state, also in the history, and needs at least one condition. It erases them as
    * `runs.erase` does, so it also reaches their children and parts, which `ids` lists only if they match. If it
@@ -201,6 +202,7 @@ export class Bulk {
       for await (const page of pages) {
         for (const run of page) {
           if (run.isErased || run.endedMs >= diedUntilMs) continue;
+          if (action === 'catchUp' && run.waitReason?.code !== 'mismatch') continue;
           if (after !== undefined && comparePositions(positionOf(run.id, run.createdMs), after) <= 0) continue;
           found.push({ target: targetOf(run), createdMs: run.createdMs, isPart: run.part !== undefined });
           lastDiedMs = Math.max(lastDiedMs, run.endedMs);
@@ -217,7 +219,7 @@ export class Bulk {
     // Skip parts whose parent is selected, because cancelling or replaying a parent includes its parts.
     const all = new Set(found.map(({ target }) => target.id));
     const chosen = found.filter(
-      ({ target, isPart }) => action === 'purge' || action === 'retry' || !isPart || !all.has(target.parent!),
+      ({ target, isPart }) => (action !== 'cancel' && action !== 'replay') || !isPart || !all.has(target.parent!),
     );
     const ids = chosen.map(({ target }) => target.id);
     // A run whose time has come since the selection still waits, so it still qualifies.
@@ -225,6 +227,7 @@ export class Bulk {
     const selection = this.#oneByOne(ids, (id, { traceparent }) => {
       if (action === 'replay') return this.#dead.replay(id, { traceparent });
       if (action === 'retry') return this.#runs.retryNow(id);
+      if (action === 'catchUp') return this.#runs.catchUp(id);
       return action === 'cancel' ? this.#runs.cancelIn(id, qualifying) : this.#dead.purge(id);
     });
     const cursorAt = (index: number): string => formatSearchCursor(positionOf(ids[index]!, chosen[index]!.createdMs));

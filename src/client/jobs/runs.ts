@@ -40,11 +40,11 @@ import { itemsDigest } from '../../model/values/items-digest.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';
+import { hurry } from './hurry.js';
 import { KeyTurns } from './key-turns.js';
 import { formatOfRun } from './known-classes.js';
 import { otherAppsWith } from './other-apps.js';
 import { OwnRuns } from './own-runs.js';
-import { retryNow } from './retry-now.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import type { RunConditions } from './run-conditions.js';
 import { type CountOptions, notedPages, type RunCount, runCount } from './run-count.js';
@@ -587,7 +587,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * or a child. The message says which.
    */
   retryNow(id: string): Promise<Run> {
-    return retryNow(this.#schedulers, this.#log, id, (deadline) => this.find(id, deadline));
+    return hurry('retry', this.#schedulers, this.#log, id, (deadline) => this.find(id, deadline));
+  }
+
+  /**
+   * Lets a flow go on whose code doesn't fit the steps that it has stored so far. Its new steps then begin, also those that
+   * repeat stored work under another name, or that lie in its past. Steps that it stores later count as usual.
+   *
+   * Rejects with CONFLICT if the run has ended, or has stored no step.
+   */
+  catchUp(id: string): Promise<Run> {
+    return hurry('catch-up', this.#schedulers, this.#log, id, (deadline) => this.find(id, deadline));
   }
 
   /**

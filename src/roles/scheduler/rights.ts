@@ -56,7 +56,7 @@ interface Rule {
    * to appear twice and uses the last value. If it stopped at the first id, a client could send an allowed
    * id followed by a forbidden one, and replay would use the forbidden id.
    */
-  readonly codec: { decode(value: Uint8Array): { readonly appId?: number; readonly run?: number } };
+  readonly codec: { decode(value: Uint8Array): { readonly appId?: number | null; readonly run?: number } };
 }
 
 const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([

@@ -9,7 +9,7 @@ import type { StepDefaults } from '../processors/processor.js';
 import { Acceptance } from '../steps/acceptance.js';
 import type { ExecutingAttempt, RequestKind } from '../steps/ask.js';
 import { Execution, tooLate } from '../steps/execution.js';
-import type { JournalLink, JournalStart, RemoteSteps, SignalsRead } from '../steps/journal-link.js';
+import type { JournalLink, JournalStart, LeftOff, RemoteSteps, SignalsRead } from '../steps/journal-link.js';
 import { StepPromise } from '../steps/step-promise.js';
 import { Undone } from '../steps/undoing.js';
 import type { LogLine } from './attempt-log.js';
@@ -20,6 +20,7 @@ import { restartWith, returnRestart } from './restart.js';
 import type { AttemptStopped } from './run-error.js';
 
 const repeatedLinesMax = 100;
+const noHashes: readonly number[] = [];
 const noDefaults: StepDefaults = {};
 
 /** What a flow uses of its `Attempt`. */
@@ -49,6 +50,8 @@ export class AttemptFlow {
   signalsRead: SignalsRead | undefined;
   /** The digests of the artifacts of the arguments and the journal, as far as a restart reports them. */
   artifacts: Set<string> | undefined;
+  /** Set before a suspension or a failure is reported. */
+  leftOff: LeftOff | undefined;
   /** See `RunReport.refused_step`. It doesn't count with `hasSparedStep`. */
   refusedStep: string | undefined;
   /** True once the code has asked for a step or a call that is not cancellable. */
@@ -86,6 +89,8 @@ export class AttemptFlow {
       isNewAttempt: head?.isNewAttempt ?? false,
       hasAcceptedArguments: head?.hasAcceptedArguments ?? false,
       wasSuspended: head?.seenEntries != null,
+      checkedFrom: head?.checkedFrom ?? 0,
+      underWay: head?.underWay ?? noHashes,
     };
   }
 

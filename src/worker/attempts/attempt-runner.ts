@@ -207,7 +207,8 @@ export class AttemptRunner {
     report.run = attempt.run;
     report.token = attempt.token;
     if (wasRunning) report.ranMs = Math.round(now - attempt.startedMs);
-    const { accepted, refusedStep } = attempt;
+    const { accepted, refusedStep, leftOff } = attempt;
+    if (leftOff !== undefined) report.leftOff = leftOff;
     if (accepted !== undefined) report.accepted = accepted;
     if (refusedStep !== undefined) report.refusedStep = refusedStep;
     attempt.report = report;

@@ -170,6 +170,10 @@ export class Attempt extends DispatchedLease {
     return this.#flow?.start;
   }
 
+  get leftOff(): taskd.LeftOff.$Properties | undefined {
+    return this.#flow?.leftOff;
+  }
+
   /** See `RunReport.refused_step`. */
   get refusedStep(): string | undefined {
     return this.#flow?.hasSparedStep ? undefined : this.#flow?.refusedStep;

@@ -219,9 +219,13 @@ function throttledProblem({ delayMs, budget }: Throttled): string {
 
 /** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */
 function reportBytes(report: Report): number {
+  const { leftOff } = report;
   const texts = (report.error?.length ?? 0) + (report.errorCopy?.length ?? 0) + (report.traceparent?.length ?? 0);
   return (
     64 +
+    (leftOff
+      ? 4 * (leftOff.underWay?.length ?? 0) + 3 * ((leftOff.step?.length ?? 0) + (leftOff.missing?.length ?? 0))
+      : 0) +
     (report.result?.length ?? 0) +
     3 * (texts + (report.throttle?.length ?? 0) + (report.refusedStep?.length ?? 0)) +
     10 *

@@ -138,12 +138,14 @@ async function run({
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
     const report = await execute(attempt, span, codec);
     if (attempt.accepted) report.accepted = attempt.accepted;
+    if (attempt.leftOff) report.leftOff = attempt.leftOff;
     return { report, throttle: attempt.flow.throttle };
   } catch (error) {
     const classes = attempt?.classes ?? noClasses;
     const report = failureReport(error, attempt?.stopCause, classes);
     if (folder === undefined) report.unfit = true;
     if (attempt?.accepted) report.accepted = attempt.accepted;
+    if (attempt?.leftOff) report.leftOff = attempt.leftOff;
     if (attempt?.refusedStep) report.refusedStep = attempt.refusedStep;
     if (attempt?.rootSpan) report.traceparent = attempt.rootSpan;
     return { report, thrown: copyOfThrown(originalOf(error), classes, 'worker') };

@@ -266,6 +266,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array | Restart> {
       if (source.stopped !== undefined && this.#runIn === 'process') host.script.kill();
       else if (this.#hosts.has(host)) this.#idle.add(host);
       if (report.accepted != null) source.flow.acceptance.add(report.accepted);
+      if (report.leftOff) source.flow.leftOff = report.leftOff;
       if (report.refusedStep) source.flow.refusedStep = report.refusedStep;
       if (report.outcome === taskd.Outcome.OUTCOME_SUSPENDED) {
         host.suspended.set(leaseToken, source);

@@ -8,7 +8,15 @@ import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { AnySignals } from '../../model/task-signals.js';
 import type { AnyClasses, AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
-import type { Call, StepInfo, StepOptions, StepValue, TaskCall, WaitFor } from '../steps/step-context.js';
+import type {
+  Call,
+  CatchUpOption,
+  StepInfo,
+  StepOptions,
+  StepValue,
+  TaskCall,
+  WaitFor,
+} from '../steps/step-context.js';
 
 /**
  * The second argument of a task's `run` or of a processor. With a task map `T`, the compiler checks the children of `call`.
@@ -127,7 +135,7 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
     options?: StepOptions<StepValue<Awaited<R>, T, L>>,
   ) => Promise<StepValue<Awaited<R>, T, L>>;
   /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
-  readonly sleep: (name: string, duration: number | DateLike) => Promise<void>;
+  readonly sleep: (name: string, duration: number | DateLike, options?: CatchUpOption) => Promise<void>;
   /**
    * Takes the oldest signal with this name that was sent to the run, or waits for one. Resolves with undefined after the
    * time limit. The run holds no slot meanwhile.
@@ -202,6 +210,11 @@ export interface StepDefaults {
    * the worker's. Default: steps have no retries of their own.
    */
   readonly stepRetry?: Retry;
+  /**
+   * The `catchUp` of each step, call, sleep and wait that has none of its own. Use it for a flow whose steps depend on
+   * something outside steps, such as a list that it reads in each execution. A processor's value replaces the worker's.
+   */
+  readonly catchUp?: boolean | undefined;
 }
 
 /**
@@ -243,14 +256,14 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = TaskContex
   readonly batch?: undefined;
 }
 
-/** A function with `stepRetry`: see `StepDefaults`. */
+/** A function with `stepRetry`, `catchUp` or both: see `StepDefaults`. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type FlowProcessor<A = any, R = unknown, C = TaskContext> = StepDefaults & {
   readonly run: JsonProcessor<A, R, C>;
   readonly bytes?: undefined;
   readonly schema?: undefined;
   readonly batch?: undefined;
-} & { readonly stepRetry: Retry };
+} & ({ readonly stepRetry: Retry } | { readonly catchUp: boolean });
 
 /**
  * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps
@@ -263,6 +276,7 @@ export interface BatchProcessor<A = any, R = unknown, C = TaskContext> {
   readonly batch: BatchSettings;
   readonly bytes?: undefined;
   readonly stepRetry?: undefined;
+  readonly catchUp?: undefined;
   /**
    * Checks each item, as in a `SchemaProcessor`. An item that doesn't match is left out of the call. With a schema, the
    * compiler can't infer the parameters of `run`, so write their types.

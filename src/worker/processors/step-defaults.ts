@@ -1,4 +1,5 @@
-/** The option `stepRetry` of workers and processors. */
+/** The options `stepRetry` and `catchUp` of workers and processors. */
+import { checkBoolean } from '../../base/option-values.js';
 import { checkRetry } from '../../model/job-definition.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import type { Processor, StepDefaults, TaskContext } from './processor.js';
@@ -6,9 +7,10 @@ import type { Processor, StepDefaults, TaskContext } from './processor.js';
 /** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */
 export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
   return holders.reduce((defaults: StepDefaults, holder) => {
-    const { stepRetry } = (holder ?? {}) as StepDefaults;
+    const { stepRetry, catchUp } = (holder ?? {}) as StepDefaults;
     checkRetry(stepRetry, 'stepRetry');
-    return Object.assign(defaults, stepRetry && { stepRetry });
+    checkBoolean(catchUp, 'catchUp');
+    return Object.assign(defaults, stepRetry && { stepRetry }, catchUp !== undefined && { catchUp });
   }, {});
 }
 

@@ -49,11 +49,12 @@ const fileOptions: OptionNames<FileProcessor> = {
   runIn: true,
   slots: true,
   stepRetry: true,
+  catchUp: true,
 };
 const functionNames = ['run', 'process', 'start', 'close'];
 /** The options that can't be combined with each key. */
 const conflicts = {
-  batch: ['slots', 'file', 'stepRetry', 'signals'],
+  batch: ['slots', 'file', 'stepRetry', 'catchUp', 'signals'],
   bytes: ['schema'],
   file: ['start', 'close'],
 };
@@ -76,7 +77,7 @@ export function codeOf(name: string, given: unknown): TaskCode {
 function codeOfObject(what: string, given: Fields): TaskCode {
   const isFile = 'file' in given && !isManaged(given);
   if (isFile) checkOptions(given, what, fileOptions);
-  const names = isFile ? Object.keys(fileOptions) : [...optionsOfForm(given), 'stepRetry'];
+  const names = isFile ? Object.keys(fileOptions) : [...optionsOfForm(given), 'stepRetry', 'catchUp'];
   const options = Object.fromEntries(
     names.filter((name) => given[name] !== undefined).map((name) => [name, given[name]]),
   );
@@ -109,7 +110,7 @@ export function checkCode(what: string, options: Fields): void {
 }
 
 function checkValues(options: Fields): void {
-  const { schema, signals, slots, runIn = 'inline', file, bytes, stepRetry } = options as TaskCode;
+  const { schema, signals, slots, runIn = 'inline', file, bytes, stepRetry, catchUp } = options as TaskCode;
   for (const name of functionNames) {
     const problem = options[name] === undefined ? '' : functionProblem(options[name], 'a function');
     if (problem !== '') throw invalid(`${name} ${problem}`);
@@ -123,6 +124,7 @@ function checkValues(options: Fields): void {
   checkInteger(slots, 'slots', 1, slotsMax);
   checkBoolean(bytes, 'bytes');
   checkRetry(stepRetry, 'stepRetry');
+  checkBoolean(catchUp, 'catchUp');
   if (!['inline', 'thread', 'process'].includes(runIn)) {
     throw invalid(`runIn is ${shown(runIn)}: choose "inline", "thread" or "process"`);
   }

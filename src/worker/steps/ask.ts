@@ -8,7 +8,7 @@ import type { Emitter } from '../output/emitter.js';
 import type { StepDefaults, StepFunction } from '../processors/processor.js';
 import type { Acceptance } from './acceptance.js';
 import type { ExecutionCore, Slot, SlotKind } from './execution-core.js';
-import type { JournalLink, JournalStart, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
+import type { JournalLink, JournalStart, LeftOff, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
 import type { ParsingAttempt } from './reparse.js';
 import { StepPromise } from './step-promise.js';
@@ -23,8 +23,10 @@ export type RequestKind = StepFunction | NoteKind | 'restart';
 
 /** One call of `step`, `sleep`, `waitFor` or `call`, or one note. */
 export class Ask {
-  /** The name in the journal. */
+  /** The name in the journal. That of a wait or a status is provisional until the journal was read. */
   name: string;
+  /** For these: returns that name. */
+  declare find?: () => string;
   readonly kind: SlotKind;
   readonly promise: StepPromise;
   /** How many outcomes had been handed out before it. */
@@ -44,7 +46,11 @@ export class Ask {
   declare uses?: Uses;
   /** Only for a `waitFor`: its name or its list. */
   declare signals?: string | readonly string[];
+  /** Only for a `waitFor` that is stored: the signals of that entry. */
+  declare storedSignals?: readonly string[] | undefined;
   declare isNote?: true;
+  /** It has `catchUp`, or is a note. See model/past-check.ts. */
+  declare isAside?: true;
   /** Only for a call of a task: the classes that the task lists. */
   declare classes?: Classes | undefined;
   /** Only for a step or a call that declares an undo. */
@@ -84,6 +90,7 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
     throttle: Report | undefined;
     repeatedLines: unknown[] | undefined;
     signalsRead: SignalsRead | undefined;
+    leftOff: LeftOff | undefined;
     hasSparedStep: boolean;
     ask(kind: RequestKind, name: string, second?: unknown, third?: unknown): Promise<unknown>;
     beginThrottle(thrown: unknown): EarlyThrottle | undefined;

@@ -29,6 +29,7 @@ import { errorOfOutcome } from './step-errors.js';
 import { patchName, replyName, restartName, statusName, undoName } from './step-keys.js';
 import {
   callStep,
+  catchUpOf,
   checkedSignalNames,
   checkKeep,
   checkStepName,
@@ -47,7 +48,7 @@ import { Verdict } from './verdict.js';
 
 const { StepKind } = taskd;
 
-const taskCallNames = { ...submitNames, cancellable: true, keep: true, ...undoNames } as const;
+const taskCallNames = { ...submitNames, cancellable: true, keep: true, catchUp: true, ...undoNames } as const;
 
 export class Asks {
   readonly verdict: Verdict<Ask>;
@@ -84,7 +85,8 @@ export class Asks {
       if (typeof ask.signals !== 'object') checkStepName(name, `the name of a ${kind}`);
       this.#checkAllowed(kind, name);
       this.#prepare(ask, given, options as StepOptions | undefined);
-      checkUnusedName(this.#names, ask.name);
+      if (catchUpOf(kind, ask.name, given, options) ?? this.#shared.attempt.flow.defaults.catchUp) ask.isAside = true;
+      if (ask.find === undefined) checkUnusedName(this.#names, ask.name);
       this.#accept(ask);
     } catch (error) {
       ask.reject(error);
@@ -98,11 +100,16 @@ export class Asks {
     const ask: Ask = new Ask('step', name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
     try {
       this.#checkAllowed(kind, name);
-      checkUnusedName(this.#names, name, wait);
-      const { format } = this.#shared.attempt;
+      if (kind === 'reply') checkUnusedName(this.#names, name, wait);
+      const { attempt, core } = this.#shared;
+      const { format } = attempt;
       const step = kind === 'reply' ? replyStep(name, value, waitId, format) : statusStep(name, value, format);
       ask.begin = () => step;
-      ask.isNote = true;
+      if (kind === 'setStatus') {
+        const { isPrompt } = core;
+        ask.find = () => (step.name = core.numbered.status(core.latest, step.value!, isPrompt));
+      }
+      ask.isNote = ask.isAside = true;
       // The cancel goes to the next step or wait instead, so that a sender gets its reply.
       ask.isCancellable = false;
       this.#accept(ask);
@@ -143,7 +150,7 @@ export class Asks {
   }
 
   #accept(ask: Ask): void {
-    this.#names.add(ask.name);
+    if (ask.find === undefined) this.#names.add(ask.name);
     this.#shared.unsettled.add(ask);
     const enter = (): void => this.#enter(ask);
     this.#whenLoaded(this.onEntered === undefined ? enter : inPresentContext(enter));
@@ -308,6 +315,12 @@ export class Asks {
     const number = (isList ? this.#listWaits : (waits.get(signals)?.number ?? 0)) + 1;
     const step = waitStep(signals, number, clock, options);
     ask.name = step.name!;
+    ask.find = () => {
+      const found = this.#shared.core.numbered.wait(signals, number);
+      ask.storedSignals = found.signals;
+      if (!isList && found.name !== signals) step.signalName = signals;
+      return (step.name = found.name);
+    };
     if (isList) this.#listWaits = number;
     for (const name of names) waits.set(name, { ask, number: isList ? (waits.get(name)?.number ?? 0) : number });
     return step;
@@ -331,11 +344,19 @@ export class Asks {
 
   #enter(ask: Ask): void {
     const { attempt, core, unsettled } = this.#shared;
-    const { kind, name, isCancellable } = ask;
-    const slot = core.ask(name, kind, ask);
-    if (slot.kind !== kind) {
+    const { kind, isCancellable } = ask;
+    const name = ask.find === undefined ? ask.name : (ask.name = ask.find());
+    let slot: Slot<Ask>;
+    try {
+      if (ask.find !== undefined) {
+        checkUnusedName(this.#names, name);
+        this.#names.add(name);
+      }
+      slot = core.ask(name, kind, ask);
+      if (slot.kind !== kind) throw otherKind(name, slot.kind, kind);
+    } catch (error) {
       unsettled.delete(ask);
-      ask.reject(otherKind(name, slot.kind, kind));
+      ask.reject(error);
       return;
     }
     ask.slot = slot;

@@ -15,6 +15,7 @@
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
  * - A step with `uses` stays NEW while it pays. Once it is paid, all rules for beginning apply to it again.
  * - A try that has timed out is *late* until its function ends or is given up. Meanwhile, the execution counts as busy.
+ * - Nothing new begins while the code may not fit the run's past: see model/past-check.ts.
  * - The answer of `patched` is given at once, and is also stored before the processor goes on.
  * - A step with an undo stores a mark before each try, after it has paid. If the try then may not begin, or has had no
  *   effect, the mark is taken back before the processor gets an outcome. No such step begins in a cancelled run.
@@ -32,12 +33,14 @@ import {
   repeats,
   toRedo,
 } from '../../model/flow-rules.js';
+import { isAside, PastCheck } from '../../model/past-check.js';
 import { beginsWait, lateTryEnd } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
-import type { JournalEntry, JournalStart, SignalsRead, Step } from './journal-link.js';
+import type { JournalEntry, JournalStart, LeftOff, SignalsRead, Step } from './journal-link.js';
 import { isDueWithin, lingerLimitMs } from './linger.js';
+import { NumberedEntries } from './numbered-entries.js';
 
 const { StepKind } = taskd;
 
@@ -70,6 +73,7 @@ export interface Manner {
   readonly isCancellable: boolean;
   readonly uses?: unknown;
   readonly undo?: unknown;
+  readonly isAside?: true;
 }
 
 /** All that is known about one name. `A` is the driver's record of the processor's request. Only the core writes it. */
@@ -82,6 +86,8 @@ export class Slot<A> implements Due {
   /** For the next try. 'withdrawn': it has waited, and the run will be suspended for it. */
   payment: 'asked' | 'waiting' | 'paid' | 'withdrawn' | undefined;
   hasUndo = false;
+  /** As its first entry says, or else its request. */
+  isAside = false;
   /** The mark of a step's next try. 'removing': its UNMARK is being stored. */
   mark: 'storing' | 'stored' | 'removing' | undefined;
   /** Undefined until the processor asks for this name. */
@@ -188,15 +194,20 @@ export class ExecutionCore<A extends Manner> {
   /** True once the cancel was thrown into the processor. */
   isCancelHanded = false;
   cancelMode: CancelMode = 'cancelling';
+  /** The highest place among the outcomes that the processor has got, except those that are aside. */
+  latest = -1;
   /** The steps whose function is running. */
   readonly executing: Set<Slot<A>> = new Set();
   /** What these functions await. A step can't end without such a slot, so a drain doesn't hold that back. */
   readonly awaitedInSteps: Set<Slot<A>> = new Set();
   /** Gets each entry once, in the order of the journal. */
   observer: { applied(entry: JournalEntry, index: number): void } | undefined;
+  /** Undefined for a cancelled run, which is exempt. */
+  readonly pastCheck: PastCheck | undefined;
   readonly #start: JournalStart;
   readonly #mayBegin: () => boolean;
   #position = firstLine;
+  #numbered: NumberedEntries | undefined;
   /** The index of the last entry that an earlier execution has stored. */
   #lastStored = -1;
   #length: number;
@@ -243,6 +254,11 @@ export class ExecutionCore<A extends Manner> {
     this.#mayBegin = mayBegin;
     this.#start = start;
     this.#length = start.length;
+    this.pastCheck = start.isCancelled ? undefined : new PastCheck(start);
+  }
+
+  get numbered(): NumberedEntries {
+    return (this.#numbered ??= new NumberedEntries());
   }
 
   /** True once the entries that the run had at its dispatch are known. Call `ask` only then. */
@@ -311,10 +327,12 @@ export class ExecutionCore<A extends Manner> {
     if (slot.state === 'new') {
       const value = Buffer.from(String(!hasPassed(this.#start, this.#position, this.#slots.values(), this.isPrompt)));
       slot.state = 'done';
+      slot.isAside = value.toString() === 'false';
       slot.outcome = { kind: StepKind.STEP_KIND_RESULT, name, value };
       this.#caught.push(slot.outcome);
     }
     slot.isPatch = true;
+    this.pastCheck?.asked(name, false, this.latest);
     return Buffer.from(slot.outcome?.value ?? []).toString() === 'true';
   }
 
@@ -325,6 +343,8 @@ export class ExecutionCore<A extends Manner> {
     slot.ask = ask;
     slot.pays = ask.uses !== undefined;
     slot.hasUndo = ask.undo !== undefined;
+    if (slot.firstId === 0) slot.isAside = ask.isAside === true;
+    this.pastCheck?.asked(name, slot.firstId === 0 && !slot.isAside, this.latest);
     // A request after the processor's end is no reaction to its error, so a replay may still redo the step that has failed.
     slot.askNumber = this.cancelMode === 'closing' ? this.#asks : ++this.#asks;
     if (slot.state === 'done') return slot;
@@ -351,6 +371,12 @@ export class ExecutionCore<A extends Manner> {
   store(slot: Slot<A>, step: Step): void {
     this.executing.delete(slot);
     slot.state = 'storing';
+    this.#queue(slot, step);
+  }
+
+  #queue(slot: Slot<A>, step: Step): void {
+    if (!slot.isAside) this.pastCheck?.storing(step);
+    else if (!isAside(step)) step.isAside = true;
     this.#outbox.push(step);
   }
 
@@ -494,10 +520,14 @@ export class ExecutionCore<A extends Manner> {
     }
     this.#toBegin = this.#toBegin.filter(canBegin);
     const isQuiet = this.#isQuiet;
-    if (this.#toBegin.length === 0 && !isQuiet) return undefined;
+    const check = this.pastCheck?.isHolding ? this.pastCheck : undefined;
+    const free = check ? this.#toBegin.filter(({ name }) => !check.holds(name)) : this.#toBegin;
+    if (free.length === 0 && !isQuiet) return undefined;
+    // A worker that stops can't wait for work outside steps, so it leaves the verdict to the next one.
+    if (free.length === 0 && check) return this.isDraining ? suspendReady : { kind: 'idle' };
     if (this.#commit()) return undefined;
-    if (this.#toBegin.length === 0) return { kind: 'idle' };
-    const slots = this.isDraining ? this.#toBegin.filter((slot) => this.awaitedInSteps.has(slot)) : this.#toBegin;
+    if (free.length === 0) return { kind: 'idle' };
+    const slots = this.isDraining ? free.filter((slot) => this.awaitedInSteps.has(slot)) : free;
     if (slots.length === 0) return isQuiet ? suspendReady : undefined;
     return this.#begin(slots);
   }
@@ -561,7 +591,7 @@ export class ExecutionCore<A extends Manner> {
    */
   lingerMs(wallMs: number): number {
     const limitMs = lingerLimitMs(this.known);
-    if (!this.#hasAwaitedSinceHand || this.#paying?.size) return limitMs;
+    if (!this.#hasAwaitedSinceHand || this.#paying?.size || this.pastCheck?.isHolding) return limitMs;
     for (const { kind, wait } of this.#awaited) {
       if (kind === 'call' || kind === 'waitFor') return limitMs;
       if (wait !== undefined && isDueWithin(wait.step, limitMs, wallMs)) return limitMs;
@@ -572,6 +602,15 @@ export class ExecutionCore<A extends Manner> {
   /** `thrown` is the slot whose failure has ended the processor. */
   toRedo(thrown: Slot<A> | undefined): Redo {
     return toRedo([...this.#slots.values()], thrown);
+  }
+
+  /** For the report of a suspension or a failure. */
+  leftOff(how: 'suspends' | 'gives up' | 'fails'): LeftOff | undefined {
+    const mayRedo = (slot: Slot<A>): boolean => slot.firstId > 0 && (slot.hasFailed || slot.isOpenCall);
+    const redone = how === 'fails' ? [...this.#slots.values()].filter(mayRedo).map(({ name }) => name) : [];
+    const underWay = this.pastCheck?.leftUnderWay(redone) ?? [];
+    if (how === 'gives up') return { underWay, ...this.pastCheck!.mismatch };
+    return underWay.length === 0 ? undefined : { underWay };
   }
 
   /** For the report of a success or a restart. `wasRead` is called for the waits whose signals were handed out. */
@@ -594,6 +633,7 @@ export class ExecutionCore<A extends Manner> {
     slot.outcome = undefined;
     slot.asksBefore = this.#asks;
     this.#position = advanced(this.#start, this.#position, slot, slot.dueMs);
+    if (!slot.isAside) this.latest = Math.max(this.latest, slot.dueMs);
     this.#hasAwaitedSinceHand = false;
     if (slot.isUnstored) this.#caught.push(outcome);
     if (outcome.isCancel) this.isCancelHanded = true;
@@ -607,7 +647,7 @@ export class ExecutionCore<A extends Manner> {
       if (this.cancelMode === 'closing' && failure.kind === StepKind.STEP_KIND_FAILURE) this.#caught.push(failure);
       else {
         this.#committing.add(failure.name!);
-        this.#outbox.push(failure);
+        this.#queue(this.#slots.get(failure.name!)!, failure);
       }
     }
     return this.#committing.size > 0;
@@ -647,7 +687,7 @@ export class ExecutionCore<A extends Manner> {
       if (next.id !== 0) this.#earlyOwn--;
       this.#apply(next);
       this.observer?.applied(next, this.known);
-      this.known++;
+      if (++this.known === this.#start.length) this.pastCheck?.loaded();
     }
   }
 
@@ -656,7 +696,11 @@ export class ExecutionCore<A extends Manner> {
     if (id !== 0) {
       this.storedCount++;
       if (step.endsLateTry) return;
-      if (!this.isLoaded) this.#lastStored = this.known;
+      if (!this.isLoaded) {
+        this.#lastStored = this.known;
+        this.pastCheck?.read(step, id, this.known);
+        if (step.isStatus || step.kind === StepKind.STEP_KIND_WAIT) this.numbered.read(step, this.known);
+      }
     }
     const kind = waitKinds[step.insteadOf || step.kind!] ?? 'step';
     // A cancel may name a wait that has closed meanwhile, so a worker's entry is found by its name.
@@ -664,6 +708,7 @@ export class ExecutionCore<A extends Manner> {
     if (slot === undefined) return;
     if (step.closes) this.#byWait.delete(step.closes);
     slot.wait = undefined;
+    if (slot.firstId === 0) slot.isAside = isAside(step);
     slot.firstId ||= id;
     slot.firstIndex = Math.min(slot.firstIndex, this.known);
     slot.key ||= step.idempotencyKey ?? '';

@@ -23,6 +23,7 @@ import { Asks, stopFor } from './asks.js';
 import { ExecutionCore, type Hand, type Slot } from './execution-core.js';
 import type { Refusal, StoreAnswer } from './journal-link.js';
 import { StepAwaits } from './step-awaits.js';
+import { patchName } from './step-keys.js';
 import { StepPayments } from './step-payments.js';
 import { StepPromise } from './step-promise.js';
 import { StepSpans } from './step-spans.js';
@@ -130,6 +131,7 @@ export class Execution {
       if (kind === 'restart') return this.#asks.addCancelledRestart();
       return kind === 'patched' ? this.#asks.patched(name) : this.#asks.add(kind, name, second, third);
     }
+    if (this.suspension.hasGivenUp) return this.suspension.refuse(kind === 'patched' ? patchName(name) : name);
     if (this.#state === 'suspended') {
       this.#wentOn();
       return new Promise(() => {});
@@ -252,6 +254,7 @@ export class Execution {
     });
     timer.cancel();
     undoingTimer?.cancel();
+    this.#shared.attempt.flow.leftOff = this.#core.leftOff('fails');
     if (thrown instanceof Undone) return { error: thrown };
     if (!this.#core.isStopped && this.#shared.broken === undefined) this.#asks.warnOfLostNotes();
     const throttle = this.#shared.broken === undefined ? this.tries.longestThrottle() : undefined;

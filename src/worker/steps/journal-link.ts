@@ -3,12 +3,15 @@
  * thread or process, or to a journal in memory. See steps.proto.
  */
 import type { ErrorCode } from '../../base/errors.js';
+import type { CheckedPast } from '../../model/past-check.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 
 /** `value` and `child.arguments` are bytes of any size: the link moves large ones to and from artifacts. */
 export type Step = taskd.Step.$Properties;
+
+export type LeftOff = taskd.LeftOff.$Properties;
 
 export type SignalsRead = taskd.SignalsRead.$Properties;
 
@@ -23,7 +26,7 @@ export interface JournalEntry {
 }
 
 /** What a dispatch says about the journal. As `JournalHead`, but also for a run that has no journal yet. */
-export interface JournalStart {
+export interface JournalStart extends CheckedPast {
   readonly length: number;
   readonly shard: number;
   readonly originRun: number;

@@ -10,10 +10,11 @@ import type { SignalMessage } from './step-context.js';
 /** Fails if the code must not get the signal. The result is a promise only if the signal's schema is asynchronous. */
 export function messageOf({ attempt }: Shared, ask: Ask, signal: Step): SignalMessage | Promise<SignalMessage> {
   const signals = ask.signals!;
-  const name = signal.signalName || [signals].flat()[0]!;
-  if (typeof signals !== 'string' && !signals.includes(name)) {
-    const problem = `this run has stored signal "${name}" for the wait "${ask.name}", but the code now waits there for ${signals.join(', ')}`;
-    throw invalid(`${problem}: keep the name in the list, and put a new wait with a list behind patched`);
+  const awaited = [signals].flat();
+  const name = signal.signalName || (ask.storedSignals ?? awaited)[0]!;
+  if (!awaited.includes(name)) {
+    const problem = `this run has stored signal "${name}" for the wait "${ask.name}", but the code now waits there for ${awaited.join(', ')}`;
+    throw invalid(`${problem}: keep the name in the list, or put the change behind patched`);
   }
   const message = (value: unknown): SignalMessage => {
     const reply = (answer?: unknown) => attempt.flow.ask('reply', ask.name, answer, ask.slot!.firstId) as Promise<void>;

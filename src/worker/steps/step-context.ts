@@ -30,6 +30,16 @@ export interface StepInfo {
   readonly used: (costs: Costs) => Promise<void>;
 }
 
+/** An option of each step, call, sleep and wait. */
+export interface CatchUpOption {
+  /**
+   * True: it may also begin in a run that has already passed this place in the code, as after a deploy that has added it.
+   * Later code may then rename or remove it unnoticed. Default: the task's `catchUp`, or else false, so such a run waits for
+   * code that fits its stored steps.
+   */
+  readonly catchUp?: boolean | undefined;
+}
+
 /** How a step or a call is undone. `V` is the type of its result. */
 // biome-ignore lint/suspicious/noExplicitAny: options without `V` must fit each step
 export interface UndoOptions<V = any> {
@@ -51,7 +61,7 @@ export interface UndoOptions<V = any> {
 
 /** The third argument of `context.step`. `V` is the type of the step's result. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `UndoOptions`
-export interface StepOptions<V = any> extends UndoOptions<V> {
+export interface StepOptions<V = any> extends UndoOptions<V>, CatchUpOption {
   /**
    * Retries of this step alone, with the same defaults as a run's. They use none of the run's attempts, and the run
    * holds no slot between them. The step's function can throw `NonRetryable`, `RetryAfter` and `Throttled`. After the
@@ -95,7 +105,7 @@ export interface StepOptions<V = any> extends UndoOptions<V> {
 }
 
 /** The second argument of `context.waitFor`. */
-export interface WaitOptions {
+export interface WaitOptions extends CatchUpOption {
   /** How long to wait, counted from when the wait is first stored; at most 10 years. Default: no limit. */
   readonly timeoutMs?: number;
   /**
@@ -105,7 +115,7 @@ export interface WaitOptions {
   readonly until?: number | DateLike | undefined;
 }
 
-interface NoTimeLimit {
+interface NoTimeLimit extends CatchUpOption {
   readonly timeoutMs?: undefined;
   readonly until?: undefined;
 }
@@ -146,7 +156,8 @@ interface WaitForDeclared<S> {
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
 export interface ChildRun
   extends Omit<Submission, 'idempotencyKey' | 'idempotencyMs' | 'debounce' | 'overlap'>,
-    UndoOptions {
+    UndoOptions,
+    CatchUpOption {
   /** As in `runs.submit`. A call needs a child of its own, so it can't be skipped. */
   readonly overlap?: 'cancel-previous';
   /** The child's app. The worker's token needs the right to submit to it. Default: the parent's app. */

@@ -3,6 +3,7 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkFunction, checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { checkedUses } from '../../model/budgets.js';
+import { isTask } from '../../model/declared-task.js';
 import {
   aheadMsMax,
   checkName,
@@ -19,7 +20,7 @@ import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/ste
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Step, Uses } from './journal-link.js';
-import type { ChildRun, StepInfo, StepOptions, UndoOptions, WaitOptions } from './step-context.js';
+import type { CatchUpOption, ChildRun, StepInfo, StepOptions, UndoOptions, WaitOptions } from './step-context.js';
 import { listWaitName, waitName } from './step-keys.js';
 
 const { StepKind } = taskd;
@@ -49,13 +50,22 @@ const stepOptions: OptionNames<StepOptions> = {
   cancellable: true,
   uses: true,
   timeoutMs: true,
+  catchUp: true,
   ...undoNames,
 };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
-const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true, until: true };
+const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true, until: true, catchUp: true };
+const sleepOptions: OptionNames<CatchUpOption> = { catchUp: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
-const childOptions: OptionNames<ChildRun> = { ...sharedNames, app: true, cancellable: true, keep: true, ...undoNames };
+const childOptions: OptionNames<ChildRun> = {
+  ...sharedNames,
+  app: true,
+  cancellable: true,
+  keep: true,
+  catchUp: true,
+  ...undoNames,
+};
 const once = 'leave it out, because a call submits its child only once';
 const ownChild = 'each call has a child of its own, so use runs.submit in a step';
 const childRemedies = { idempotencyKey: once, idempotencyMs: once, debounce: ownChild };
@@ -70,6 +80,17 @@ export function checkStepName(name: unknown, what: string): asserts name is stri
   }
   // Half a surrogate pair would be stored as another character, so that the stored step would not be found.
   if (/\p{Surrogate}/u.test(name)) throw invalid(`${what} has half of a character: don't cut it inside an emoji`);
+}
+
+/** `given` and `options` are as in `Asks.add`. */
+export function catchUpOf(kind: string, name: string, given: unknown, options: unknown): boolean | undefined {
+  if (kind === 'sleep' && options !== undefined) checkOptions(options, `sleep "${name}"`, sleepOptions);
+  const holders =
+    kind === 'call' ? [given, Array.isArray(options) ? options[1] : options] : [kind === 'waitFor' ? given : options];
+  let catchUp: boolean | undefined;
+  for (const holder of holders) if (!isTask(holder)) catchUp ??= (holder as CatchUpOption | undefined)?.catchUp;
+  if (catchUp !== undefined) checkBoolean(catchUp, `catchUp of ${kind} "${name}"`);
+  return catchUp;
 }
 
 export function stepWork(
@@ -223,7 +244,7 @@ export function callStep(
 ): Step {
   checkOptions(run, `the run of call "${name}"`, childOptions, childRemedies);
   const { app, cancellable = options?.cancellable, keep = options?.keep, undo = options?.undo, ...rest } = run;
-  const { undoRetry: _undoRetry, ...submission } = rest;
+  const { undoRetry: _undoRetry, catchUp: _catchUp, ...submission } = rest;
   checkKeep(name, { keep, undo });
   checkBoolean(cancellable, `cancellable of call "${name}"`);
   if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);

@@ -4,10 +4,16 @@
  * - If it goes on, later executions stay for twice the time of that work before they linger.
  * - If it fails, they stay no longer, or a leftover timer would fail a flow that only waits. If it keeps failing, the
  *   scheduler waits longer each time, and shows the error on the run.
+ *
+ * An execution that *gives up*, because its code doesn't fit the run, rejects all requests. So only a request for a step that
+ * it has missed wakes that run.
  */
 import { thrownLine } from '../../base/user-code.js';
+import { stepsMax } from '../../model/steps.js';
 import type { Timer } from '../../runtime/clock.js';
+import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import type { EarlyThrottle } from '../attempts/report.js';
+import { AttemptStopped } from '../attempts/run-error.js';
 import type { Shared } from './ask.js';
 import type { PayingStep } from './journal-link.js';
 import { busyStayMs } from './linger.js';
@@ -15,10 +21,12 @@ import { busyStayMs } from './linger.js';
 export class Suspension {
   /** Identifies the linger in progress. */
   linger: { isOver: boolean } | undefined;
+  hasGivenUp = false;
   readonly #shared: Shared;
   /** When the execution last did anything but wait. */
   #activeMs: number;
   #busyTimer: Timer | undefined;
+  #refusals = 0;
   /** Resolves when the link was told of the suspension. Undefined before that begins, and after a wake. */
   #reported: Promise<void> | undefined;
 
@@ -55,15 +63,39 @@ export class Suspension {
     core.observer = undefined;
     this.#busyTimer?.cancel();
     const { known } = core;
+    this.hasGivenUp = !isReady && core.pastCheck?.isHolding === true;
+    attempt.flow.leftOff = core.leftOff(this.hasGivenUp ? 'gives up' : 'suspends');
     const report = (): void => {
       attempt.flow.throttle = throttle?.report;
       link.suspend(known, isReady, awaited);
     };
     this.#reported = attempt.cleanUp()?.then(report) ?? Promise.resolve(report());
+    if (!this.hasGivenUp) return;
+    // Promises that never settle would block a limiter that runs share.
+    void this.#reported.then(() => {
+      for (const { reject } of this.#shared.unsettled) reject(this.#givenUp());
+    });
+  }
+
+  /** Answers a request after the execution has given up. A loop that catches each error gets a turn for each, and an end. */
+  refuse(name: string): Promise<never> {
+    if (this.#shared.core.pastCheck!.misses(name)) this.#wakeForWork();
+    const isAnswered = ++this.#refusals <= stepsMax;
+    return new Promise((_, reject) => isAnswered && this.#shared.clock.defer(() => reject(this.#givenUp())));
+  }
+
+  #givenUp(): Error {
+    const { step, missing } = this.#shared.core.pastCheck!.mismatch;
+    const problem = `the code has come to the new step "${step}", but not to the stored step "${missing}"`;
+    return neverUnhandled(new AttemptStopped('lease-lost', `${problem}, so the run waits for code that fits it`));
   }
 
   /** The processor has made a request or returned. Warns if the run had already stayed longer for such work. */
   wentOn(): void {
+    if (!this.hasGivenUp) this.#wakeForWork();
+  }
+
+  #wakeForWork(): void {
     const { attempt, clock } = this.#shared;
     const busyMs = Math.max(1, Math.ceil(clock.monotonicMs() - this.#activeMs));
     const text = `the run was suspended again while it did ${busyMs} ms of work outside steps, so what follows that work has not begun: put the work into a step`;
@@ -71,6 +103,7 @@ export class Suspension {
   }
 
   failed(thrown: unknown): void {
+    if (this.hasGivenUp) return;
     const problem = `the processor has failed after its run was suspended (${thrownLine(thrown)})`;
     const rule = 'The run executes again, after growing delays if it keeps failing';
     this.#wake(0, `${problem}. ${rule}: put slow work into a step, and clear timers with defer`);

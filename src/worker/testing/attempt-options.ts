@@ -105,6 +105,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   signals: true,
   children: true,
   stepRetry: true,
+  catchUp: true,
   retries: true,
   budgets: true,
   drive: true,

@@ -6,9 +6,11 @@
  * stands still, unless an attempt waits for news or a run has a deadline. Then time passes as usual, so that a sleep can
  * win a race against a step that hangs.
  */
+
 import { invalid } from '../../base/errors.js';
 import { silentLogger } from '../../base/logger.js';
 import { Mutex } from '../../base/mutex.js';
+import { inEnglish } from '../../base/reason-sentences.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask } from '../../model/declared-task.js';
 import { isFinal } from '../../model/run.js';
@@ -50,6 +52,8 @@ export class TestCluster implements AttemptParts {
   readonly #relay: MemoryRelay;
   readonly #prepare: Prepare;
   #preparing = 0;
+  /** The last run whose code didn't fit its steps. No other code will come. */
+  #lastHeld: number | undefined;
   /** Held by each call of `advance`. */
   readonly #advances = new Mutex();
   #isDriven = true;
@@ -163,6 +167,8 @@ export class TestCluster implements AttemptParts {
       await this.#rest();
       const open = runs.own.map((run) => runs.latest(run)).find(isOpen);
       if (open === undefined) return;
+      const held = this.#lastHeld === undefined ? undefined : shard.core.views.run(this.#lastHeld)?.waitReason;
+      if (held?.code === 'mismatch') throw invalid(`a run would wait forever for ${inEnglish(held)}`);
       if (this.#nextMs === Number.POSITIVE_INFINITY) {
         const remedy = 'give the wait a timeoutMs, or pass the signal in the option signals';
         throw invalid(`the processor would wait forever for ${endlessWaits(shard, open)}: ${remedy}`);
@@ -301,13 +307,14 @@ export class TestCluster implements AttemptParts {
     const { lease, tested, attempt } = ended;
     this.#attempts.delete(lease.token);
     this.#guarded(() => tested.note(lease.run, ending, attempt));
+    if (attempt.leftOff?.step) this.#lastHeld = lease.run;
     const verdict = verdictOn(ending.report, ended, this.runs.retries);
     if (verdict === 'halt') tested.halt = ending;
     else {
       // No other worker could accept arguments that this one refuses.
       const facts = { run: lease.run, token: lease.token, accepted: attempt.accepted ?? null, refusesArguments: null };
-      const refusedStep = attempt.refusedStep ?? null;
-      this.shard.report({ ...ending.report, ...facts, refusedStep, ...(verdict === 'final' && lastFailure) });
+      const ofSteps = { refusedStep: attempt.refusedStep ?? null, leftOff: attempt.leftOff ?? null };
+      this.shard.report({ ...ending.report, ...facts, ...ofSteps, ...(verdict === 'final' && lastFailure) });
     }
     this.decide();
   }

@@ -36,6 +36,7 @@ t.test('requests have their documented defaults', async (t) => {
       steps: false,
       announcesSteps: false,
       undoesSteps: false,
+      checksSteps: false,
       prefetch: 0,
       resumable: false,
     },

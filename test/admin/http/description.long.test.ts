@@ -205,6 +205,8 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   const [again] = (await call('takeRuns', { worker }, {})).body.runs;
   t.equal(again.steps.length, 5);
   await call('checkPatch', { worker }, { leaseToken: again.leaseToken, name: 'f', reached: ['a'] });
+  await call('checkSteps', { worker }, { leaseToken: again.leaseToken, trail: ['a'] });
+  await call('catchUpRun', { id });
   await call('signalRun', { id }, { name: 'g', value: 1 });
   await call('openWaits', { worker }, { leaseToken: again.leaseToken, waits: [{ names: ['g', 'h'] }] });
   await call('storeReply', { worker }, { leaseToken: again.leaseToken, wait: 'taskd.signals #1', value: 2 });

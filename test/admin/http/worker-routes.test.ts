@@ -15,6 +15,7 @@ const profile = {
   steps: false,
   announcesSteps: false,
   undoesSteps: false,
+  checksSteps: false,
   prefetch: 0,
   resumable: false,
   declarations: [],
@@ -132,7 +133,10 @@ testRows(
     reported({ error: '', result: null, retryAfterMs: 0 }, { error: 'failed without a message', retryAfterMs: 0 }),
     reported({ error: '429', throttle: true }, { error: '429', throttle: { ...throttle, error: '429' } }),
     { ...post('throttles', {}), sent: { throttle: [7, throttle] } },
-    { ...post('suspensions', { throttle: true, error: '', knownEntries: 3 }), sent: { suspend: [7, throttle, 3] } },
+    {
+      ...post('suspensions', { throttle: true, error: '', knownEntries: 3 }),
+      sent: { suspend: [7, throttle, 3, undefined] },
+    },
     { ...post('suspensions', { error: '429' }), status: 400 },
     ...[{ result: 0, error: '' }, { final: true }, { retryAfterMs: 0 }, { throttle: true, final: true }].map(
       (body) => ({ ...post('reports', body), status: 400 }),

@@ -114,6 +114,7 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
       'leftArtifacts',
       'accepted',
       'refusedStep',
+      'leftOff',
     ],
     'replay decodes the four messages, and ignores the others',
   );

@@ -101,6 +101,7 @@ class Flow {
         ...retry,
         ...spared,
         ...this.#undoOf(op.step, op.undo),
+        catchUp: op.catchUp,
         uses: op.uses,
         timeoutMs: op.timesOut === undefined ? undefined : 1_000,
       });

@@ -1,8 +1,12 @@
 /** One story on a server: submits its run, performs its events, and reads its ending, all through the client. */
 import { type TaskdClient, TaskdError } from '../../../src/client/client.js';
+import { poll } from '../../support/poll.js';
 import type { Ending, Play } from '../check.js';
 import { Notes } from '../notes.js';
 import { type Code, type Event, hourMs, type Signal, uses } from '../story.js';
+
+/** After this time, a run that should end or be held counts as stuck. Its story fails, and the others go on. */
+export const stuckMs = 30_000;
 
 export class ServedRun {
   readonly play: Play;
@@ -120,6 +124,7 @@ export class ServedRun {
 
   async #perform(event: Event): Promise<void> {
     const { runs, dead } = this.#client;
+    if ('isHeld' in event) await this.#held();
     if ('signal' in event) await this.#signal(event);
     else if ('replay' in event) {
       const { fromStep, code } = event;
@@ -132,6 +137,15 @@ export class ServedRun {
       else await runs.cancel(id);
     } else if ('cancel' in event) await runs.cancel(this.#id, event.force === undefined ? {} : { force: event.force });
     else if ('killWorker' in event) await this.#killWorker();
+  }
+
+  /** A held run is woken now and then, to try a worker again. Rejects if the run doesn't come to rest as a held one. */
+  async #held(): Promise<void> {
+    const stuck = AbortSignal.timeout(stuckMs);
+    await poll(async () => {
+      if (stuck.aborted || (await this.hasEnded())) throw new Error('the run is not held');
+      return (await this.#client.runs.get(this.#id)).waitReason?.code === 'mismatch';
+    });
   }
 
   async #signal({ signal, value = signal, idempotencyKey, asks, starts }: Signal): Promise<void> {

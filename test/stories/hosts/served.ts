@@ -11,10 +11,7 @@ import { poll } from '../../support/poll.js';
 import type { Host } from '../check.js';
 import { fieldsIn, hourMs, hoursMax, uses } from '../story.js';
 import { lossyProxy } from './lossy-proxy.js';
-import { ServedRun } from './served-run.js';
-
-/** After this time, a run with `work` counts as stuck. Its story fails, and the others go on. */
-const stuckMs = 30_000;
+import { ServedRun, stuckMs } from './served-run.js';
 
 let lastTurn: Promise<unknown> = Promise.resolve();
 

@@ -1,9 +1,22 @@
 /** Changing the code while a run waits: docs/guide/replay.md. */
-import type { Operation, Story } from '../story.js';
+import type { Code, Effects, Operation, Story } from '../story.js';
 
 const pause: Operation = { sleep: 'pause', hours: 2 };
 const later: Operation = { sleep: 'later', hours: 4 };
 const patch: Operation = { patched: 'fraud', new: [{ step: 'new check' }], old: [{ step: 'old check' }] };
+
+const [price, pack] = [{ step: 'price' }, { step: 'pack' }] as const;
+const cancelHeld = { hour: 3, cancel: true, isHeld: true } as const;
+
+/** The code before a pause changes, and the new code begins nothing. */
+function held(change: string, before: Code, after: Code, did: NonNullable<Effects['did']>): Story {
+  return {
+    name: `${change} is held`,
+    code: [...before, pause],
+    events: [{ waitingAt: 'pause', deploy: [...after, pause, { step: 'ship' }] }, cancelHeld],
+    expect: { state: 'CANCELLED', did },
+  };
+}
 
 export const deploys: readonly Story[] = [
   {
@@ -12,11 +25,102 @@ export const deploys: readonly Story[] = [
     events: [{ waitingAt: 'pause', deploy: [{ step: 'c', returns: 'new' }, { step: 'a' }, pause, { step: 'd' }] }],
     expect: { state: 'SUCCEEDED', did: ['a', 'b', 'c', 'd'], got: { a: 'a', c: 'c' } },
   },
+  held('a renamed step', [price], [{ step: 'price v2' }], ['price']),
+  held(
+    'a renamed step in a branch',
+    [{ all: [price, pack] }],
+    [{ all: [[price], [{ step: 'pack v2' }]] }],
+    [['price', 'pack']],
+  ),
+  held('a step before a stored one', [price], [{ step: 'audit' }, price], ['price']),
+  held('a sleep before a stored step', [price], [later, price], ['price']),
+  held('a call before a stored step', [price], [{ call: 'audit', child: [{ step: 'in child' }] }, price], ['price']),
+  held(
+    'a step in each turn of a loop',
+    [price, pack],
+    [{ step: 'log 1' }, price, { step: 'log 2' }, pack],
+    ['price', 'pack'],
+  ),
+  held('the old branch of a true patch', [patch], [{ step: 'old check' }], ['new check']),
   {
-    name: 'an added or renamed step runs although the run has passed its place',
-    code: [{ step: 'price' }, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ step: 'audit' }, { step: 'price v2' }, pause] }],
-    expect: { state: 'SUCCEEDED', did: ['price', 'audit', 'price v2'] },
+    name: 'a step that is moved before a stored one is held',
+    code: [price, pause, pack],
+    events: [{ waitingAt: 'pause', deploy: [pack, price, pause] }, cancelHeld],
+    expect: { state: 'CANCELLED', did: ['price'] },
+  },
+  {
+    name: 'a step that a rollback brings back is held',
+    code: [pause, pack, later],
+    events: [
+      { waitingAt: 'later', deploy: [pause, price, pack, later] },
+      { ...cancelHeld, hour: 7 },
+    ],
+    expect: { state: 'CANCELLED', did: ['pack'] },
+  },
+  {
+    name: 'a step with catchUp runs although the run has passed its place',
+    code: [price, pause],
+    events: [{ waitingAt: 'pause', deploy: [{ step: 'audit', catchUp: true }, price, pause, pack] }],
+    expect: { state: 'SUCCEEDED', did: ['price', 'audit', 'pack'] },
+  },
+  {
+    name: 'a step with catchUp does not hide a renamed one',
+    code: [price, pause],
+    events: [
+      { waitingAt: 'pause', deploy: [{ step: 'audit', catchUp: true }, { step: 'price v2' }, pause] },
+      cancelHeld,
+    ],
+    expect: { state: 'CANCELLED', did: ['price', 'audit'] },
+  },
+  {
+    name: 'a step runs where only waits have followed',
+    code: [price, pause],
+    events: [{ waitingAt: 'pause', deploy: [price, { step: 'audit' }, pause] }],
+    expect: { state: 'SUCCEEDED', did: ['price', 'audit'] },
+  },
+  {
+    name: 'a step that has only failed tries can be renamed',
+    code: [{ step: 'charge', tries: 2, fails: 1 }],
+    events: [{ waitingAt: 'charge', deploy: [{ step: 'charge v2' }] }],
+    expect: { state: 'SUCCEEDED', did: ['charge', 'charge v2'] },
+  },
+  {
+    name: 'a replay goes on after the step before its failure was removed',
+    code: [price, { step: 'ship', fails: 1 }],
+    events: [
+      { hour: 1, deploy: [{ step: 'ship' }] },
+      { hour: 2, replay: true },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['price', 'ship', 'ship'] },
+  },
+  {
+    name: 'a widened wait keeps its signal and its reply',
+    code: [{ waitFor: 'ask' }, price, pause],
+    events: [
+      { hour: 1, signal: 'ask', value: 'first' },
+      {
+        waitingAt: 'pause',
+        deploy: [{ oldest: 'one', among: ['ask', 'close'] }, price, pause, { oldest: 'two', among: ['ask', 'close'] }],
+      },
+      { hour: 4, signal: 'close' },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['price'], got: { one: 'ask: first', two: 'close: close' } },
+  },
+  {
+    name: 'a narrowed wait keeps its signal',
+    code: [{ oldest: 'one', among: ['ask', 'close'] }, price, pause],
+    events: [
+      { hour: 1, signal: 'ask', value: 'first' },
+      { waitingAt: 'pause', deploy: [{ waitFor: 'ask' }, price, pause, { waitFor: 'ask' }] },
+      { hour: 4, signal: 'ask', value: 'second' },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['price'], got: { ask: 'first', 'ask #2': 'second' } },
+  },
+  {
+    name: 'a status is stored although an earlier one was removed',
+    code: [{ status: 'new' }, price, pause],
+    events: [{ waitingAt: 'pause', deploy: [price, pause, { status: 'done' }] }],
+    expect: { state: 'SUCCEEDED', status: 'done' },
   },
   {
     name: 'a name cannot change its kind',
@@ -63,7 +167,7 @@ export const deploys: readonly Story[] = [
     name: 'patched is true after the wait, although an earlier step was renamed',
     code: [{ step: 'price' }, { waitFor: 'paid' }],
     events: [
-      { waitingAt: 'paid', deploy: [{ step: 'price v2' }, { waitFor: 'paid' }, patch] },
+      { waitingAt: 'paid', deploy: [{ step: 'price v2', catchUp: true }, { waitFor: 'paid' }, patch] },
       { hour: 1, signal: 'paid' },
     ],
     expect: { state: 'SUCCEEDED', did: ['price', 'price v2', 'new check'] },

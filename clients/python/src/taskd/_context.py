@@ -24,7 +24,7 @@ from ._model import Duration, Json, RunOptions, fields_of, run_fields_of
 from ._packing import pack
 from ._payloads import Payload
 from ._payments import correct_batch
-from ._processor import Processor
+from ._processor import Processor, checked_catch_up
 from ._restart import Restart
 from ._retry import Retry, checked_retry
 from ._sending import carried
@@ -180,14 +180,20 @@ class _BaseContext:
         undo_retry: Retry | None,
         uses: Mapping[str, int] | None,
         cancellable: bool,
+        catch_up: bool | None,
         returns: Any,
     ) -> _Step:
         """Checks the arguments of `step`."""
         retry, limit = checked_retry(retry) or self._processor.step_retry, checked_timeout(name, timeout)
         typed = self._conversion(name, returns, work)
         declared = declared_undo(name, undo, undo_retry, retry=retry, timeout=limit, typed=typed)
-        ask = self._journal.ask("step", name, cancellable, checked_uses(uses), declared)
+        ask = self._journal.ask(
+            "step", name, cancellable, checked_uses(uses), declared, catch_up=self._catches_up(catch_up)
+        )
         return _Step(ask, work, retry, limit, typed)
+
+    def _catches_up(self, given: bool | None) -> bool:
+        return self._processor.catch_up if given is None else checked_catch_up(given)
 
     def _carried(self, step: _Step, result: object) -> Json:
         """Returns the fields to store for a step. The work is done, so the value need not fit its annotation."""
@@ -302,6 +308,7 @@ class Context(_BaseContext):
         undo_retry: Retry | None = None,
         uses: Mapping[str, int] | None = None,
         cancellable: bool = True,
+        catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
         """Calls `work(idempotency_key)`, unless its result is stored. Returns it as `returns`, or as `work` annotates.
@@ -320,6 +327,9 @@ class Context(_BaseContext):
         `asyncio.to_thread`. A try that takes longer is given up, and its outcome is unknown.
 
         With `uses`, each try first pays these costs to their budgets. A long wait for that takes no slot.
+
+        With `catch_up=True`, it may also begin in a run that has already passed this place in the code, as after a
+        deploy that has added it. Otherwise such a run waits for code that fits it. The task sets the default.
         """
         if self._before_step is not None and name not in self._journal.turns.stored:
             self._before_step(name)
@@ -332,6 +342,7 @@ class Context(_BaseContext):
             undo_retry=undo_retry,
             uses=uses,
             cancellable=cancellable,
+            catch_up=catch_up,
             returns=returns,
         )
         return step.typed(self._execute(step))
@@ -380,13 +391,19 @@ class Context(_BaseContext):
         """Returns False if the run has passed this place under older code. The answer is stored."""
         return self._on_loop(self._journal.patched(name))
 
-    def sleep(self, name: str, duration: Duration | datetime) -> None:
+    def sleep(self, name: str, duration: Duration | datetime, *, catch_up: bool | None = None) -> None:
         """Sleeps for a duration or until a time, without a slot."""
-        self._on_loop(self._journal.wait("sleep", name, _sleep(duration)))
+        self._on_loop(self._journal.wait("sleep", name, _sleep(duration), catch_up=self._catches_up(catch_up)))
 
     @overload
     def wait_for(
-        self, name: str, *, timeout: Duration | None = None, until: datetime | None = None, returns: Any = None
+        self,
+        name: str,
+        *,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        catch_up: bool | None = None,
+        returns: Any = None,
     ) -> Any: ...
     @overload
     def wait_for(
@@ -395,6 +412,7 @@ class Context(_BaseContext):
         *,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        catch_up: bool | None = None,
         returns: Any = None,
     ) -> Message: ...
     def wait_for(
@@ -403,20 +421,23 @@ class Context(_BaseContext):
         *,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
         """Waits for the next signal with this name, without a slot. Returns its value, or raises `WaitTimeout`.
 
-        With a list, it takes the oldest signal that has one of these names, and returns a `Message`. Such waits are
-        identified by their order in the run, so later code may add names to a list. With `until` instead of `timeout`,
-        a wait still gets a signal that arrived before that time, even if the time has passed.
+        With a list, it takes the oldest signal that has one of these names, and returns a `Message`. Later code
+        may add names to a wait. With `until` instead of `timeout`, a wait still gets a signal that arrived before
+        that time, even if the time has passed.
 
         To reply to a single name, wait for a list with that name. Don't wait for a list inside a step.
 
         Raises `InvalidRequest` if the task's `signals` lack a name, or if the signal can't be decoded or doesn't fit.
         """
         signals = self._signals_of(name)
-        stored = self._on_loop(self._journal.receive(signals, _wait(timeout, until)))
+        stored = self._on_loop(
+            self._journal.receive(signals, _wait(timeout, until), catch_up=self._catches_up(catch_up))
+        )
         value = self._received(signals, stored, returns)
         if isinstance(signals, str):
             return value
@@ -440,21 +461,26 @@ class Context(_BaseContext):
         undo_retry: Retry | None = None,
         keep: bool = False,
         cancellable: bool = True,
+        catch_up: bool | None = None,
         returns: Any = None,
         **options: Unpack[CallOptions],
     ) -> Any:
         """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`.
 
-        `undo`, `undo_retry` and `cancellable` are as for `step`. A task's arguments are checked when the child is
-        submitted, and not when the run resumes. Each call has a child of its own, so it must switch off a task's
-        `idempotency_key`, and the `overlap` "skip", with None.
+        `undo`, `undo_retry`, `cancellable` and `catch_up` are as for `step`. A task's arguments are checked when the
+        child is submitted, and not when the run resumes. Each call has a child of its own, so it must switch off a
+        task's `idempotency_key`, and the `overlap` "skip", with None.
 
         A child that has succeeded keeps its work. So if it has steps with an `undo`, and this run undoes its own, the
         call needs an `undo`, or `keep=True` to leave that work in place. Otherwise the run gets `is_undo_incomplete`.
         """
         child = self._child(name, processor, arguments, app, options, keep=_checked_keep(name, keep, undo))
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
-        value = self._on_loop(self._journal.wait("call", name, child, cancellable=cancellable, undo=declared))
+        value = self._on_loop(
+            self._journal.wait(
+                "call", name, child, catch_up=self._catches_up(catch_up), cancellable=cancellable, undo=declared
+            )
+        )
         return self._conversion(name, returns, processor)(value)
 
     def _note(self, take: Callable[..., Awaitable[None]], *given: object) -> None:
@@ -502,6 +528,7 @@ class AsyncContext(_BaseContext):
         undo_retry: Retry | None = None,
         uses: Mapping[str, int] | None = None,
         cancellable: bool = True,
+        catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
         if self._before_step is not None and name not in self._journal.turns.stored:
@@ -515,6 +542,7 @@ class AsyncContext(_BaseContext):
             undo_retry=undo_retry,
             uses=uses,
             cancellable=cancellable,
+            catch_up=catch_up,
             returns=returns,
         )
         executing = self._execute(step)
@@ -565,12 +593,18 @@ class AsyncContext(_BaseContext):
     async def patched(self, name: str) -> bool:
         return await self._journal.patched(name)
 
-    async def sleep(self, name: str, duration: Duration | datetime) -> None:
-        await self._journal.wait("sleep", name, _sleep(duration))
+    async def sleep(self, name: str, duration: Duration | datetime, *, catch_up: bool | None = None) -> None:
+        await self._journal.wait("sleep", name, _sleep(duration), catch_up=self._catches_up(catch_up))
 
     @overload
     async def wait_for(
-        self, name: str, *, timeout: Duration | None = None, until: datetime | None = None, returns: Any = None
+        self,
+        name: str,
+        *,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        catch_up: bool | None = None,
+        returns: Any = None,
     ) -> Any: ...
     @overload
     async def wait_for(
@@ -579,6 +613,7 @@ class AsyncContext(_BaseContext):
         *,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        catch_up: bool | None = None,
         returns: Any = None,
     ) -> AsyncMessage: ...
     @watched
@@ -588,10 +623,11 @@ class AsyncContext(_BaseContext):
         *,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
         signals = self._signals_of(name)
-        stored = await self._journal.receive(signals, _wait(timeout, until))
+        stored = await self._journal.receive(signals, _wait(timeout, until), catch_up=self._catches_up(catch_up))
         value = self._received(signals, stored, returns)
         if isinstance(signals, str):
             return value
@@ -612,12 +648,15 @@ class AsyncContext(_BaseContext):
         undo_retry: Retry | None = None,
         keep: bool = False,
         cancellable: bool = True,
+        catch_up: bool | None = None,
         returns: Any = None,
         **options: Unpack[CallOptions],
     ) -> Any:
         child = self._child(name, processor, arguments, app, options, keep=_checked_keep(name, keep, undo))
         declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
-        calling = self._journal.wait("call", name, child, cancellable=cancellable, undo=declared)
+        calling = self._journal.wait(
+            "call", name, child, catch_up=self._catches_up(catch_up), cancellable=cancellable, undo=declared
+        )
         value = await (calling if cancellable else self._journal.branches.despite_groups(calling))
         return self._conversion(name, returns, processor)(value)
 

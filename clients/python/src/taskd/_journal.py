@@ -40,7 +40,9 @@ from ._lease import Lease, logger
 from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
+from ._numbered import StoredWaits
 from ._output import Emitted, Output
+from ._past import Past
 from ._payloads import Payload
 from ._payments import Payment, Payments
 from ._restart import RETURN_RESTART
@@ -123,6 +125,9 @@ class Journal:
     """The code has come to a step or a call with `cancellable=False`."""
     _refused: str | None = None
     """The first step or call without an undo that has not begun because of the cancel."""
+    _latest: float = -1
+    """The highest place among the outcomes that the code has got, except those that are aside."""
+    _has_branched = False
 
     def __init__(self, lease: Lease) -> None:
         self.run_id: str = lease.run["id"]
@@ -144,6 +149,8 @@ class Journal:
         self._used: set[str] = set()
         self._trail: dict[tuple[str, bool], None] = {}
         """The entries that the code has asked for (False), and whose outcomes it has got (True), in that order."""
+        self._aside: set[str] = set()
+        """The entries of the asks that are aside."""
         self._patches: dict[str, bool] = {}
         self._numbers: dict[tuple[str, str], int] = {}
         """The entry is `charge #2` if the processor has caught the error of `charge`, and begins that step again."""
@@ -191,6 +198,16 @@ class Journal:
         return SignalWaits()
 
     @cached_property
+    def _stored_waits(self) -> StoredWaits:
+        return StoredWaits(self.turns.stored, self._used)
+
+    @cached_property
+    def _past(self) -> Past | None:
+        """A cancelled run is exempt."""
+        run = self._lease.run
+        return Past(self.turns, self._check_past) if run.get("steps") and not run.get("isCancelled") else None
+
+    @cached_property
     def _wait_groups(self) -> WaitGroups:
         return WaitGroups(self.branches, self.turns, self._post_in_order)
 
@@ -198,14 +215,16 @@ class Journal:
     def _notes(self) -> Notes:
         return Notes(self._lease, self.turns, self._store_note)
 
-    def ask(self, kind: str, name: str, cancellable: bool, uses: Costs, undo: Undo | None = None) -> Ask:
+    def ask(
+        self, kind: str, name: str, cancellable: bool, uses: Costs, undo: Undo | None = None, *, catch_up: bool
+    ) -> Ask:
         is_nested = self._is_in_step()
         if undo is not None:
             self._check_undo(name, undo)
             # What has an undo never begins after a cancel. A call that has begun may go on.
             if self._lease.run.get("isCancelled") and (kind == "step" or name not in self.turns.stored):
                 cancellable = True
-        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo)
+        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, is_aside=catch_up or is_nested)
 
     def _check_undo(self, name: str, undo: Undo) -> None:
         if self._is_in_step():
@@ -315,10 +334,17 @@ class Journal:
         return Try(last.name, key, stored.get("tries", 0) + 1, payment, enclosing)
 
     async def wait(
-        self, kind: str, name: str, fields: Json | Exception, *, cancellable: bool = True, undo: Undo | None = None
+        self,
+        kind: str,
+        name: str,
+        fields: Json | Exception,
+        *,
+        catch_up: bool,
+        cancellable: bool = True,
+        undo: Undo | None = None,
     ) -> Payload:
         """Opens a sleep or a call, and returns its value. An error is raised only if that is not stored."""
-        ask = self.ask(kind, name, cancellable, {}, undo)
+        ask = self.ask(kind, name, cancellable, {}, undo, catch_up=catch_up)
         self._has_spared_work |= not cancellable
         if undo and not isinstance(fields, Exception):
             fields = fields | {"hasUndo": True}
@@ -330,17 +356,21 @@ class Journal:
             self.turns.leave(ask)
         return Payload.of(self._handed(ask, stored), "value")
 
-    async def receive(self, signals: str | Sequence[str], fields: Json) -> Json:
+    async def receive(self, signals: str | Sequence[str], fields: Json, *, catch_up: bool) -> Json:
         """Waits for a signal with this name, or for the oldest with one of these. Returns the stored wait."""
         if not isinstance(signals, str):
             self.check_outside_steps("wait_for with a list")
         wait = await self._signal_waits.begin(signals)
-        ask = self.ask("waitFor", signals if isinstance(signals, str) else list_entry(wait.number), True, {})
+        if isinstance(signals, str) and self._is_in_step():  # Each try of that step must come to the same entries.
+            wait.found = signals, self._numbers.get(("waitFor", signals), 1)
+        signal, number = wait.found = wait.found or self._stored_waits.find(signals)
+        ask = self.ask("waitFor", list_entry(number) if signal is None else signal, True, {}, catch_up=catch_up)
+        if signal is not None:
+            self._numbers[ask.kind, signal] = number
         try:
             stored = await self._claim(ask)
             self._signal_waits.asked(ask.entry)
-            named = {"names": list(signals)} if wait.number else {"name": signals}
-            number = wait.number or self._numbers.get((ask.kind, ask.name), 1)
+            named = {"names": list(signals)} if wait.is_list else {"name": signals}
             stored = await self._wait(ask, stored, {**named, **fields, "number": number})
         except asyncio.CancelledError:
             wait.is_given_up = True
@@ -353,7 +383,7 @@ class Journal:
             self.turns.leave(ask)
         self._signal_waits.end(wait)
         self._signal_waits.handed(ask.entry)
-        if not wait.number:
+        if signal is not None:
             self._free(ask)
         return self._handed(ask, stored)
 
@@ -361,7 +391,11 @@ class Journal:
         """Begins to store the status at once, so the result need not be awaited."""
         self.check_outside_steps("set_status")
         self._check("set_status")
-        return self._noted(self._notes.status(value))
+        return self._noted(self._notes.status(value, self._latest, may_be_overtaken=self._may_be_overtaken))
+
+    @property
+    def _may_be_overtaken(self) -> bool:
+        return self._has_branched or len(self._threads) > 1 or len(self.branches.tasks) > 1
 
     def reply(self, wait: Json, value: object) -> Coroutine[Any, Any, None]:
         """Like `status`. `wait` is the result of `receive`."""
@@ -394,7 +428,7 @@ class Journal:
             with self.turns.paused():
                 await self._commit()
                 self._patches[name] = (await self._post("patches", body))["patched"]
-        self._trail[entry, False] = None
+        self._asked(entry, is_aside=True)
         return self._patches[name]
 
     def failure_fields(self, error: BaseException | None) -> Json:
@@ -418,7 +452,7 @@ class Journal:
 
     def suspension_fields(self) -> Json:
         known = {"knownEntries": self.turns.known} | self.acceptance.fields("suspensions")
-        return known | (self.throttle.fields() if self.throttle else {})
+        return known | (self.throttle.fields() if self.throttle else self._past.fields() if self._past else {})
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
@@ -601,7 +635,8 @@ class Journal:
         self._check(name)
         entry = entry_name(name, number := self._numbers.get((kind, name), 1))
         stored = self.turns.stored.get(entry, {})
-        self._trail[entry, False] = None
+        self._asked(entry, is_aside=ask.is_aside)
+        self._has_branched |= len(self.branches.tasks) > 1
         self._threads.add(calling_thread.get())
         self._spared_count += not ask.is_cancellable
         if self.undoing and not (ask.is_undo or ask.is_nested):
@@ -632,6 +667,23 @@ class Journal:
         self.turns.enter(ask, entry)
         await self._let_threads_repeat(stored)
         return stored
+
+    def _asked(self, entry: str, *, is_aside: bool) -> None:
+        self._trail[entry, False] = None
+        if is_aside:
+            self._aside.add(entry)
+        if self._past:
+            self._past.asked(entry)
+
+    async def _check_past(self) -> tuple[set[str], Json]:
+        asked = {entry for entry, _ in self._trail}
+        body = {
+            "trail": self._told_trail(),
+            "catchUp": list(map(self._name_of, self._aside - self.turns.stored.keys())),
+        }
+        verdict: Json = await self._post("checks", body)
+        held = set(verdict["held"])
+        return asked, verdict | {"held": [each for each in asked if self._name_of(each) in held]}
 
     def _is_refused(self, ask: Ask) -> bool:
         if not (ask.is_cancellable and self._lease.run.get("isCancelled")):
@@ -672,15 +724,18 @@ class Journal:
             with self.spans.call(ask.name, fields["run"]):
                 return await self._store("calls", ask.entry, {"name": ask.name, **fields})
         operation, body = ("sleeps", {"name": ask.name, **fields}) if ask.kind == "sleep" else ("waits", fields)
-        self.turns.learn(ask.entry, await self._wait_groups.open(operation, body))
+        self.turns.learn(ask.entry, await self._wait_groups.open(operation, body | self._aside_fields(ask.entry)))
+
+    def _aside_fields(self, entry: str) -> Json:
+        return {"catchUp": True} if entry in self._aside else {}
 
     def _noted(self, note: Note) -> Coroutine[Any, Any, None]:
-        self._trail[note.entry, False] = None
+        self._asked(note.entry, is_aside=True)
         return self._await_note(note)
 
     async def _await_note(self, note: Note) -> None:
         # A cancel goes to the next step or wait instead, so that a sender gets its reply.
-        ask = self.ask("step", note.entry, False, {})
+        ask = self.ask("step", note.entry, False, {}, catch_up=True)
         try:
             await self._claim(ask)
             await note.stored()
@@ -691,7 +746,7 @@ class Journal:
     async def _store_note(self, operation: str, entry: str, body: Json) -> None:
         self._lease.is_repeating = False
         await self._commit()
-        await self._store(operation, entry, body)
+        self.turns.learn(entry, await self._post_in_order(operation, body))
 
     async def _let_threads_repeat(self, stored: Json) -> None:
         """Before anything new, lets other threads emit their values again, which are known by position.
@@ -717,6 +772,8 @@ class Journal:
 
     def _got(self, entry: str, stored: Json) -> None:
         self._trail[entry, False] = self._trail[entry, True] = None
+        if not (stored.get("isAside") or entry in self._aside):
+            self._latest = max(self._latest, stored.get("place", -1))
         if not stored.get("isSeen"):
             self.output.is_new, self._lease.is_repeating = True, False
 
@@ -773,6 +830,9 @@ class Journal:
 
     async def _announce(self, ask: Ask, enclosing: tuple[Payment, ...] = ()) -> Payment | None:
         """Returns when the ask may begin, and has paid what it uses."""
+        if self._past and self._past.may_hold(ask):
+            await self.turns.beginning(ask)
+            await self._past.passed(ask)
         await self.turns.beginning(ask)
         if self._has_ended:
             self._check(ask.name)
@@ -826,7 +886,7 @@ class Journal:
         return True
 
     async def _store(self, operation: str, entry: str, body: Json) -> None:
-        self.turns.learn(entry, await self._post_in_order(operation, body))
+        self.turns.learn(entry, await self._post_in_order(operation, body | self._aside_fields(entry)))
 
     async def _post_in_order(self, operation: str, body: Json) -> Json:
         return await self._post(operation, body | {"inOrder": True})
@@ -846,7 +906,7 @@ class Journal:
 
     async def _post_after_output(self, operation: str, body: Json) -> Any:
         try:
-            if operation != "starts":  # A refused value must not keep the undos from being stored.
+            if operation not in ("starts", "checks"):  # A refused value must not keep the undos from being stored.
                 await (self.output.store_all() if self.undoing else self.output.flush())
             return await self._lease.post(operation, body | self.acceptance.fields(operation))
         finally:

@@ -50,10 +50,10 @@ class AsyncMessage(_BaseMessage):
 
 def signal_payload(stored: Json, awaited: str | Sequence[str]) -> Payload:
     """Raises `InvalidRequest` if the code must not get the signal."""
-    name = stored.get("signal", awaited)
-    if not isinstance(awaited, str) and name not in awaited:
-        cause = f"this run has stored signal {name!r} for this wait, but the code now waits for {', '.join(awaited)}"
-        raise InvalidRequest(f"{cause}: keep the name in the list, and put a new wait with a list behind patched")
+    name, names = stored.get("signal", awaited), [awaited] if isinstance(awaited, str) else awaited
+    if name not in names:
+        cause = f"this run has stored signal {name!r} for this wait, but the code now waits for {', '.join(names)}"
+        raise InvalidRequest(f"{cause}: keep the name in the list, or put the change behind patched")
     if stored.get("form") == "undecodable":
         raise InvalidRequest(
             f"signal {name!r} can't be decoded (it is not JSON): send it from a client without a codec"

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from ._errors import InvalidRequest, TaskdError
 from ._lease import Lease
 from ._model import Json
+from ._numbered import StoredStatuses, status_entry
 from ._packing import json_text, pack
 from ._payloads import Payload
 from ._turns import Turns
@@ -37,19 +38,20 @@ class Note:
 class Notes:
     def __init__(self, lease: Lease, turns: Turns, store: Callable[[str, str, Json], Awaitable[None]]) -> None:
         self._lease, self._turns, self._store = lease, turns, store
-        self._statuses = 0
+        self._statuses = StoredStatuses(turns.stored)
         self._replied: set[str] = set()
         self._order = asyncio.Lock()
 
-    def status(self, value: object) -> Note:
+    def status(self, value: object, latest: float, *, may_be_overtaken: bool) -> Note:
+        """See `StoredStatuses.find`."""
         payload = pack(value, "the status", "note")
         if (size := len(json_text(payload.json).encode(errors="backslashreplace"))) > _STATUS_BYTES_MAX:
             cause = f"the status has {size} bytes; at most {_STATUS_BYTES_MAX} are allowed"
             error = InvalidRequest(f"{cause}: give set_status a summary, and keep the rest elsewhere")
             error.code = "TOO_LARGE"
             raise error
-        self._statuses += 1
-        return self._add(f"taskd.status #{self._statuses}", "statuses", {"number": self._statuses}, payload)
+        number = self._statuses.find(latest, payload.json, may_be_overtaken=may_be_overtaken)
+        return self._add(status_entry(number), "statuses", {"number": number}, payload)
 
     def reply(self, wait: str, signal: str, value: object) -> Note:
         """`wait` is the entry of the wait that has got the signal."""

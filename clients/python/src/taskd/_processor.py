@@ -84,7 +84,7 @@ class Processor(Submittable[R], Generic[P, R]):
         functools.update_wrapper(self, self.function, updated=())
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
-        self.batch = batch
+        self.batch, self.catch_up = batch, False
         kind = _Signature if batch is None else _BatchSignature
         self._signature = kind(self.function, plain_json, self._checks_arguments)
 
@@ -399,3 +399,9 @@ class _BatchSignature(_Signature):
 
 def _item_type(annotation: Any) -> Any:
     return (*get_args(annotation), Any)[0]
+
+
+def checked_catch_up(given: object) -> bool:
+    if not isinstance(given, bool):
+        raise TypeError(f"catch_up is {given!r}: give True or False")
+    return given

@@ -15,8 +15,9 @@ from ._model import Json
 @dataclass(eq=False)
 class SignalWait:
     signals: frozenset[str]
-    number: int
-    """Counts the run's waits with a list from 1. 0 for a wait with a single name."""
+    is_list: bool
+    found: tuple[str | None, int] | None = None
+    """See `StoredWaits.find`."""
     is_given_up: bool = False
     """It has lost a race, and stays open. The next wait for the same signals takes it over."""
 
@@ -25,7 +26,6 @@ class SignalWaits:
     def __init__(self) -> None:
         self._open: dict[str, SignalWait] = {}
         """By the names of their signals."""
-        self._lists = 0
         self._asked: set[str] = set()
         self._handed: dict[str, WatchedTask | None] = {}
         """The entries whose outcomes the code has got. With a task: only once the code has looked at that."""
@@ -38,13 +38,12 @@ class SignalWaits:
             await asyncio.sleep(0)  # A loser that was just cancelled has yet to give up its names.
         for name in sorted(filter(self._open.__contains__, names)):
             rival = self._open[name]
-            if rival.is_given_up and rival.signals == names and is_list == bool(rival.number):
+            if rival.is_given_up and rival.signals == names and is_list == rival.is_list:
                 rival.is_given_up = False
                 return rival
             cause = f"wait_for {name!r} is used twice at the same time, because the earlier wait is still open"
             raise InvalidRequest(f"{cause}: await that wait, or let it end with timeout or until instead of a race")
-        self._lists += is_list
-        wait = SignalWait(names, self._lists if is_list else 0)
+        wait = SignalWait(names, is_list)
         self._open.update(dict.fromkeys(names, wait))
         return wait
 

@@ -67,6 +67,7 @@ _REMEDIES = {
     "paused": "pause its job with update_job",
     "set": "give it to sync_jobs",
     "step_retry": "give it to worker.attach",
+    "catch_up": "give it to worker.attach",
 }
 
 

@@ -97,7 +97,7 @@ class _RecordedSpans(Spans):
         span.end(max(start, _nanoseconds(stored.get("ended"))))
 
     def fields(self, operation: str) -> Json:
-        if operation in ("starts", "patches"):
+        if operation in ("starts", "checks", "patches"):
             return {}
         traceparent = active_traceparent() if operation == "calls" else _traceparent(self._span)
         return {"traceparent": traceparent} if traceparent else {}

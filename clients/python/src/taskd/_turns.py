@@ -55,6 +55,8 @@ class Ask:
     """It is the undo of another step."""
     marked_key: str | None = None
     """The idempotency key of the try that the server has marked."""
+    is_aside: bool = False
+    """It may begin in the run's past: it has `catch_up`, or is nested, a status or a reply."""
     is_throttled: bool = False
     entry: str = ""
     """Its name in the journal, once it has claimed one."""
@@ -100,6 +102,10 @@ class Turns:
         """The fetch that asks when to leave, unless the code has gone on since."""
         self._must_leave = False
         branches.on_end = lease.on_stop_waits = self._plan
+
+    @property
+    def is_suspended(self) -> bool:
+        return self._suspension.has_begun
 
     def enter(self, ask: Ask, entry: str) -> None:
         self._asks.pop(ask.entry, None)
@@ -198,8 +204,8 @@ class Turns:
         if thread:
             self._suspension.waiting_threads.discard(thread)
 
-    async def park_until(self, ask: Ask, request: Task) -> None:
-        """Like `park`, for an ask that waits for budgets. Returns when the request has its answer."""
+    async def park_until(self, ask: Ask, request: asyncio.Future[Any]) -> None:
+        """Like `park`, for an ask that waits for budgets or for other asks. Returns when the request is done."""
 
         def release(_: object) -> None:
             if ask in self._parked and not (self._suspension.has_begun or self._has_ended):
@@ -422,7 +428,6 @@ def entry_of(stored: Json) -> str:
 
 
 def list_entry(number: int) -> str:
-    """The entry of a wait with a list doesn't depend on the list, so that later code can add names."""
     return f"taskd.signals #{number}"
 
 

@@ -29,7 +29,7 @@ from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import Program, refuse_start_on_import, set_up_logging
 from ._pool.threads import InThreads
 from ._preparations import answer_preparations
-from ._processor import BatchDecorator, Decorator, Destination, P, Processor, R
+from ._processor import BatchDecorator, Decorator, Destination, P, Processor, R, checked_catch_up
 from ._retry import Retry, checked_retry
 from ._session import Session
 from ._task import PREPARED, BatchTaskDecorator, Task, TaskDecorator, TaskSettings
@@ -58,7 +58,8 @@ class Worker:
     With `pool="process"` or a `ProcessPool`, each slot is a child process. Each `middleware` gets a run's context, and
     returns a context manager that is entered around the processor, in its thread or child.
 
-    `step_retry` gives each step tries of its own, unless its processor or the step sets others.
+    `step_retry` gives each step tries of its own, unless its processor or the step sets others. In the same way,
+    `catch_up` is the default of that option of steps, calls and waits.
 
     Values keep their types, or are converted to their annotations. With `plain_json`, processors get plain JSON.
 
@@ -84,6 +85,7 @@ class Worker:
         pool: Literal["thread", "process"] | ProcessPool = "thread",
         middleware: Sequence[Middleware] = (),
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         job_set: str | None = None,
         outbox: Source | None = None,
     ) -> None:
@@ -105,8 +107,9 @@ class Worker:
         self._app, self._url, self._slots = app, url, slots
         self._drain_timeout = None if drain_timeout is None else seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "tags": tags, "steps": True}
-        self._profile |= {"announcesSteps": True, "undoesSteps": True}
+        self._profile |= {"announcesSteps": True, "undoesSteps": True, "checksSteps": True}
         self._step_retry = checked_retry(step_retry)
+        self._catch_up = catch_up is not None and checked_catch_up(catch_up)
         if lost_after is not None:
             self._profile["silentMsMax"] = milliseconds(lost_after)
         if zone is not None:
@@ -135,6 +138,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Task[P, R]: ...
     @overload
@@ -145,6 +149,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Task[..., R]: ...
     @overload
@@ -154,6 +159,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         **settings: Unpack[TaskSettings],
     ) -> TaskDecorator: ...
     @overload
@@ -167,6 +173,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         batch: Batch | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Any:
@@ -186,13 +193,13 @@ class Worker:
             task: Task[..., Any] = Task(
                 function, key, self._destination, settings, self._plain_json, batch=checked_batch(batch)
             )
-            self._add(task, step_retry)
+            self._add(task, step_retry, catch_up)
             return task
 
         return register if function is None else register(function)
 
     def attach(
-        self, task: Task[P, R], /, *, step_retry: Retry | None = None
+        self, task: Task[P, R], /, *, step_retry: Retry | None = None, catch_up: bool | None = None
     ) -> Callable[[Callable[..., Any]], Task[P, R]]:
         """Registers the decorated function for a task from `declare_task`, which keeps its types and settings."""
         if not isinstance(task, Task):
@@ -201,7 +208,7 @@ class Worker:
 
         def register(function: Callable[..., Any]) -> Task[P, R]:
             attached = task._attached(function, self._destination)
-            self._add(attached, step_retry)
+            self._add(attached, step_retry, catch_up)
             return attached
 
         return register
@@ -214,6 +221,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[P, R]: ...
     @overload
@@ -224,6 +232,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[..., R]: ...
     @overload
@@ -233,6 +242,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         **options: Unpack[RunOptions],
     ) -> Decorator: ...
     @overload
@@ -246,6 +256,7 @@ class Worker:
         *,
         name: str | None = None,
         step_retry: Retry | None = None,
+        catch_up: bool | None = None,
         batch: Batch | None = None,
         **options: Unpack[RunOptions],
     ) -> Any:
@@ -265,12 +276,12 @@ class Worker:
             processor: Processor[..., Any] = Processor(
                 function, key, self._destination, options, self._plain_json, batch=checked_batch(batch)
             )
-            self._add(processor, step_retry)
+            self._add(processor, step_retry, catch_up)
             return processor
 
         return register if function is None else register(function)
 
-    def _add(self, processor: Processor[..., Any], step_retry: Retry | None) -> None:
+    def _add(self, processor: Processor[..., Any], step_retry: Retry | None, catch_up: bool | None) -> None:
         name, kind = processor.name, "task" if isinstance(processor, Task) else "processor"
         if name in self._processors:
             raise ValueError(f"there are two {kind}s named {name!r}: give one of them another name")
@@ -281,6 +292,7 @@ class Worker:
                 raise TypeError(f"task {name!r}: batch can't be combined with step_retry: leave one of them out")
             logger.warning("processor %r ignores step_retry, because a batch has no steps: leave it out", name)
         processor.step_retry = checked_retry(step_retry) or self._step_retry
+        processor.catch_up = self._catch_up if catch_up is None else checked_catch_up(catch_up)
         self._processors[name] = processor
 
     @overload

@@ -40,7 +40,7 @@ const jobsBody = namedObject('BulkJobsRequest', {
 
 const runsBody = namedObject('BulkRunsRequest', {
   action: namedEnum('BulkRunAction', runActions).describe(
-    '"replay" and "purge" apply to dead runs, and "retry" to runs that wait for one. "erase" needs at least one condition',
+    '"replay" and "purge" apply to dead runs, "retry" to runs that wait for one, and "catchUp" to those that wait for code that fits them. "erase" needs at least one condition',
   ),
   states: z.array(runState).nullish().describe('Default: all states to which the action applies'),
   labels: z
@@ -163,7 +163,7 @@ export const bulkRoutes: readonly Route[] = [
             pins: (changed) => (changed > 0 ? { newerThan: selection.cursorAt!(changed - 1) } : {}),
           };
         }
-        if (given.failure === undefined || action === 'cancel') return selection;
+        if (given.failure === undefined || action === 'cancel' || action === 'catchUp') return selection;
         // Older runs can still die and join the group, so also pin the time of death. Take it from the runs, because
         // our clock can differ from the broker's.
         return { ...selection, pins: () => ({ diedUntil: new Date(selection.lastDiedMs! + 1).toISOString() }) };

@@ -239,6 +239,15 @@ export const runRoutes: readonly Route[] = [
   }),
   route({
     method: 'POST',
+    path: '/runs/{id}/catch-up',
+    id: 'catchUpRun',
+    summary: "Let a flow go on although its code doesn't fit the steps that it has stored so far.",
+    status: 200,
+    answer: run,
+    handle: async ({ client, path }) => runJson(await client.runs.catchUp(path['id']!)),
+  }),
+  route({
+    method: 'POST',
     path: '/runs/{id}/replay',
     id: 'replayRun',
     summary: `Start a dead run again, as a new run. A run is dead if its state is ${deadStates.join(' or ')}.`,

@@ -53,6 +53,7 @@ export const workerSpan: z.ZodOptional<z.ZodString> = z
 const inOrder = z.boolean().optional().describe('The worker gives its code the outcomes in the order of their "place"');
 const traced = { ...named, traceparent: workerSpan, inOrder, accepted };
 const unnamed = { leaseToken, traceparent: workerSpan, inOrder, accepted };
+const catchUp = z.boolean().optional().describe('It may begin in a run that has passed this place in the code');
 const entryCount = z
   .int()
   .min(0)
@@ -98,6 +99,8 @@ export interface StoredStepJson {
   readonly ended?: string | undefined;
   readonly traceparent?: string | undefined;
   readonly isSeen: boolean;
+  readonly isChecked?: boolean | undefined;
+  readonly isAside?: boolean | undefined;
   readonly index?: number | undefined;
   readonly place?: number | undefined;
 }
@@ -146,6 +149,11 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   ended: z.iso.datetime().optional().describe('When it ended, if that is known'),
   traceparent: z.string().optional().describe('For a wait: the span that sent its signal'),
   isSeen: z.boolean().describe('The code had got the step in this state before the run was suspended'),
+  isChecked: z
+    .boolean()
+    .optional()
+    .describe('Until the code has come to each such step and call, it must ask at "checks"'),
+  isAside: z.boolean().optional().describe('It was stored with "catchUp", so its place says nothing about the code'),
   index: z.int().optional().describe("The index of its last entry in the run's journal"),
   place: z.number().optional().describe('Of several steps that have ended, the one with the lowest place wins a race'),
 });
@@ -160,6 +168,7 @@ export function storedStepJson({
   undoes,
   isSeen,
   order,
+  checks,
 }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child } = step;
   const fields = outcome === undefined ? { value: null } : payloadFields('value', outcome.value, valueForm(outcome));
@@ -177,6 +186,7 @@ export function storedStepJson({
     ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
     isSeen,
     ...order,
+    ...checks,
   };
 }
 
@@ -226,13 +236,19 @@ async function addOne(call: StepCall, request: StepRequest): Promise<StoredStepJ
   return storedStepJson(await withExecution(call, (execution) => execution.add(kind, step, number)));
 }
 
+const aside = (catchUp: boolean | undefined): Pick<Step, 'isAside'> => (catchUp ? { isAside: true } : {});
+
 /** The step has the name in the call's body, unless it has its own. */
 function add(
-  call: StepCall & { body: { name?: string } },
+  call: StepCall & { body: { name?: string; catchUp?: boolean | undefined } },
   kind: StepRequest['kind'],
   step: Step,
 ): Promise<StoredStepJson> {
-  return addOne(call, { kind, step: { ...step, name: step.name ?? call.body.name! }, number: 1 });
+  return addOne(call, {
+    kind,
+    step: { ...step, name: step.name ?? call.body.name!, ...aside(call.body.catchUp) },
+    number: 1,
+  });
 }
 
 function resultOf(field: 'result' | 'value', given: unknown): Step {
@@ -249,13 +265,14 @@ const sleepFields = {
   name: named.name,
   delayMs: duration.optional().describe('How long to sleep, counted from when the sleep is first stored'),
   until: instant.optional().describe('When the sleep ends, instead of delayMs'),
+  catchUp,
 };
 const groupedSleep = namedObject('GroupedSleep', sleepFields);
 
-function sleepRequest({ name, delayMs, until }: z.infer<typeof groupedSleep>): StepRequest {
+function sleepRequest({ name, delayMs, until, catchUp }: z.infer<typeof groupedSleep>): StepRequest {
   if ((delayMs === undefined) === (until === undefined)) throw invalidBody('send either delayMs or until');
   const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
-  return { kind: 'sleep', step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times }, number: 1 };
+  return { kind: 'sleep', step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times, ...aside(catchUp) }, number: 1 };
 }
 
 const waitFields = {
@@ -273,10 +290,18 @@ const waitFields = {
     ),
   timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
   until: instant.optional().describe('Instead of timeoutMs. The wait still takes a signal that arrived before then'),
+  catchUp,
 };
 const groupedWait = namedObject('GroupedWait', waitFields);
 
-function waitRequest({ name, names, number, timeoutMs: delayMs, until }: z.infer<typeof groupedWait>): StepRequest {
+function waitRequest({
+  name,
+  names,
+  number,
+  timeoutMs: delayMs,
+  until,
+  catchUp,
+}: z.infer<typeof groupedWait>): StepRequest {
   if ((name === undefined) === (names == null)) throw invalidBody('send either name or names');
   if (delayMs !== undefined && until !== undefined) throw invalidBody('send timeoutMs or until, but not both');
   const signals =
@@ -284,7 +309,7 @@ function waitRequest({ name, names, number, timeoutMs: delayMs, until }: z.infer
       ? { name: listWaitName(number), signalNames: [...new Set(names)] }
       : { name: waitName(name, number), ...(number > 1 && { signalName: name }) };
   const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
-  return { kind: 'waitFor', step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...times }, number };
+  return { kind: 'waitFor', step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...times, ...aside(catchUp) }, number };
 }
 
 function invalidBody(remedy: string): HttpProblem {
@@ -424,6 +449,7 @@ export const workerStepRoutes: readonly Route[] = [
         .optional()
         .describe('Only with "error". The marked try may have had its effect all the same, as after a timeout'),
       isLate,
+      catchUp,
     }),
     status: 200,
     answer: storedStep,
@@ -553,6 +579,7 @@ export const workerStepRoutes: readonly Route[] = [
         .describe('If false, a cancel of the run leaves the child and this call alone'),
       hasUndo: z.boolean().default(false).describe('The call declares an undo. For workers with "undoesSteps"'),
       keep: z.boolean().default(false).describe("Instead of an undo: the child's work stays if the run is undone"),
+      catchUp,
     }),
     status: 200,
     answer: storedStep,
@@ -601,6 +628,31 @@ export const workerStepRoutes: readonly Route[] = [
   }),
   route({
     method: 'POST',
+    path: '/workers/{worker}/checks',
+    id: 'checkSteps',
+    summary: 'Ask whether new steps, calls and waits fit the stored ones. For workers with "checksSteps".',
+    body: namedObject('CheckRequest', {
+      leaseToken,
+      trail: z
+        .array(name)
+        .max(4 * stepsMax)
+        .describe('As for "patches". It includes the new ones'),
+      catchUp: z
+        .array(name)
+        .max(4 * stepsMax)
+        .nullish()
+        .describe('The names in "trail" that will be stored with "catchUp"'),
+    }),
+    status: 200,
+    answer: namedObject('CheckAnswer', {
+      fits: z.boolean().describe('This execution need not ask again'),
+      held: z.array(z.string()).describe('These must not begin until the code has come to all of "missing"'),
+      missing: z.array(z.string()),
+    }),
+    handle: (call) => withExecution(call, ({ steps }) => steps.check(call.body.trail, call.body.catchUp ?? [])),
+  }),
+  route({
+    method: 'POST',
     path: '/workers/{worker}/suspensions',
     id: 'suspendRun',
     summary:
@@ -609,6 +661,11 @@ export const workerStepRoutes: readonly Route[] = [
       leaseToken,
       knownEntries: knownEntries.optional(),
       accepted,
+      mismatch: namedObject('Mismatch', { step: name, missing: name })
+        .optional()
+        .describe(
+          'The first of "held" and of "missing", if these still wait. The run then goes to a worker whose code fits',
+        ),
       ...throttleFields,
       retryAfterMs: duration.optional().describe('Only with "throttle". How long the service takes no calls'),
       error: z.string().optional().describe('Only with "throttle". What the service has answered'),
@@ -621,7 +678,7 @@ export const workerStepRoutes: readonly Route[] = [
       }
       await workers.use(path['worker']!, token, (worker) => {
         worker.accept(body.leaseToken, body.accepted);
-        return worker.suspend(body.leaseToken, throttle, body.knownEntries);
+        return worker.suspend(body.leaseToken, throttle, body.knownEntries, body.mismatch);
       });
     },
   }),

@@ -372,6 +372,10 @@ const profileShape = {
     .boolean()
     .default(false)
     .describe('Only with "announcesSteps". The worker executes undos. Only such workers get runs with "hasUndo"'),
+  checksSteps: z
+    .boolean()
+    .default(false)
+    .describe('Only with "announcesSteps". The worker asks at /workers/{worker}/checks whether its code fits a run'),
   prefetch: z
     .int()
     .min(0)

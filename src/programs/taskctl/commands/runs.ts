@@ -177,6 +177,7 @@ Examples:
     });
 
   addRetryNow(runs, withSession);
+  addCatchUp(runs, withSession);
   addRunLogs(runs, withSession);
   addCancel(runs, withSession);
   return runs;
@@ -205,6 +206,35 @@ function addRetryNow(runs: Command, withSession: WithSession): void {
         }
         await session.client.runs.retryNow(id);
         session.output.done(`${id} is due now`, { id });
+        return undefined;
+      });
+    });
+}
+
+function addCatchUp(runs: Command, withSession: WithSession): void {
+  const catchUp = runs
+    .command('catch-up')
+    .addArgument(runIdArgument('[id]'))
+    .description("let flows go on whose code doesn't fit their steps; their new steps may repeat stored work")
+    .option('--app <name>', 'all runs of this app that wait for fitting code and match the filters, instead of an id');
+  addRunFilter(catchUp, ['SCHEDULED'], '--app')
+    .option('--dry-run', 'with --app: only list the runs')
+    .option('--yes', 'required with --app')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  taskctl runs catch-up 3:1742\n  taskctl runs catch-up --app shop --processor order --yes',
+    )
+    .action((id: string | undefined, flags: { readonly app?: string } & RunFilterFlags & BulkFlags) => {
+      if (id === undefined ? flags.app === undefined : Object.keys(flags).length > 0) {
+        catchUp.error('error: give either the id of a run, or --app with filters');
+      }
+      return withSession(async (session) => {
+        if (id === undefined) {
+          const selection = await selectRuns(session, flags.app!, 'catchUp', flags);
+          return applyInBulk(session, selection, { noun: 'run', done: 'let go on', isDestructive: true }, flags);
+        }
+        await session.client.runs.catchUp(id);
+        session.output.done(`${id} goes on`, { id });
         return undefined;
       });
     });

@@ -20,6 +20,7 @@ import {
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { isAwaitable } from './budgets/payment-rules.js';
 import { keyHashLength } from './erasure/key-hash.js';
+import { mismatchIn } from './steps/mismatch.js';
 
 /** Longer error texts in reports are cut to this length. */
 export const errorLengthMax = 4_096;
@@ -361,9 +362,9 @@ export class HotWriter {
       report.errorCopy && report.errorCopy.length <= errorCopyLengthMax ? report.errorCopy : '',
       report.traceparent ? report.traceparent.slice(0, traceparentLength) : '',
     );
-    const { throttle, awaitedStep, progress, signalsRead, leftArtifacts, accepted } = report;
+    const { throttle, awaitedStep, progress, signalsRead, leftArtifacts, accepted, leftOff } = report;
     if (
-      (throttle ?? awaitedStep ?? progress ?? signalsRead ?? accepted) == null &&
+      (throttle ?? awaitedStep ?? progress ?? signalsRead ?? accepted ?? leftOff) == null &&
       !leftArtifacts?.length &&
       !report.refusedStep &&
       report.unstarted !== true &&
@@ -377,6 +378,8 @@ export class HotWriter {
       awaitedStep: awaitedStep != null && isAwaitable(awaitedStep) ? awaitedStep : null,
       unstarted: report.unstarted || null,
       refusedStep: report.refusedStep?.slice(0, stepNameLengthMax) || null,
+      leftOff:
+        leftOff == null ? null : { underWay: leftOff.underWay?.slice(0, stepsMax) ?? null, ...mismatchIn(leftOff) },
       refusesArguments: report.refusesArguments || null,
       progress: progress ?? null,
       accepted: accepted == null ? null : { ...accepted, waits: accepted.waits?.slice(0, stepsMax) ?? null },

@@ -33,6 +33,7 @@ export interface Observer {
   readonly recalls: { recall(control: Control): void; throttled(throttle: Throttle): void };
   readonly grants: { has(run: number): boolean; leased(row: number, holding: Holding): void };
   readonly jobs: { planned(job: Job): void };
+  readonly mismatches: { parked(row: number): void; unparked(row: number): void };
   readonly runTimers: { set(row: number): void; cancel(row: number): void };
   readonly waitTimers: {
     arm(row: number, wait: WaitTimes): void;

@@ -8,6 +8,7 @@ import type { Decisions } from './decisions.js';
 import type { AppLimits } from './dispatch/app-limits.js';
 import type { Avoidance } from './dispatch/avoidance.js';
 import type { LowMemory } from './dispatch/low-memory.js';
+import type { Mismatches } from './dispatch/mismatches.js';
 import type { PendingReports } from './dispatch/pending-reports.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
 import type { Recalls } from './dispatch/recalls.js';
@@ -47,6 +48,7 @@ export interface Owner {
   readonly preparations: { hold(row: number): void; oldest(): Iterable<number>; unfinished(): TaskEntry[] };
   /** See tasks/waivers.ts. */
   readonly waivers: { add(waiver: Waiver): void };
+  readonly mismatches: Mismatches;
   readonly reports: PendingReports;
   readonly heartbeats: WorkerHeartbeats;
   readonly starts: Starts;

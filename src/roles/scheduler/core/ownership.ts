@@ -29,6 +29,7 @@ import { LeaseEnds } from './dispatch/lease-ends.js';
 import { cutOffMs } from './dispatch/lease-times.js';
 import { Leases } from './dispatch/leases.js';
 import { LowMemory } from './dispatch/low-memory.js';
+import { Mismatches } from './dispatch/mismatches.js';
 import { PendingReports } from './dispatch/pending-reports.js';
 import type { ReadyQueue } from './dispatch/ready-queue.js';
 import { Recalls } from './dispatch/recalls.js';
@@ -93,6 +94,7 @@ export class Ownership implements Owner, Observer {
   readonly starts: Starts;
   readonly recalls: Recalls;
   readonly router: Router;
+  readonly mismatches: Mismatches;
   readonly avoidance: Avoidance;
   readonly appLimits: AppLimits;
   readonly lowMemory: LowMemory;
@@ -136,6 +138,7 @@ export class Ownership implements Owner, Observer {
     this.starts = new Starts(state, sessions, decisions, this.lateStarts, effects);
     this.recalls = new Recalls(state, this, services.allowance);
     this.router = new Router(state, sessions, services.pickers);
+    this.mismatches = new Mismatches(state, this);
     this.avoidance = new Avoidance(state, this);
     this.appLimits = new AppLimits(state.logClock, sessions, services.allowance);
     this.lowMemory = new LowMemory(state, decisions);
@@ -166,7 +169,7 @@ export class Ownership implements Owner, Observer {
     yield* this.#state.gates.admitAll();
     for (const part of [leaseEnds, jobs, runTimers, undoLimits, lateStarts, throttleTimers, waitTimers])
       yield* part.activate();
-    for (const part of [this.lateEnds, this.deadLetterWaits]) yield* part.activate();
+    for (const part of [this.lateEnds, this.deadLetterWaits, this.mismatches]) yield* part.activate();
     this.declarations.activate();
     this.preparations.activate();
     this.isActive = true;
@@ -228,6 +231,7 @@ export class Ownership implements Owner, Observer {
     this.starts.decide();
     this.#refuseInvalidRuns();
     this.waitTimers.decide();
+    this.mismatches.decide();
     this.undoLimits.decide();
     this.deadLetterWaits.decide();
     this.throttleTimers.decide();

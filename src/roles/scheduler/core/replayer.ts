@@ -8,6 +8,7 @@ import {
   replayRulesCheckpoints,
   replayRulesDecisions,
   replayRulesDeclarations,
+  replayRulesDeploys,
   replayRulesErasure,
   replayRulesFirst,
   replayRulesFullDisk,
@@ -44,6 +45,7 @@ import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
 import type { ShardState } from './shard-state.js';
 import { CallMachine } from './steps/call-machine.js';
+import { catchUp } from './steps/left-off.js';
 import { SignalMachine, type Submit } from './steps/signals.js';
 import { noteRunsUnderWay } from './stops/earlier-rules.js';
 import { applyWaiver } from './tasks/waivers.js';
@@ -358,7 +360,10 @@ export class Replayer {
       case RecordType.RUN_HURRY: {
         const message = this.#command(taskd.RunHurry, value, offset);
         if (message === undefined) return false;
-        const problem = hurry(state, this.runs.waiting, message.run, appendMs);
+        const problem =
+          message.catchUp && state.rules >= replayRulesDeploys
+            ? catchUp(state, this.runs.steps, message.run, offset, appendMs)
+            : hurry(state, this.runs.waiting, message.run, appendMs);
         return problem === '' || state.refuse(offset, ErrorCode.CONFLICT, problem);
       }
       case RecordType.RUN_DISCARD: {

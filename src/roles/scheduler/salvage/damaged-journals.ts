@@ -12,7 +12,7 @@ const { StepKind } = taskd;
 
 /** True if the run is suspended, and nothing that it waits for can have happened by `untilMs`. */
 export function sleepsThrough(journal: ReadonlyJournal | undefined, untilMs: number): boolean {
-  if (!journal?.isSuspended) return false;
+  if (!journal?.isSuspended || journal.mismatch !== undefined) return false;
   return [...journal.waits!.values()].every(({ kind, dueMs }) => kind !== StepKind.STEP_KIND_WAIT && dueMs > untilMs);
 }
 

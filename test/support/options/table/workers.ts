@@ -38,6 +38,7 @@ const inStories = { testedIn: 'stories/python' };
 const inRequests = { testedIn: 'admin/http/worker-requests' };
 const inServices = { testedIn: 'admin/http/worker-services' };
 
+const catchUp = { value: true, at: 'isAside' };
 const inUndo = { testedIn: 'admin/http/worker-undo' };
 const inMailbox = { testedIn: 'admin/http/worker-mailbox' };
 
@@ -91,6 +92,7 @@ export const workerOperations: readonly Operation[] = [
       steps: { value: true, at: 'takesSteps' },
       announcesSteps: { value: true, refusal: /only for workers with steps/ },
       undoesSteps: { value: true, refusal: /only for workers that announce their steps/ },
+      checksSteps: { value: true, refusal: /only for workers that announce their steps/ },
       prefetch: { value: 11, at: 'capacity', as: 12 },
       resumable: { value: true, at: 'generation', as: /^[1-9]/ },
       resumes: { testedIn: 'admin/http/resumable-workers' },
@@ -210,6 +212,7 @@ export const workerOperations: readonly Operation[] = [
       leaseToken,
       knownEntries: { testedIn: 'admin/http/http-steps' },
       accepted,
+      mismatch: inStories,
       throttle: { value: true, as: '' },
       budget: { value: 'tokens', at: 'throttle' },
       retryAfterMs: { value: 3_600_500 },
@@ -248,6 +251,7 @@ export const workerOperations: readonly Operation[] = [
       afterEntries: { value: 7, ...failed },
       isUnknown: inUndo,
       isLate: inUndo,
+      catchUp,
     },
   },
   {
@@ -256,6 +260,7 @@ export const workerOperations: readonly Operation[] = [
     given: { ...step.given, delayMs: 3_600_000 },
     rows: {
       ...stepRows,
+      catchUp,
       delayMs: { value: 7_200_500 },
       until: { value: ahead, with: { delayMs: undefined, until: ahead } },
     },
@@ -267,6 +272,7 @@ export const workerOperations: readonly Operation[] = [
       ...stepRows,
       number: { value: 2, with: { name: 'charge' }, refusal: /wait 1 for the signal|is still open/ },
       timeoutMs: { value: 7_200_500, at: 'delayMs' },
+      catchUp,
       names: inMailbox,
       until: inMailbox,
     },
@@ -309,6 +315,7 @@ export const workerOperations: readonly Operation[] = [
       cancellable: { value: false, at: `${step.at}.isSpared`, as: true },
       hasUndo: inUndo,
       keep: { value: true, at: `${step.at}.keepsWork` },
+      catchUp: { ...catchUp, at: `${step.at}.isAside` },
       ...within('run', { ...except(runSettings, 'idempotencyKey', 'idempotencyMs'), ...origins }),
       'run.app': { value: '{app}', at: `${step.at}.app` },
     },
@@ -324,6 +331,12 @@ export const workerOperations: readonly Operation[] = [
       trail: inStories,
       accepted,
     },
+  },
+  {
+    id: 'checkSteps',
+    ...step,
+    given: { ...lease, trail: [] },
+    rows: { leaseToken, trail: inStories, catchUp: inStories },
   },
   {
     id: 'awaitStepChanges',

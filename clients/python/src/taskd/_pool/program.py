@@ -117,22 +117,37 @@ def _main_module() -> dict[str, Any]:
     return {"sys_argv": sys.argv}
 
 
-def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, Batch | None]:
+def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, bool, Batch | None]:
     # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
     decorated = _pickled(processor)
     if isinstance(processor, Task) and not isinstance(decorated, bytes):
         decorated = _pickled(processor._without_settings())
     pickled = decorated if isinstance(decorated, bytes) or isinstance(processor, Task) else _pickled(processor.function)
-    return pickled, processor._destination.app, processor.plain_json, processor.step_retry, processor.batch
+    return (
+        pickled,
+        processor._destination.app,
+        processor.plain_json,
+        processor.step_retry,
+        processor.catch_up,
+        processor.batch,
+    )
 
 
 def _load_processor(
-    name: str, pickled: bytes | str, app: str, plain_json: bool, step_retry: Retry | None, batch: Batch | None
+    name: str,
+    pickled: bytes | str,
+    app: str,
+    plain_json: bool,
+    step_retry: Retry | None,
+    catch_up: bool,
+    batch: Batch | None,
 ) -> Processor[..., Any]:
     function = _unpickled(f"the processor {name!r}", pickled)
     if isinstance(function, Task):
         return function
-    return Processor(function, name, Destination(app), None, plain_json, step_retry, batch)
+    processor: Processor[..., Any] = Processor(function, name, Destination(app), None, plain_json, step_retry, batch)
+    processor.catch_up = catch_up
+    return processor
 
 
 def _pickled(value: object) -> bytes | str:

@@ -66,7 +66,7 @@ class Remote(asyncio.BufferedProtocol):
             if lease.stopping.is_set():  # The run may have left threads and programs behind.
                 self.retire()
             for task, operation in self._posts.items():
-                if operation in ("changes", "starts"):
+                if operation in ("changes", "starts", "checks"):
                     task.cancel()
             if self._posts:  # Store a finished step before the report, even if the child has died since.
                 await asyncio.wait(self._posts)

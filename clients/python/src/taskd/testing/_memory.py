@@ -181,6 +181,7 @@ class MemoryRun:
         value = Payload.of(body, "result").fields("value")
         step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", **value})
         if operation == "waits":
+            step["isChecked"] = True
             step |= {"signals": body["names"]} if "names" in body else {"signal": body["name"]}
         if "hasUndo" in body:
             self._marks.names.add(name)

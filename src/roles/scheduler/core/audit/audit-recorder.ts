@@ -308,7 +308,8 @@ function cancelled(state: ShardState, { run, isSecond, force }: taskd.RunCancel)
   return onRun(state, run, 'run.cancel', null);
 }
 
-function hurried(state: ShardState, { run }: taskd.RunHurry): Changes | undefined {
+function hurried(state: ShardState, { run, catchUp }: taskd.RunHurry): Changes | undefined {
+  if (catchUp) return onRun(state, run, 'run.catch-up', null);
   const about = aboutRun(state, run);
   if (about === undefined) return undefined;
   const row = state.runs.find(run);

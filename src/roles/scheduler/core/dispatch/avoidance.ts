@@ -3,7 +3,8 @@
  * strategy chooses, in three steps. A step that would leave no worker is skipped, so a run never waits for a worker
  * that isn't there.
  *
- * 1. Not a worker that has refused this run's arguments (see refusals.ts), or was unfit for it (see `RunReport.unfit`).
+ * 1. Not a worker that has refused this run's arguments (see refusals.ts), whose code doesn't fit its steps (see
+ *    mismatches.ts), or that was unfit for it (see `RunReport.unfit`).
  * 2. Not a worker that gets only probes (see worker-health.ts), unless the run can be its next probe.
  * 3. Not a worker on which the run has failed; with a sticky strategy, failed twice. If all others are busy, the run
  *    waits `patienceMs` for them, and the runs behind it go first.
@@ -17,6 +18,8 @@ import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { EffectQueue } from '../effects.js';
 import type { Tables } from '../shard-state.js';
+import { mismatchIn } from '../steps/mismatch.js';
+import type { Mismatches } from './mismatches.js';
 import type { ReadyQueue } from './ready-queue.js';
 import { Refusals, type RefusalsOwner } from './refusals.js';
 import { isSticky, type Router } from './router.js';
@@ -46,6 +49,12 @@ export interface Placed {
 
 type State = Tables<'runs' | 'queues' | 'specs' | 'workers' | 'journals' | 'logClock' | 'tasks' | 'ownership'>;
 
+interface AvoidanceOwner extends RefusalsOwner {
+  readonly router: Router;
+  readonly effects: EffectQueue;
+  readonly mismatches: Mismatches;
+}
+
 export class Avoidance {
   readonly health: WorkerHealth;
   readonly refusals: Refusals;
@@ -53,8 +62,10 @@ export class Avoidance {
   readonly #sessions: SessionTable;
   readonly #router: Router;
   readonly #failures: RunFailures;
+  readonly #mismatches: Mismatches;
 
-  constructor(state: State, owner: RefusalsOwner & { readonly router: Router; readonly effects: EffectQueue }) {
+  constructor(state: State, owner: AvoidanceOwner) {
+    this.#mismatches = owner.mismatches;
     const { sessions, router, effects } = owner;
     this.#state = state;
     this.#sessions = sessions;
@@ -74,6 +85,9 @@ export class Avoidance {
     // Bad arguments say nothing about a worker's health.
     if (report.refusesArguments === true) return;
     if (report.unfit !== true) this.refusals.forget(row);
+    const mismatch = mismatchIn(report.leftOff);
+    if (mismatch !== undefined) this.#mismatches.reported(row, session, mismatch);
+    else if (outcome === Outcome.OUTCOME_RESTARTED) this.#mismatches.forget(row);
     if (
       outcome === Outcome.OUTCOME_SUCCEEDED ||
       outcome === Outcome.OUTCOME_DETACHED ||
@@ -124,6 +138,7 @@ export class Avoidance {
 
   ended(row: number): void {
     this.refusals.forget(row);
+    this.#mismatches.forget(row);
     this.#failures.ended(row);
   }
 
@@ -135,7 +150,12 @@ export class Avoidance {
   }
 
   #hasPast(row: number): boolean {
-    return this.#failures.of(row) !== undefined || this.refusals.has(row);
+    return this.#failures.of(row) !== undefined || this.#isChoosy(row);
+  }
+
+  /** True if the run may wait for certain workers without a limit. */
+  #isChoosy(row: number): boolean {
+    return this.refusals.has(row) || this.#mismatches.has(row);
   }
 
   /** True if a leased run, one of whose steps has just failed a try, prefers another worker for the next try. */
@@ -153,7 +173,7 @@ export class Avoidance {
     if (!router.hasFree(queue, monoMs)) return undefined;
     let search: ReturnType<Refusals['search']> | undefined;
     const takersOf = (row: number): SessionFilter | undefined =>
-      this.refusals.has(row) ? (search ??= this.refusals.search(queue))(row) : undefined;
+      this.refusals.has(row) ? (search ??= this.refusals.search(queue))(row) : this.#mismatches.takersOf(queue, row);
     const tryRun = (row: number, patience: 'patient' | 'impatient'): Placed | undefined => {
       const among = this.#narrow(queue, row, patience, monoMs, takersOf(row));
       const session = router.pick(queue, row, monoMs, among);
@@ -162,7 +182,7 @@ export class Avoidance {
     let passed = 0;
     let refused = 0;
     let busy: Set<SessionFilter> | undefined;
-    for (const row of queue.startingWith(runs, first, (each) => this.refusals.has(each))) {
+    for (const row of queue.startingWith(runs, first, (each) => this.#isChoosy(each))) {
       const takers = takersOf(row);
       if (takers !== undefined && (busy?.has(takers) || !router.hasRoom(queue, monoMs, takers))) {
         if (++refused === refusedPassedMax || (busy ??= new Set()).add(takers).size === searchesMax) break;
@@ -178,7 +198,7 @@ export class Avoidance {
 
   /** The workers that may get this run now, busy or not. */
   workersFor(queue: ReadyQueue, row: number, monoMs: number): SessionFilter {
-    const takers = this.refusals.has(row) ? this.refusals.search(queue)(row) : undefined;
+    const takers = this.refusals.has(row) ? this.refusals.search(queue)(row) : this.#mismatches.takersOf(queue, row);
     return this.#router.restrict(queue, this.#narrow(queue, row, 'patient', monoMs, takers));
   }
 
@@ -191,10 +211,12 @@ export class Avoidance {
   waitReason(queue: ReadyQueue, row: number, monoMs: number): OwnReason | undefined {
     const workers = this.#router.responsive(queue, monoMs);
     const failures = this.#failures.of(row);
+    const mayFit = this.#mismatches.takersOf(queue, row);
     const avoided = workers.flatMap((session): OwnReason | [] => {
       const worker = session.info.workerId;
       const standing = this.#standingFor(session, queue, failures);
       if (this.refusals.hasRefused(row, session.info)) return { code: 'workerRefused', worker };
+      if (mayFit?.(session) === false) return { code: 'workerMismatch', worker };
       if (failures?.unfit.includes(worker)) return { code: 'workerUnfit', worker };
       if (standing === undefined) return hasLeft(failures, session, queue) ? { code: 'workerFailed', worker } : [];
       const code = standing.state === 'held back' ? 'workerHeldBack' : 'workerFailing';

@@ -6,6 +6,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { ShardState, Tables } from '../shard-state.js';
 import type { ReadonlyJournal, Wait } from '../steps/journal.js';
+import type { Mismatch } from '../steps/mismatch.js';
 import { type Blockers, childOf, childrenBlockers, noBlockers, type RunAddress, type Search } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { appBlockers, budgetBlockers, paymentBlockers } from './limit-blockers.js';
@@ -22,6 +23,8 @@ export const attemptHold: Hold = {
     const error = bad.get(runs.id.get(row))?.message;
     if (error !== undefined) return { code: 'refusal', error };
     if (journals.awaitsChildren(row)) return { code: 'childrenStop' };
+    const mismatch = journals.mismatchOf(row);
+    if (mismatch !== undefined) return mismatchReason(mismatch);
     return journals.isSuspended(row) ? stepsReason(journals.of(row)!) : undefined;
   },
   // A run that is under way has its place in its key and its job, so the later holds must not answer.
@@ -33,7 +36,7 @@ export const attemptHold: Hold = {
     if (blockers === undefined) return noBlockers;
     const journal = journals.of(row);
     const hasWoken = !runs.isLeased(row) && !journals.isSuspended(row) && journal?.awaitedStep === undefined;
-    if (hasWoken || !journal?.waits?.size) return blockers;
+    if (hasWoken || !journal?.waits?.size || journal.mismatch !== undefined) return blockers;
     return { runs: withChildren(blockers, state, search.shard, journal) };
   },
 };
@@ -44,6 +47,8 @@ export const timeHold: Hold = {
   reason: ({ runs }, _owner, row) =>
     runs.state.get(row) === RunState.RETRY_WAIT ? { code: 'retry', attempt: runs.attempts.get(row) } : { code: 'time' },
 };
+
+export const mismatchReason = ({ step, missing }: Mismatch): OwnReason => ({ code: 'mismatch', step, missing });
 
 function stepsReason({ waits }: ReadonlyJournal): OwnReason {
   const named: OwnReason[] = [];

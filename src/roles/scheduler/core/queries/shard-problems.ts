@@ -1,4 +1,4 @@
-/** Finds the problems that one shard can judge alone: those of jobs, calendars and declarations. The list and the alarms both use it. */
+/** Finds the problems that one shard can judge alone: those of jobs, calendars and deploys. The list and the alarms both use it. */
 
 import { isoTime } from '../../../../base/reason.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
@@ -7,6 +7,7 @@ import { dayMs, hourMs } from '../../../../base/typed-numbers.js';
 import type { ProblemKind } from '../../../../model/problem.js';
 import type { Calendar } from '../../../../timer/calendar.js';
 import { daysFromCivil } from '../../../../timer/civil-date.js';
+import { mismatchReason } from '../holds/own-waits.js';
 import type { Dependencies } from '../jobs/dependencies.js';
 import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
@@ -77,7 +78,24 @@ export class ShardProblems {
         reason: { code: 'mixedReleases', names, more: all.size - names.length || undefined },
       });
     }
+    for (const problem of this.#mismatches()) visit(problem);
     return isComplete;
+  }
+
+  /** One for each processor, although its runs may be in several queues. */
+  #mismatches(): ShardProblem[] {
+    const { runs, queues, journals } = this.#state;
+    const found = new Map<string, { row: number; count: number }>();
+    for (const [row, count] of this.#owner().mismatches.lots()) {
+      const { app, processor } = queues.of(row);
+      const key = `${app.id} ${processor}`;
+      found.set(key, { row, count: count + (found.get(key)?.count ?? 0) });
+    }
+    return Array.from(found.values(), ({ row, count }) => {
+      const { app, processor } = queues.of(row);
+      const reason = { code: 'mismatches', count, wait: mismatchReason(journals.mismatchOf(row)!) } as const;
+      return { kind: 'mismatch', appId: app.id, processor, run: runs.id.get(row), reason };
+    });
   }
 
   #lastRunDead({ appId, name, put, recent }: Job): ShardProblem {

@@ -127,7 +127,7 @@ export class SlotFacts {
     }
     const parts = relations.groups.get(row)?.parts ?? [];
     const awaited = journals.isSuspended(row)
-      ? Array.from(journals.of(row)!.waits!.values(), ({ id }) => this.childOf(shard, id))
+      ? Array.from(journals.of(row)!.waits?.values() ?? [], ({ id }) => this.childOf(shard, id))
       : parts.flatMap((part) => (part?.state === 0 ? [{ shard, run: part.run }] : []));
     const waivable = waivableBudgets(this.#state, row);
     return {

@@ -14,6 +14,7 @@ import { isAwaitable } from '../budgets/payment-rules.js';
 import type { ReportFields } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
 import type { Children } from '../steps/children.js';
+import type { Mismatch } from '../steps/mismatch.js';
 import type { StepMachine } from '../steps/step-machine.js';
 import { errorsIn, needsUndoing } from '../steps/undoing.js';
 import type { UnreadSignals } from '../steps/unread-signals.js';
@@ -173,17 +174,20 @@ export class AttemptEnds {
   /**
    * The run waits for its next entry, or is ready at once if there is nothing to wait for. If that happens too often
    * without a new entry, the lease counts as lost. So a worker that only ever suspends can't keep the run busy for ever.
+   * With a `mismatch`, the run waits for another worker instead.
    */
-  suspend(row: number, report: ReportFields, offset: number, appendMs: number): void {
+  suspend(row: number, report: ReportFields, offset: number, appendMs: number, mismatch?: Mismatch): void {
     const { runs, journals, hasResumptions, rules } = this.#state;
     const { knownEntries, isReady, awaitedStep } = report;
     const journal = journals.ensure(row);
-    if (hasResumptions) journal.saw(knownEntries);
+    // Code that doesn't fit has not got the outcomes that it has read.
+    if (hasResumptions && mismatch === undefined) journal.saw(knownEntries);
     const hasWork = hasResumptions && (isReady || journal.isWoken);
     const isIdle = knownEntries === journal.length && !hasWork;
     const awaitsBudgets =
-      isIdle && awaitedStep !== undefined && rules >= replayRulesPayments && isAwaitable(awaitedStep);
-    const mustWait = isIdle && journal.waits !== undefined;
+      isIdle && !mismatch && awaitedStep !== undefined && rules >= replayRulesPayments && isAwaitable(awaitedStep);
+    const isParked = mismatch !== undefined && !hasWork;
+    const mustWait = isParked || (isIdle && journal.waits !== undefined);
     if (!mustWait && !awaitsBudgets && journal.idleSuspensions >= stopsMax) {
       runs.abandoned.set(row, runs.abandoned.get(row) + 1);
       this.#lose(row, offset, appendMs);
@@ -191,13 +195,16 @@ export class AttemptEnds {
     }
     journal.isResumed = true;
     this.#steps.attemptRests(row);
-    if (!journal.isWoken) this.#state.outputs.suspended(row);
+    if (!journal.isWoken && !mismatch) this.#state.outputs.suspended(row);
     this.#leases.end(row);
     this.#leases.forgetTimeout(row);
     if (awaitsBudgets) this.#steps.awaitBudgets(row, awaitedStep, appendMs);
     else if (mustWait) {
       journal.isSuspended = true;
       this.#waiting.setState(row, RunState.SCHEDULED);
+      if (!isParked) return;
+      journal.mismatch = mismatch;
+      this.#state.observer?.mismatches.parked(row);
     } else {
       // A throttle makes the worker suspend, however often that is.
       if (!this.#state.throttles.holds(row)) journal.idleSuspensions++;

@@ -41,6 +41,7 @@ export function hurry(
 /** Makes the retries of a suspended run's steps and late branch due. The owner then writes a StepDue for each, as usual. */
 function hurrySteps({ journals, observer }: Tables<'journals' | 'observer'>, row: number, appendMs: number): string {
   const journal = journals.edit(row)!;
+  if (journal.mismatch !== undefined) return "its workers' code doesn't fit its steps";
   const retries = [...journal.waits!.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
   const hasDelay = cutLateDelay({ observer }, row, journal, appendMs);
   if (retries.length === 0 && !hasDelay) return 'it waits in one of its steps';

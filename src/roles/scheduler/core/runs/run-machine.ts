@@ -25,6 +25,7 @@
 
 import {
   replayRulesDeclarations,
+  replayRulesDeploys,
   replayRulesMailbox,
   replayRulesStopping,
   replayRulesTasks,
@@ -36,6 +37,8 @@ import { newReportFields, noBytes, type ReportFields, readReport, tryDecode } fr
 import { JobChanges } from '../jobs/job-changes.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
+import { addUnderWay } from '../steps/left-off.js';
+import { type Mismatch, mismatchIn } from '../steps/mismatch.js';
 import type { Submit } from '../steps/signals.js';
 import { StepMachine } from '../steps/step-machine.js';
 import { needsUndoing } from '../steps/undoing.js';
@@ -143,8 +146,18 @@ export class RunMachine {
     if (report.accepted !== undefined) this.steps.accept(row, report.accepted);
     if (report.outcome === Outcome.OUTCOME_DETACHED && this.leases.mayDetach(row)) return this.leases.detach(row);
     const isThrottled = report.throttle !== undefined && this.attempts.beginThrottle(row, report, record.offset);
-    this.#carryOut(this.#actionFor(row, isThrottled), row, record, appendMs);
+    const action = this.#actionFor(row, isThrottled);
+    this.#carryOut(action, row, record, appendMs, action === 'succeed' ? undefined : this.#leftOff(row, record));
     return true;
+  }
+
+  /** Applies `RunReport.left_off`, and returns its mismatch. A cancelled run has none. */
+  #leftOff(row: number, { value }: StoredRecord): Mismatch | undefined {
+    const { runs, journals, rules } = this.#state;
+    if (rules < replayRulesDeploys || !journals.hasEntries(row)) return undefined;
+    const leftOff = tryDecode(taskd.RunReport, value ?? noBytes)?.leftOff;
+    if (leftOff != null) addUnderWay(journals.ensure(row), leftOff.underWay ?? []);
+    return runs.compensates(row) ? undefined : mismatchIn(leftOff);
   }
 
   /**
@@ -200,7 +213,7 @@ export class RunMachine {
     return name;
   }
 
-  #carryOut(action: ReportAction, row: number, record: StoredRecord, appendMs: number): void {
+  #carryOut(action: ReportAction, row: number, record: StoredRecord, appendMs: number, mismatch?: Mismatch): void {
     const { attempts, leases, ends, report } = this;
     const { offset } = record;
     switch (action) {
@@ -214,7 +227,7 @@ export class RunMachine {
         attempts.restart(row, report, record, appendMs);
         break;
       case 'suspend':
-        attempts.suspend(row, report, offset, appendMs);
+        attempts.suspend(row, report, offset, appendMs, mismatch);
         if (this.#state.journals.isSuspended(row)) this.debouncer.replaceOutdated(row, offset, appendMs);
         break;
       case 'throttle':

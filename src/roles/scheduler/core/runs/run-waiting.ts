@@ -131,7 +131,12 @@ export class RunWaiting {
 
   stopWaiting(row: number): void {
     const { runs, queues, journals, bad, observer } = this.#state;
-    if (journals.isSuspended(row)) journals.ensure(row).isSuspended = false;
+    if (journals.isSuspended(row)) {
+      const journal = journals.ensure(row);
+      if (journal.mismatch !== undefined) observer?.mismatches.unparked(row);
+      journal.isSuspended = false;
+      journal.mismatch = undefined;
+    }
     if (runs.hasFlag(row, Flag.INVALID)) bad.delete(runs.id.get(row));
     observer?.runTimers.cancel(row);
     runs.waitsSince.set(row, 0);

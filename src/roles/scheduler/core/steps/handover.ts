@@ -1,5 +1,5 @@
 import { MarkState } from '../../../../model/marks.js';
-import { replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesDeploys, replayRulesUndo } from '../../../../model/replay-rules.js';
 import type { Tables } from '../shard-state.js';
 import { isUndoing, notStopped } from '../stops/run-stop.js';
 import { StopFact } from '../stops/stop-facts.js';
@@ -58,6 +58,9 @@ export function handOver(state: State, children: Children, dead: number, row: nu
   const beginsAgain = stop.stage === 'undone' && (fromStep !== undefined || knowsWhereToBegin(journal));
   const rewind = goesOnUndoing ? failedUndos(journal) : (beginsAgain ? afterUndoing : afterFailure)(journal, fromStep);
   const waits = dropSteps(journal, rewind.isDropped);
+  // The code comes to a kept call only after it has done the undone steps again.
+  if (beginsAgain && journal.keptCalls !== undefined && state.rules >= replayRulesDeploys)
+    journal.checkedFrom = journal.run;
   // These children are the dead letter's, so the replay waits for them like any later run of its key.
   for (const wait of waits) children.cancel(wait, journal.run, appendMs, { caller: runs.id.get(dead), places: [] });
   if (rewind.isOrigin) {

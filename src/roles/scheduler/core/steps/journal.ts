@@ -4,6 +4,7 @@
  */
 import type { Marks } from '../../../../model/marks.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Mismatch } from './mismatch.js';
 import type { SmallMap } from './small-map.js';
 
 export interface Entry {
@@ -177,6 +178,11 @@ export class Journal {
   leftCalls: LeftCall[] | undefined;
   /** The ids of the calls with `Step.keeps_work` that have succeeded. Undefined if there are none. */
   keptCalls: number[] | undefined;
+  /** As in `JournalHead`. Undefined if the list is empty. */
+  checkedFrom = 0;
+  underWay: number[] | undefined;
+  /** Set while the run is suspended because its worker's code did not fit it. See dispatch/mismatches.ts. */
+  mismatch: Mismatch | undefined;
   /** The calls that must not adopt their cancelled children, by name. Each has the id of the replay that is its origin. */
   renewedCalls: Map<string, number> | undefined;
   /** See `JournalHead.stable_run`. */
@@ -227,7 +233,8 @@ export class Journal {
       600 +
       32 * this.length +
       256 * (named + (this.marks?.size ?? 0) + (this.leftCalls?.length ?? 0)) +
-      32 * (this.acceptedWaits?.size ?? 0)
+      32 * (this.acceptedWaits?.size ?? 0) +
+      8 * (this.underWay?.length ?? 0)
     );
   }
 
@@ -243,6 +250,10 @@ export class Journal {
     if (answeredEntries > (seenEntries ?? 0)) head.answeredEntries = answeredEntries;
     if (this.acceptedAt === argumentsAt) head.hasAcceptedArguments = true;
     if (busyMs > 0) head.busyMs = busyMs;
+    // Other arguments may lead the same code to other steps.
+    const checkedFrom = Math.max(this.checkedFrom, argumentsAt);
+    if (length > 0 && checkedFrom > this.at(0).at) head.checkedFrom = checkedFrom;
+    if (this.underWay !== undefined) head.underWay = this.underWay;
     if (this.late !== undefined) head.lateFailures = this.late.count;
     if ((length > 0 || seenEntries !== null) && !this.isResumed && this.began === undefined) head.isNewAttempt = true;
     if (this.stable !== undefined) Object.assign(head, { stableRun: this.stable.run, stableMs: this.stable.ms });

@@ -7,6 +7,7 @@ import { type FrozenRows, PackedRows } from '../runs/packed-rows.js';
 import { Flag, type RunTable } from '../runs/run-table.js';
 import { FlowFacts } from './flow-facts.js';
 import { Journal, type ReadonlyJournal, type WaitTimes } from './journal.js';
+import type { Mismatch } from './mismatch.js';
 import {
   addRecordsOf,
   decodeJournal,
@@ -248,6 +249,10 @@ export class Journals {
   /** `Journal.libraryRules`, or undefined if any library will do. */
   libraryRulesOf(row: number): number | undefined {
     return (this.#byRow.summaryOf(row) & Summary.LIBRARY) === 0 ? undefined : this.of(row)!.libraryRules;
+  }
+
+  mismatchOf(row: number): Mismatch | undefined {
+    return (this.#byRow.summaryOf(row) & Summary.SET_BACK) === 0 ? undefined : this.of(row)!.mismatch;
   }
 
   hasEntries(row: number): boolean {

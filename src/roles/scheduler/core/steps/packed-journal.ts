@@ -21,7 +21,8 @@ export const Summary = {
   RESUMED: 4,
   CHILDREN_STOP: 8,
   MARKS: 16,
-  LATE_DELAY: 32,
+  /** It has a late delay or a mismatch. */
+  SET_BACK: 32,
   LIBRARY: 64,
 } as const;
 
@@ -29,7 +30,7 @@ export const Summary = {
 const Tag = {
   RUN: 1 * 8, ENTRIES: 4 * 8 + 2, WAITS: 5 * 8 + 2, INBOX: 6 * 8 + 2, IS_SUSPENDED: 7 * 8, IS_RESUMED: 8 * 8,
   STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2, MARKS: 46 * 8 + 2,
-  LIBRARY_RULES: 51 * 8, LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
+  LIBRARY_RULES: 51 * 8, MISMATCH: 57 * 8 + 2, LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
   WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
   SIGNAL_AT: 1 * 8,
 } as const;
@@ -51,6 +52,7 @@ export function summaryOf({
   stoppingChildren,
   marks,
   late,
+  mismatch,
   libraryRules,
 }: Journal): number {
   return (
@@ -59,7 +61,7 @@ export function summaryOf({
     (isResumed ? Summary.RESUMED : 0) |
     (stoppingChildren > 0 ? Summary.CHILDREN_STOP : 0) |
     (marks === undefined ? 0 : Summary.MARKS) |
-    (late?.delay === undefined ? 0 : Summary.LATE_DELAY) |
+    ((late?.delay ?? mismatch) === undefined ? 0 : Summary.SET_BACK) |
     (libraryRules === 0 ? 0 : Summary.LIBRARY)
   );
 }
@@ -88,7 +90,7 @@ export function outlineOf(bytes: Uint8Array): Outline {
       if (tag === Tag.FORMER_RUNS) outline.hasFormerRuns = true;
       else if (tag === Tag.MARKS) outline.summary |= Summary.MARKS;
       else if (tag === Tag.LIBRARY_RULES) outline.summary |= Summary.LIBRARY;
-      else if (tag === Tag.LATE_DELAY) outline.summary |= Summary.LATE_DELAY;
+      else if (tag === Tag.LATE_DELAY || tag === Tag.MISMATCH) outline.summary |= Summary.SET_BACK;
       reader.skip(tag);
     }
   }
@@ -133,7 +135,7 @@ export function eachWaitIn(
   for (reader.begin(bytes, start, end); reader.hasMore; ) {
     const tag = reader.number();
     if (tag === Tag.WAITS || tag === Tag.LATE_DELAY) visit(readWait(bytes));
-    else if (tag > Tag.WAITS && (summary & Summary.LATE_DELAY) === 0) return;
+    else if (tag > Tag.WAITS && (summary & Summary.SET_BACK) === 0) return;
     else reader.skip(tag);
   }
 }
@@ -227,6 +229,9 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     undoing: journal.undoing === undefined ? null : { ...journal.undoing, calls: [...journal.undoing.calls] },
     leftCalls: journal.leftCalls ?? null,
     keptCalls: journal.keptCalls ?? null,
+    checkedFrom: journal.checkedFrom || null,
+    underWay: journal.underWay ?? null,
+    mismatch: journal.mismatch ?? null,
     stableRun: journal.stable?.run ?? null,
     stableMs: journal.stable?.ms ?? null,
     acceptedAt: journal.acceptedAt,
@@ -266,6 +271,9 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   if (saved.marks.length > 0) journal.marks = new Marks(saved.marks as taskd.SavedMark[]);
   if (saved.leftCalls.length > 0) journal.leftCalls = saved.leftCalls as taskd.SavedLeftCall[];
   if (saved.keptCalls.length > 0) journal.keptCalls = saved.keptCalls;
+  journal.checkedFrom = saved.checkedFrom;
+  if (saved.underWay.length > 0) journal.underWay = saved.underWay;
+  journal.mismatch = (saved.mismatch as taskd.SavedMismatch | null) ?? undefined;
   if (saved.undoing != null) journal.undoing = restoredUndoing(saved.undoing as taskd.SavedUndoing);
   if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
   for (const { name, ids } of saved.renewedCalls as taskd.SavedTries[])

@@ -2,6 +2,7 @@ import { closings, takesSignal } from '../../../../model/event-order.js';
 import { type ChildEnd, isMarking, Marks } from '../../../../model/marks.js';
 import {
   replayRulesDeclarations,
+  replayRulesDeploys,
   replayRulesLibraries,
   replayRulesMailbox,
   replayRulesStopping,
@@ -96,6 +97,7 @@ export class StepMachine {
       journal.requireLibrary(Math.min(step.libraryRules, rules));
       journal.typedFrom = message.knowsTypes ? journal.untypedEntries : null;
     }
+    if (step.beginsList) journal.underWay = undefined;
     if (journal.undoing !== undefined) noteUndoingStep(journal.undoing, step, offset);
     const isFirstWait = journal.waits === undefined && opensWait(step.kind);
     const isRetrying = journal.tries !== undefined && (journal.marks === undefined || isRetry(journal, step));
@@ -232,6 +234,10 @@ export class StepMachine {
     const row = runs.find(run);
     const journal = journals.edit(row);
     if (journal === undefined || !runs.isLive(row)) return false;
+    if (message.triesWorker && this.#state.rules >= replayRulesDeploys) {
+      if (journal.mismatch !== undefined) this.wake(row, appendMs);
+      return true;
+    }
     if (busyMs === 0 && this.#state.rules >= replayRulesUndo) {
       if (runs.isErased(row) || !countLateFailure(this.#state, row, journal, message, { offset, appendMs }))
         return false;

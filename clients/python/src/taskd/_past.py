@@ -1,0 +1,70 @@
+"""Holds back what is new until the server finds that the code fits the run's stored steps. Runs on the event loop.
+
+The server has the rule. It is asked only while the code has yet to come to a stored step or call.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from ._model import Json
+from ._turns import Ask, Turns
+
+
+class Past:
+    def __init__(self, turns: Turns, check: Callable[[], Awaitable[tuple[set[str], Json]]]) -> None:
+        """`check` returns the entries that the code has asked for, and the server's verdict on these."""
+        self._turns, self._check = turns, check
+        work = {entry: each for entry, each in turns.stored.items() if each["kind"] in ("step", "call")}
+        self._unasked = {entry for entry, each in work.items() if each.get("isChecked")}
+        self._checking = asyncio.Lock()
+        self._checked: set[str] = set()
+        self._held: set[str] = set()
+        self._missing: dict[str, None] = {}
+        """Oldest first."""
+        self._waiting: dict[Ask, asyncio.Future[None]] = {}
+
+    def asked(self, entry: str) -> None:
+        if not self._unasked or self._turns.is_suspended:
+            return
+        self._unasked.discard(entry)
+        if self._missing.pop(entry, False) is None and not self._missing:
+            self._release()
+
+    def may_hold(self, ask: Ask) -> bool:
+        return bool(self._unasked) and not ask.is_aside and ask.entry not in self._turns.stored
+
+    async def passed(self, ask: Ask) -> None:
+        """Returns when the ask may begin. The run may leave its worker meanwhile."""
+        with self._turns.paused():
+            async with self._checking:
+                if self._unasked and ask.entry not in self._checked:
+                    self._judged(*await self._check())
+        if ask.entry not in self._held:
+            return
+        self._waiting[ask] = released = asyncio.get_running_loop().create_future()
+        try:
+            await self._turns.park_until(ask, released)
+        except asyncio.CancelledError:
+            if not self._turns.is_suspended:  # Otherwise the processor unwinds, and the report names this ask.
+                self._waiting.pop(ask, None)
+            raise
+
+    def fields(self) -> Json:
+        """For a suspension."""
+        if not self._waiting:
+            return {}
+        return {"mismatch": {"step": next(iter(self._waiting)).name, "missing": next(iter(self._missing))}}
+
+    def _judged(self, checked: set[str], verdict: Json) -> None:
+        self._checked, self._held = checked, set(verdict["held"])
+        self._missing = dict.fromkeys(filter(self._unasked.__contains__, verdict["missing"]))
+        if verdict["fits"] or (self._held and not self._missing):
+            self._release()
+
+    def _release(self) -> None:
+        self._unasked, self._held = set(), set()
+        for released in self._waiting.values():
+            released.set_result(None)
+        self._waiting.clear()

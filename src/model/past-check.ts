@@ -1,0 +1,125 @@
+/**
+ * Tells whether code fits the past of a run, so that a changed flow neither repeats its work nor adds to what is over.
+ *
+ * A step, call or wait is *new* if the run has no entry for it, and doesn't list it as *under way*. From its first new request
+ * on, an execution begins nothing new until the code has asked for each step, call and true patch that was stored after the
+ * latest outcome that it had at that request. Code that depends only on its arguments and outcomes is never held back.
+ *
+ * What is *aside* is never held back, need not be asked for, and is no latest outcome: see `Step.is_aside`.
+ */
+import { crc32 } from '../base/crc32.js';
+import { taskd } from '../net/wire/generated/messages.js';
+
+const { StepKind } = taskd;
+
+type Step = taskd.Step.$Properties;
+
+/** See `JournalHead`. */
+export interface CheckedPast {
+  readonly checkedFrom?: number;
+  readonly underWay?: readonly number[];
+}
+
+/** See `Step.under_way`. */
+export const hashOfName = (name: string): number => crc32(Buffer.from(name));
+
+export const isAside = ({ isAside, isStatus, repliesTo }: Step): boolean =>
+  !!(isAside || isStatus) || repliesTo != null;
+
+/** True if later code must ask for the name of this entry, if that is checked. */
+const isWork = ({ kind }: Step): boolean =>
+  kind === StepKind.STEP_KIND_RESULT || kind === StepKind.STEP_KIND_FAILURE || kind === StepKind.STEP_KIND_CALL;
+
+/** For one execution. */
+export class PastCheck {
+  readonly #past: CheckedPast;
+  /** The indexes of the entries that the code has yet to ask for, by their names, oldest first. */
+  readonly #unasked = new Map<string, number>();
+  /** The hashes of the names that the journal lists as under way. */
+  readonly #listed = new Set<number>();
+  /** The names that this execution has asked for, and that have neither an entry nor a place in its list. */
+  readonly #unlisted = new Set<string>();
+  /** The new names that were asked for while a step was `missing`. */
+  readonly #held = new Set<string>();
+  #hasNew = false;
+  /** True once this execution has begun its own list. */
+  #hasList = false;
+  #hasWork = false;
+
+  constructor(past: CheckedPast) {
+    this.#past = past;
+  }
+
+  /** Takes each entry that an earlier execution has stored, in order. */
+  read(step: Step, id: number, index: number): void {
+    if (step.beginsList) this.#listed.clear();
+    for (const hash of step.underWay ?? []) this.#listed.add(hash);
+    if (!step.isChecked || !isWork(step) || id < (this.#past.checkedFrom ?? 0)) return;
+    this.#hasWork = true;
+    this.#unasked.set(step.name!, index);
+  }
+
+  /** Call this after the last `read`. */
+  loaded(): void {
+    for (const hash of this.#past.underWay ?? []) this.#listed.add(hash);
+  }
+
+  /** The code has come to this name. `mayBeNew`: it has no entry, and is not aside. `latest` is the place of its latest outcome. */
+  asked(name: string, mayBeNew: boolean, latest: number): void {
+    if (this.#unasked.size > 0) this.#unasked.delete(name);
+    if (mayBeNew && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
+      if (!this.#hasNew) for (const [each, index] of this.#unasked) if (index <= latest) this.#unasked.delete(each);
+      this.#hasNew = true;
+      this.#held.add(name);
+    } else if (mayBeNew) this.#unlisted.add(name);
+    if (this.#unasked.size > 0 || this.#held.size === 0) return;
+    for (const each of this.#held) this.#unlisted.add(each);
+    this.#held.clear();
+  }
+
+  get isHolding(): boolean {
+    return this.#held.size > 0;
+  }
+
+  holds(name: string): boolean {
+    return this.#held.has(name);
+  }
+
+  /** True if what is held waits for a request with this name. */
+  misses(name: string): boolean {
+    return this.isHolding && this.#unasked.has(name);
+  }
+
+  /** `fits`: nothing will be held any more. */
+  get verdict(): { fits: boolean; held: string[]; missing: string[] } {
+    return {
+      fits: this.#unasked.size === 0,
+      held: [...this.#held],
+      missing: this.isHolding ? [...this.#unasked.keys()] : [],
+    };
+  }
+
+  /** The first request that is held, and the first stored step that it waits for. Only while `isHolding`. */
+  get mismatch(): { step: string; missing: string } {
+    return { step: this.#held.values().next().value!, missing: this.#unasked.keys().next().value! };
+  }
+
+  /** Completes an entry that is about to be stored, and that is not aside. */
+  storing(step: Step): void {
+    this.#unlisted.delete(step.name!);
+    step.isChecked = true;
+    if (!isWork(step)) return;
+    this.#hasWork = true;
+    if (!this.#hasList) step.beginsList = this.#hasList = true;
+    if (this.#unlisted.size === 0) return;
+    step.underWay = Array.from(this.#unlisted, hashOfName);
+    this.#unlisted.clear();
+  }
+
+  /** What the execution's report adds to the list, with the names whose entries a replay may drop. */
+  leftUnderWay(redone: readonly string[] = []): number[] {
+    if (!this.#hasWork) return [];
+    const hashes = [...this.#unlisted, ...redone].map(hashOfName);
+    return this.#hasList ? hashes : hashes.filter((hash) => !this.#listed.has(hash));
+  }
+}

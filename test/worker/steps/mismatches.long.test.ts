@@ -1,0 +1,217 @@
+/** A run whose steps don't fit a worker's code begins nothing there, and waits for code that fits it. */
+import { ErrorCode } from '../../../src/base/errors.js';
+import { NonRetryable, type ProcessorContext, type Worker } from '../../../src/worker/worker.js';
+import { onStage, type Stage } from '../../roles/scheduler/policy-world.js';
+import t from '../../support/tap.js';
+
+/** Releases of an order's flow, which differ in the name of their charge. */
+class Shop {
+  readonly charges: string[] = [];
+  readonly shipments: string[] = [];
+  executions = 0;
+  readonly #stage: Stage;
+
+  constructor(stage: Stage) {
+    this.#stage = stage;
+  }
+
+  release(charge: string, options: object = {}): Promise<Worker> {
+    const order = async (_: unknown, { step, waitFor }: ProcessorContext): Promise<void> => {
+      this.executions++;
+      await step(charge, () => this.charges.push(charge));
+      await waitFor('packed');
+      await step('ship', () => this.shipments.push(charge));
+    };
+    return this.#stage.worker({ order, other: () => 1 }, { slots: 8, ...options });
+  }
+
+  /** Orders that the release `old` has charged, and that are packed after it has gone. */
+  async leftOrders(count: number, options: object = {}): Promise<string[]> {
+    const { client, elapse } = this.#stage;
+    const old = await this.release('old');
+    const submit = async () => (await client.runs.submit('a', { processor: 'order', ...options })).id;
+    const ids = await Promise.all(Array.from({ length: count }, submit));
+    await elapse(5_000);
+    await old.drain();
+    await Promise.all(ids.map((id) => client.runs.signal(id, 'packed')));
+    this.executions = 0;
+    return ids;
+  }
+}
+
+const mismatch = { state: 'SCHEDULED', attempt: 1, waitReason: { code: 'mismatch', step: 'new', missing: 'old' } };
+
+t.test('a run waits without an attempt or a slot, says why, survives a restart, and goes on after a rollback', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const shop = new Shop(stage);
+    const [id] = await shop.leftOrders(1, { retry: { attemptsMax: 1 } });
+    await shop.release('new');
+    await elapse(5_000);
+    const run = await client.runs.get(id!);
+    t.match(run, mismatch);
+    t.match(run.waitsFor, /"new".*"old".*patched.*catchUp.*runs catch-up.*outside steps/);
+    t.match((await client.problems.list()).problems, [
+      { kind: 'mismatch', processor: 'order', runs: [id], text: /: 1\..*"new"/ },
+    ]);
+    await t.rejects(client.runs.retryNow(id!), { code: ErrorCode.CONFLICT, message: /doesn't fit its steps/ });
+    await stage.outage(1_000);
+    await elapse(1_800_000);
+    t.match(await client.runs.get(id!), { lost: 0 });
+    t.ok(shop.executions < 15, `${shop.executions} executions`);
+    await shop.release('old');
+    await elapse(5_000);
+    t.match(await client.runs.get(id!), { state: 'SUCCEEDED', attempt: 1 });
+    t.same([shop.charges, shop.shipments, (await client.problems.list()).problems], [['old'], ['old'], []]);
+  }),
+);
+
+t.test('among three releases, each run finds its own, and after a rollback those of the withdrawn one wait', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const shop = new Shop(stage);
+    const [, , third] = await Promise.all(['one', 'two', 'three'].map((name) => shop.release(name)));
+    const submit = async () => (await client.runs.submit('a', { processor: 'order' })).id;
+    const ids = await Promise.all(Array.from({ length: 60 }, submit));
+    await elapse(5_000);
+    await third!.drain();
+    for (const id of ids.toReversed()) await client.runs.signal(id, 'packed');
+    await elapse(9_000);
+    t.same([shop.charges.length, new Set(shop.charges).size], [60, 3]);
+    t.same(shop.shipments.toSorted(), shop.charges.filter((name) => name !== 'three').sort());
+    const before = shop.executions;
+    await elapse(60_000);
+    t.ok(shop.executions - before < 10, 'the runs that fit nobody are not passed round');
+    await shop.release('three');
+    await elapse(9_000);
+    t.same(shop.shipments.toSorted(), shop.charges.toSorted());
+  }),
+);
+
+t.test('a few of many runs show that another worker does not fit, and other runs do not wait for them', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const shop = new Shop(stage);
+    await shop.leftOrders(1_000);
+    await shop.release('new');
+    await elapse(8_000);
+    shop.executions = 0;
+    await shop.release('new');
+    await elapse(1_100);
+    t.match(await client.runs.result((await client.runs.submit('a', { processor: 'other' })).id, 2_000), { value: 1 });
+    await elapse(30_000);
+    t.ok(shop.executions > 0 && shop.executions < 200, `${shop.executions} executions`);
+    t.match((await client.problems.list()).problems, [{ kind: 'mismatch', reason: { count: 1_000 } }]);
+    await shop.release('old');
+    await elapse(20_000);
+    t.same([shop.charges.length, shop.shipments.length], [1_000, 1_000]);
+  }),
+);
+
+t.test('a run that is told to catch up goes on, and then fits only the new code', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const shop = new Shop(stage);
+    const [first, ...others] = await shop.leftOrders(3);
+    await shop.release('new');
+    const waiting = (await client.runs.submit('a', { processor: 'order' })).id;
+    await elapse(5_000);
+    await client.runs.catchUp(first!);
+    t.match(await client.runs.result(first!), { state: 'SUCCEEDED', attempt: 1 });
+    t.match((await client.audit.list({ app: 'a', limit: 1 })).entries, [{ action: 'run.catch-up' }]);
+    await t.rejects(client.runs.catchUp(first!), { code: ErrorCode.CONFLICT, message: /it has ended/ });
+    const selection = await client.bulk.runs('a', 'catchUp');
+    t.same(selection.ids.toSorted(), others.toSorted());
+    await selection.apply();
+    await elapse(3_000);
+    t.same([shop.shipments.length, (await client.runs.get(waiting)).waitReason!.code], [3, 'steps']);
+  }),
+);
+
+t.test('only a cancel or its time limit ends a waiting run', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const shop = new Shop(stage);
+    const [cancelled, overdue] = await shop.leftOrders(2, { finishWithinMs: 600_000 });
+    await shop.release('new');
+    await elapse(5_000);
+    await client.runs.cancel(cancelled!);
+    t.match(await client.runs.result(cancelled!), { state: 'CANCELLED' });
+    t.match(await client.runs.result(overdue!, 700_000), { state: 'TIMED_OUT' });
+    t.same(shop.charges, ['old', 'old']);
+  }),
+);
+
+t.test('a flow that reads a list outside steps goes on only with catchUp', async (t) => {
+  for (const catchUp of [false, true]) {
+    await onStage(async ({ client, worker, elapse }) => {
+      const [unpaid, reminded] = [['ann', 'bob'], [] as string[]];
+      const run = async (_: unknown, { step, waitFor }: ProcessorContext): Promise<void> => {
+        for (const name of unpaid) await step(name, () => reminded.push(name));
+        await waitFor('done');
+      };
+      await worker({ remind: { run, catchUp } });
+      const { id } = await client.runs.submit('a', { processor: 'remind' });
+      await elapse(3_000);
+      unpaid.unshift('eve');
+      await client.runs.signal(id, 'done');
+      await elapse(5_000);
+      t.same([(await client.runs.get(id)).state, reminded.length], catchUp ? ['SUCCEEDED', 3] : ['SCHEDULED', 2]);
+    });
+  }
+});
+
+t.test('a branch that reaches the missing step after long work outside steps wakes the run', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const did: string[] = [];
+    let isDeployed = false;
+    await worker({
+      async flow(_, { step, waitFor }) {
+        const slow = elapse(4_000).then(() => step('slow', () => did.push('slow')));
+        await Promise.all([slow, isDeployed && step('added', () => did.push('added'))]);
+        await waitFor('done');
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'flow' });
+    await elapse(9_000);
+    isDeployed = true;
+    await client.runs.signal(id, 'done');
+    await elapse(3_000);
+    t.match(await client.runs.get(id), { waitReason: { code: 'mismatch' } });
+    t.match(await client.runs.result(id, 6_000), { state: 'SUCCEEDED' });
+    t.same(did, ['slow', 'added']);
+  }),
+);
+
+t.test('a loop that catches each error neither blocks its worker nor begins a step', (t) =>
+  onStage(async (stage) => {
+    const shop = new Shop(stage);
+    const [id] = await shop.leftOrders(1);
+    await stage.worker({
+      async order(_, { step }) {
+        for (let turn = 0; ; turn++)
+          await step(turn ? `new ${turn}` : 'new', () => shop.charges.push('new')).catch(String);
+      },
+    });
+    await stage.elapse(5_000);
+    t.match([await stage.client.runs.get(id!), shop.charges.length], [mismatch, 1]);
+  }),
+);
+
+t.test('a replay does undone steps again before it comes to a kept call', (t) =>
+  onStage(async ({ client, worker }) => {
+    const did: string[] = [];
+    await worker({
+      child: () => did.push('child'),
+      async flow(_, { step, call }) {
+        await step('book', () => did.push('book'), { undo: () => did.push('release') });
+        await call('child', { processor: 'child', keep: true });
+        await step('pay', () => (did.includes('release') ? null : new NonRetryable('declined')));
+      },
+    });
+    const { id } = await client.runs.submit('a', { processor: 'flow' });
+    await client.runs.result(id);
+    t.match(await client.runs.result((await client.dead.replay(id)).id, 10_000), { state: 'SUCCEEDED' });
+    t.same(did, ['book', 'child', 'release', 'book']);
+  }),
+);
