@@ -52,17 +52,18 @@ async function deploys(t: Test, scene: Scene): Promise<void> {
   const { hash, sinceMs, settings } = await tasks.get(app, 'ship');
   t.has(settings, { rate: { count: 2 } }, 'the newer declaration is the current one');
 
-  // The newer worker is first. Without it, the older one would become current after 30 s.
+  // The newer worker is first. Without it, the older one would become current.
   await deploy(2);
+  t.has(await jobsOfSet(), [{ name: 'tidy' }], 'the removed job is still gone');
   await deploy(1);
   t.has(await tasks.get(app, 'ship'), { hash, sinceMs, outdatedCount: 1 }, 'the older declaration is known');
-  t.has(await jobsOfSet(), [{ name: 'tidy' }], 'so is the older job set');
+  t.has(await jobsOfSet(), [{ name: 'report', paused: true }, { name: 'tidy' }], 'a job returns with its pause');
   t.has(await runOf('third parcel'), { waitReason: { code: 'rate' } }, "the backlog keeps to the task's rate");
 
   await deploy(3);
   t.equal(await endOf(app, 'third parcel'), 'SUCCEEDED', 'the backlog follows a new declaration');
   t.strictSame(effects, { 'third parcel': ['ship'] });
-  t.has(await jobsOfSet(), [{ name: 'report', paused: true }, { name: 'tidy' }], 'a job returns with its pause');
+  t.equal(client.decode((await jobsOfSet())[0]!.arguments), 'version 3', 'the newest definition of a job holds');
   await apps.resume(app, { processor: 'report' });
   const report = (await runs.list(app)).find(({ job }) => job === 'report')!;
   t.equal((await runs.result(report.id)).value, 'version 1', 'the run of a removed job keeps its arguments');
