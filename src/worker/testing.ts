@@ -31,6 +31,7 @@ export { StepFailed } from './steps/step-errors.js';
 export type { AttemptOptions, TestSignal } from './testing/attempt-options.js';
 export type { AttemptOutcome, MailboxOutcome } from './testing/attempt-outcome.js';
 export { type CodecCases, checkCodec } from './testing/check-codec.js';
+export { checkOpenRuns, type OpenRunsOptions, type OpenRunsReport, type UnfitRun } from './testing/check-open-runs.js';
 export { checkProcessorType, type ProcessorTypeCases } from './testing/check-processor-type.js';
 export { checkRetryRule, type RetryRuleCases } from './testing/check-retry-rule.js';
 export { runProcessor } from './testing/run-processor.js';

@@ -183,6 +183,17 @@ export const lists: Readonly<Record<string, (scene: Scene) => Promise<Listing>>>
     };
   },
 
+  async 'open runs of a task'({ client, rig, app, count }) {
+    const expected: string[] = [];
+    for (const _ of range(count)) expected.unshift((await client.runs.submit(app, { processor: 'p' })).id);
+    await client.runs.submit(app, { processor: 'other' });
+    return {
+      expected,
+      field: 'id',
+      whole: { 'HTTP listOpenRuns': () => rig.pages(`/apps/${app}/tasks/p/open-runs`, 'runs', 'after') },
+    };
+  },
+
   async 'dead runs of one failure'(scene) {
     const { t, client, rig, app } = scene;
     const { wanted } = await deadRuns(scene);

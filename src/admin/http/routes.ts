@@ -16,6 +16,7 @@ import { jobGraphRoutes } from './routes/job-graph.js';
 import { jobSyncRoutes } from './routes/job-sync.js';
 import { jobRoutes } from './routes/jobs.js';
 import { nameServerRoutes } from './routes/name-servers.js';
+import { openRunRoutes } from './routes/open-runs.js';
 import { outboxRoutes } from './routes/outbox.js';
 import { partRoutes } from './routes/parts.js';
 import { recordRoutes } from './routes/records.js';
@@ -48,6 +49,7 @@ export const routesByTag: Readonly<Record<string, readonly Route[]>> = {
     ...partRoutes,
     ...signalRoutes,
     ...stepRoutes,
+    ...openRunRoutes,
     ...runLogRoutes,
     ...runHistoryRoutes,
     ...runSearchRoutes,

@@ -32,6 +32,12 @@ interface Journal extends Pick<taskd.ReadStepsResponse, 'app' | 'inbox' | 'attem
   readonly entries: readonly taskd.StepEntry[];
 }
 
+/** The journal of an unfinished run, as its next worker would get it. @internal */
+export interface OpenJournal {
+  readonly head: taskd.JournalHead.$Properties;
+  readonly entries: readonly taskd.StepEntry[];
+}
+
 const noBytes = new Uint8Array(0);
 const namesShownMax = 20;
 
@@ -77,11 +83,28 @@ export class RunSteps {
     return firstEntryId(id, (await this.#journal(id, deadline)).entries, name);
   }
 
+  /** Undefined if the run has ended, or has stored nothing. Loads no artifact. */
+  async openJournal(id: string): Promise<OpenJournal | undefined> {
+    const deadline = this.#schedulers.queryDeadline();
+    const entries: taskd.StepEntry[] = [];
+    for (let first: taskd.JournalHead.$Properties | undefined; ; deadline.renew()) {
+      const page = await this.#page(id, { from: entries.length, withHead: true }, deadline).catch(notFound);
+      if (page instanceof Error || !page.head?.length) return undefined;
+      first ??= page.head;
+      // A restart begins a new journal.
+      if (page.head.originRun !== first.originRun || page.head.originMs !== first.originMs) return undefined;
+      for (const entry of page.entries) entries.push(entry as taskd.StepEntry);
+      if (entries.length >= page.length) return { head: page.head, entries };
+    }
+  }
+
   /** Reads a run's journal from its shard. If the shard has forgotten the run or the journal, reads the history. */
   async #journal(id: string, deadline: Deadline = this.#schedulers.queryDeadline()): Promise<Journal> {
     const entries: taskd.StepEntry[] = [];
     for (let first: taskd.ReadStepsResponse | undefined; ; deadline.renew()) {
-      const page = await this.#page(id, entries.length, deadline).catch(notFound);
+      const page = await this.#page(id, { from: entries.length, withTimeline: entries.length === 0 }, deadline).catch(
+        notFound,
+      );
       if (page instanceof Error) return this.#pastJournal(id, page, deadline);
       if (page.isForgotten) {
         const problem = `run ${id} has ended, and its steps have made room for those of later runs`;
@@ -125,9 +148,9 @@ export class RunSteps {
     };
   }
 
-  #page(id: string, from: number, deadline: Deadline): Promise<taskd.ReadStepsResponse> {
+  #page(id: string, part: taskd.ReadStepsRequest.$Properties, deadline: Deadline): Promise<taskd.ReadStepsResponse> {
     const { shard, fields } = new RunLookup(this.#sources, id);
-    return this.#schedulers.ask(shard, readSteps, { ...fields, from, withTimeline: from === 0 }, deadline);
+    return this.#schedulers.ask(shard, readSteps, { ...fields, ...part }, deadline);
   }
 
   #stored(app: string, { step, outcome }: ListedStep): StoredStep {

@@ -14,6 +14,7 @@ import {
   type TaskValue,
 } from '../../model/declared-task.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
+import type { PayloadCodec } from '../../model/payload.js';
 import { encodePayload, type Payload, type PayloadFormat, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { mapItemsMax } from '../../model/policy-rules.js';
@@ -78,7 +79,7 @@ import {
   type RunSearchPage,
   type RunSearchPageOptions,
 } from './run-search.js';
-import { RunSteps, type StoredTimeline } from './run-steps.js';
+import { type OpenJournal, RunSteps, type StoredTimeline } from './run-steps.js';
 import { type EncodedEvent, type RunEvent, RunWatch } from './run-watch.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
@@ -747,6 +748,21 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /** Like `timeline`, but decodes no value and loads no artifact. @internal */
   storedTimeline(id: string): Promise<StoredTimeline> {
     return this.#steps.storedTimeline(id);
+  }
+
+  /** @internal */
+  openJournal(id: string): Promise<OpenJournal | undefined> {
+    return this.#steps.openJournal(id);
+  }
+
+  /** @internal */
+  get payloads(): RunSources['payloads'] {
+    return this.#sources.payloads;
+  }
+
+  /** @internal */
+  get codec(): PayloadCodec | undefined {
+    return this.#sources.codec;
   }
 
   /** Returns the `StepEntry.id` of a step's first entry. @internal */

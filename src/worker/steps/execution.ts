@@ -11,6 +11,7 @@
 import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import type { PastCheck } from '../../model/past-check.js';
 import { compensationMsMax, stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -107,6 +108,12 @@ export class Execution {
 
   get isSuspended(): boolean {
     return this.#state === 'suspended';
+  }
+
+  /** Set while the execution holds back something new, because its code has not come to a stored step. */
+  get mismatch(): PastCheck['mismatch'] | undefined {
+    const check = this.#core.pastCheck;
+    return check?.isHolding ? check.mismatch : undefined;
   }
 
   /** True while a step's function runs, or its outcome is being stored. */

@@ -206,6 +206,10 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   t.equal(again.steps.length, 5);
   await call('checkPatch', { worker }, { leaseToken: again.leaseToken, name: 'f', reached: ['a'] });
   await call('checkSteps', { worker }, { leaseToken: again.leaseToken, trail: ['a'] });
+  const { entries, idempotencyBase } = (await call('copyRun', { id })).body;
+  await call('checkCopy', { id }, { entries, idempotencyBase, trail: ['a'] });
+  await call('checkPatchOfCopy', { id }, { entries, idempotencyBase, trail: ['a'], name: 'f' });
+  await call('listOpenRuns', { app: again.app, task: again.processor });
   await call('catchUpRun', { id });
   await call('signalRun', { id }, { name: 'g', value: 1 });
   await call('openWaits', { worker }, { leaseToken: again.leaseToken, waits: [{ names: ['g', 'h'] }] });

@@ -8,6 +8,7 @@ import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { budgetsMax } from '../../../model/budget-rules.js';
 import { checkedUsed, checkedUses } from '../../../model/budgets.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
+import type { PastCheck } from '../../../model/past-check.js';
 import { stepNameLengthMax, stepsMax, waitNamesMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { payloadFields } from '../../../text/payload-fields.js';
@@ -66,6 +67,25 @@ export const trail: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>> = z
   .describe(
     'The names of steps, in the order of events in this execution: once when the code has asked for the step, and again when it has got the outcome',
   );
+export const checkFields: {
+  trail: z.ZodArray<z.ZodString>;
+  catchUp: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>>;
+} = {
+  trail: z
+    .array(name)
+    .max(4 * stepsMax)
+    .describe('As for "patches". It includes the new ones'),
+  catchUp: z
+    .array(name)
+    .max(4 * stepsMax)
+    .nullish()
+    .describe('The names in "trail" that will be stored with "catchUp"'),
+};
+export const checkAnswer: z.ZodType<PastCheck['verdict']> = namedObject('CheckAnswer', {
+  fits: z.boolean().describe('This execution need not ask again'),
+  held: z.array(z.string()).describe('These must not begin until the code has come to all of "missing"'),
+  missing: z.array(z.string()),
+});
 const isLate = z
   .boolean()
   .optional()
@@ -633,22 +653,10 @@ export const workerStepRoutes: readonly Route[] = [
     summary: 'Ask whether new steps, calls and waits fit the stored ones. For workers with "checksSteps".',
     body: namedObject('CheckRequest', {
       leaseToken,
-      trail: z
-        .array(name)
-        .max(4 * stepsMax)
-        .describe('As for "patches". It includes the new ones'),
-      catchUp: z
-        .array(name)
-        .max(4 * stepsMax)
-        .nullish()
-        .describe('The names in "trail" that will be stored with "catchUp"'),
+      ...checkFields,
     }),
     status: 200,
-    answer: namedObject('CheckAnswer', {
-      fits: z.boolean().describe('This execution need not ask again'),
-      held: z.array(z.string()).describe('These must not begin until the code has come to all of "missing"'),
-      missing: z.array(z.string()),
-    }),
+    answer: checkAnswer,
     handle: (call) => withExecution(call, ({ steps }) => steps.check(call.body.trail, call.body.catchUp ?? [])),
   }),
   route({

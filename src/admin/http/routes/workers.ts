@@ -2,38 +2,30 @@ import { z } from 'zod';
 import { withoutUrlLogins } from '../../../base/credentials.js';
 import { invalid } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
-import { runLinks } from '../../../model/answers/runs.js';
-import { isStrict } from '../../../model/flow-rules.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { scheduleWarnings } from '../../../model/schedule-warning.js';
 import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
-import { payloadFields } from '../../../text/payload-fields.js';
-import { isoInstant } from '../../../text/shown-instants.js';
-import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { Restart } from '../../../worker/attempts/restart.js';
 import { placementOf } from '../../../worker/placement.js';
-import { idempotencyBase, stableId } from '../../../worker/steps/step-keys.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
-import { shapeOf } from '../answer-shapes.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
 import { payloadIn } from '../given-payload.js';
 import type { FailureFacts } from '../http-steps.js';
-import type { HttpFailure, HttpRun, HttpSuccess } from '../http-worker.js';
+import type { HttpFailure, HttpSuccess } from '../http-worker.js';
 import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
 import { namedObject } from '../named-shapes.js';
-import { answered, payload, requested } from '../payload-shapes.js';
-import { costs, labels as runLabels } from '../policy-shapes.js';
+import { requested } from '../payload-shapes.js';
+import { costs } from '../policy-shapes.js';
 import { HttpProblem } from '../problems.js';
-import { isResumed } from '../resumed-log.js';
 import { type Route, route } from '../route.js';
-import { beginWithinMs } from '../runs-ahead.js';
 import { waitMsMax } from '../shapes.js';
 import { type ThrottleBody, throttleFields, throttleIn } from '../throttle-shapes.js';
 import { checkedDeclarations, taskDeclaration } from '../worker-tasks.js';
 import { checkedDefinitions, jobsByName } from './job-sync.js';
+import { takenJson, takenRun } from './taken-run.js';
 import { workerOutputRoutes } from './worker-output.js';
 import { workerPreparationRoutes } from './worker-preparations.js';
-import { storedStep, storedStepJson, trail, workerSpan } from './worker-steps.js';
+import { trail, workerSpan } from './worker-steps.js';
 
 const processorsMax = 1_000;
 const slotsMax = 100;
@@ -43,185 +35,6 @@ const batchMax = 1_000;
 const resumedMax = 50_000;
 
 const leaseToken = z.int().min(0);
-const instant = z.iso.datetime().nullable();
-
-const takenRun = namedObject('TakenRun', {
-  id: z.string(),
-  leaseToken: leaseToken.describe('Identifies the attempt in reports. Increases with each attempt of a run'),
-  stableId: z
-    .string()
-    .optional()
-    .describe('A UUID that is the same in each attempt and replay. It changes with a restart, and after an undoing'),
-  app: z.string(),
-  processor: z.string(),
-  ...answered({ arguments: payload }),
-  job: z.string().nullable(),
-  attempt: z.int().min(1),
-  attemptsMax: z.int().describe('How many attempts the run may use'),
-  created: instant.describe('When the run was created. Unlike "due", it is the same in each attempt'),
-  due: instant,
-  deadline: instant.describe('When the attempt times out; null if it has no time limit'),
-  traceparent: z.string().nullable().describe("The submitter's span, if there is one"),
-  beginWithinMs: z.int().optional().describe('The run was sent ahead. Begin it within this time, or else return it'),
-  batch: z
-    .int()
-    .optional()
-    .describe('For a batch processor. The runs of a batch have the same number, and are adjacent in one answer'),
-  key: z.string().optional(),
-  budgets: z.array(z.string()).optional().describe('The names of the budgets that the run uses'),
-  budgetValues: z
-    .record(z.string(), z.string())
-    .optional()
-    .describe('For those of "budgets" that have "per": a hash of the value of their label. A throttle holds one value'),
-  labels: runLabels.optional(),
-  fire: instant.optional().describe("The time in the job's schedule that the run is for"),
-  part: shapeOf(runLinks)['part']!,
-  parts: shapeOf(runLinks)['parts']!,
-  caller: z.string().optional().describe('For a child: the id of the run that has called it'),
-  after: z
-    .record(
-      z.string(),
-      namedObject('UpstreamResult', {
-        runId: z.string(),
-        ...answered({ value: z.unknown() }),
-        fire: instant.optional(),
-      }),
-    )
-    .optional()
-    .describe(
-      'The upstream runs, keyed by job. "value" is the result, or null if it exceeds 64 KiB. "fire" is the time in the schedule that the upstream run was for',
-    ),
-  steps: z
-    .array(storedStep)
-    .optional()
-    .describe(
-      'Only for workers with "steps", as are the following fields. The stored steps; those that have ended, in the order in which they did',
-    ),
-  entries: z.int().optional().describe('The number of entries in the journal that "steps" was made from'),
-  busyMs: z.int().optional().describe('The longest "busyMs" with which the run was woken'),
-  lateFailures: z
-    .int()
-    .optional()
-    .describe('How often the run was woken with a "busyMs" of 0 since its journal last grew. Absent if never'),
-  hasAcceptedArguments: z
-    .boolean()
-    .optional()
-    .describe(
-      'An execution has named these arguments in "accepted". If the schema refuses them now, go on with them all the same',
-    ),
-  idempotencyBase: z
-    .string()
-    .optional()
-    .describe(
-      "A UUID that is the same for each attempt and plain replay of the run. A step's idempotency key is the UUID of version 5 for its name in this namespace",
-    ),
-  isCancelled: z.boolean().optional().describe('The run was cancelled, and is executed so that it can compensate'),
-  beginsStepsAfterCancel: z
-    .boolean()
-    .optional()
-    .describe('With "isCancelled": the run was under way before 0.6.0, so its cancellable steps and calls still begin'),
-  isUndoing: z.boolean().optional().describe('Set with "isCancelled" if the run must execute its "undos"'),
-  undos: z
-    .array(
-      namedObject('OpenUndo', {
-        step: z.string().describe('The step or call to undo'),
-        name: z.string().describe('The name under which to announce and store the undo'),
-      }),
-    )
-    .optional()
-    .describe('With "isUndoing": the undos that have not ended, in the order in which to execute them'),
-  isResumed: z
-    .boolean()
-    .optional()
-    .describe(
-      'This attempt was suspended before. Send no log lines or progress until the code comes to a step that is not stored, or whose "isSeen" is false',
-    ),
-});
-
-/** Returns the results of the upstream runs. Parses them from their raw bytes, so that large numbers stay exact. */
-function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after'] {
-  const { after } = AttemptContext.attemptOf(context).related;
-  if (after === undefined) return undefined;
-  return Object.fromEntries(
-    Object.entries(after).map(([job, { runId, value, fireMs }]) => [
-      job,
-      {
-        runId,
-        ...payloadFields('value', value as Uint8Array),
-        ...(fireMs === undefined ? {} : { fire: isoInstant(fireMs) }),
-      },
-    ]),
-  );
-}
-
-/** Splits the entries of `Dispatch.budgets` into their names and hashes. */
-function budgetsJson(context: HttpRun['context']): Pick<z.infer<typeof takenRun>, 'budgets' | 'budgetValues'> {
-  const parts = AttemptContext.attemptOf(context).budgets?.map((each) => each.split('\0'));
-  if (parts === undefined) return {};
-  const values = parts.filter((each) => each.length > 1);
-  return {
-    budgets: parts.map(([name]) => name!),
-    ...(values.length > 0 && { budgetValues: Object.fromEntries(values) }),
-  };
-}
-
-function takenJson({
-  leaseToken,
-  processor,
-  arguments: bytes,
-  context,
-  stored,
-  isAhead,
-  batch,
-}: HttpRun): z.infer<typeof takenRun> {
-  const { runId, job, attempt, dueMs, deadline, traceparent, key, labels = {}, fireMs, part, parts, caller } = context;
-  const { attemptsMax, flow } = AttemptContext.attemptOf(context);
-  return {
-    ...{
-      id: runId,
-      leaseToken,
-      processor,
-      ...payloadFields('arguments', bytes),
-      job: job === '' ? null : job,
-      attempt,
-    },
-    ...{ stableId: stableId(flow.start), app: context.app!, created: isoInstant(context.createdMs) },
-    ...{ due: isoInstant(dueMs), deadline: isoInstant(deadline), traceparent: traceparent || null },
-    ...definedFields({ key, fire: fireMs === undefined ? undefined : isoInstant(fireMs), part, parts, caller }),
-    attemptsMax,
-    ...(Object.keys(labels).length > 0 && { labels }),
-    ...(isAhead && { beginWithinMs }),
-    ...definedFields({ batch, after: afterJson(context) }),
-    ...budgetsJson(context),
-    ...(stored && {
-      steps: stored.steps.map(storedStepJson),
-      entries: stored.entries,
-      ...journalJson(context),
-      ...(flow.start.isUndoing && { isUndoing: true, undos: [...stored.undos] }),
-    }),
-  };
-}
-
-function journalJson(context: HttpRun['context']): {
-  idempotencyBase: string;
-  isCancelled: boolean;
-  beginsStepsAfterCancel?: boolean;
-  isResumed: boolean;
-  busyMs?: number;
-  lateFailures?: number;
-  hasAcceptedArguments?: boolean;
-} {
-  const start = AttemptContext.attemptOf(context).flow.start;
-  return {
-    idempotencyBase: idempotencyBase(start),
-    isCancelled: start.isCancelled,
-    ...(start.isCancelled && !isStrict(start) && { beginsStepsAfterCancel: true }),
-    isResumed: isResumed(start),
-    ...(start.hasAcceptedArguments && { hasAcceptedArguments: true }),
-    ...(start.busyMs ? { busyMs: start.busyMs } : {}),
-    ...(start.lateFailures ? { lateFailures: start.lateFailures } : {}),
-  };
-}
 
 interface ReportBody extends ThrottleBody, FailureFacts {
   readonly leaseToken: number;

@@ -8,7 +8,7 @@ import { noBytes } from './hot-records.js';
 import { Flag } from './runs/run-table.js';
 import type { Tables } from './shard-state.js';
 import type { UntypedInput } from './steps/journal.js';
-import { keepsEarlierRules } from './stops/kept-rules.js';
+import { journalHeadOf } from './steps/journal-view.js';
 
 /**
  * Side effects that the core requests. The driver performs them in the order in which they were requested. If an effect
@@ -219,7 +219,7 @@ export function dispatchOf(
     externalId: session.info.anyProcessor === true ? externalIdOf(state, row) : null,
     dueMs: runs.due.get(row),
     createdMs: runs.created.get(row),
-    journal: journal?.head(runs.compensates(row), runs.argumentsAt(row), keepsEarlierRules(state, row)) ?? null,
+    journal: journalHeadOf(state, row, journal) ?? null,
     untyped: knowsTypes ? journal?.untypedInput(runs.argumentsAt(row)) : undefined,
     timeoutMs,
     number: session.nextNumber,

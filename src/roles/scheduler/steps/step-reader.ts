@@ -101,16 +101,23 @@ export class StepReader {
 
   async #page(
     driver: ShardDriver,
-    { withTimeline }: taskd.ReadStepsRequest,
+    { withTimeline, withHead }: taskd.ReadStepsRequest,
     view: JournalView,
     call: ReadCall,
   ): Promise<taskd.IReadStepsResponse> {
     const { run, length, isOver, isIdle, isForgotten } = view;
     const head = { length, isOver, isIdle, isForgotten, app: this.#apps.nameOf(view.appId), rules: driver.core.rules };
+    const dispatched = withHead && { head: driver.core.views.journalHead(run) ?? null };
     const inbox = withTimeline ? listed(view.inbox) : [];
     const attempts = withTimeline ? await readAttempts(driver, view.attempts) : [];
     const worker = driver.sessions.on(call.peer);
-    const entries = await readEntries(driver, run, view.entries, call, worker?.knowsTypes ? view.untyped : 0);
+    const entries = await readEntries(
+      driver,
+      run,
+      view.entries,
+      call,
+      withHead || worker?.knowsTypes ? view.untyped : 0,
+    );
     if (
       worker?.knowsTypes === false &&
       entries.some(({ step }) => needsTypes(step!.trailer) || needsTypes(step!.value))
@@ -119,7 +126,7 @@ export class StepReader {
       const problem = "the run has got a value that this worker's library would misread";
       throw new TaskdError(ErrorCode.CONFLICT, `${problem}: upgrade the worker to ${ownRelease.name}`);
     }
-    return { ...head, inbox, attempts, entries };
+    return { ...head, ...dispatched, inbox, attempts, entries };
   }
 }
 

@@ -38,6 +38,9 @@ const inStories = { testedIn: 'stories/python' };
 const inRequests = { testedIn: 'admin/http/worker-requests' };
 const inServices = { testedIn: 'admin/http/worker-services' };
 
+const inPaging = { testedIn: 'admin/paging' };
+const inCopies = { testedIn: 'admin/http/open-runs' };
+const copyRows = { entries: inCopies, idempotencyBase: inCopies, trail: inCopies };
 const catchUp = { value: true, at: 'isAside' };
 const inUndo = { testedIn: 'admin/http/worker-undo' };
 const inMailbox = { testedIn: 'admin/http/worker-mailbox' };
@@ -338,6 +341,9 @@ export const workerOperations: readonly Operation[] = [
     given: { ...lease, trail: [] },
     rows: { leaseToken, trail: inStories, catchUp: inStories },
   },
+  { id: 'listOpenRuns', ...onlyHttp, rows: { after: inPaging, limit: inPaging } },
+  { id: 'checkCopy', ...onlyHttp, rows: { ...copyRows, catchUp: inCopies } },
+  { id: 'checkPatchOfCopy', ...onlyHttp, rows: { ...copyRows, name: inCopies } },
   {
     id: 'awaitStepChanges',
     ...step,

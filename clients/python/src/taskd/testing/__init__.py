@@ -2,7 +2,19 @@
 
 from ._mailbox import Signal
 from ._marks import UndoIncomplete
+from ._open_runs import OpenRunsReport, UnfitRun, check_open_runs
 from ._run import arun_batch, arun_processor, run_batch, run_processor
 from ._server import TestServer
 
-__all__ = ["Signal", "TestServer", "UndoIncomplete", "arun_batch", "arun_processor", "run_batch", "run_processor"]
+__all__ = [
+    "OpenRunsReport",
+    "Signal",
+    "TestServer",
+    "UndoIncomplete",
+    "UnfitRun",
+    "arun_batch",
+    "arun_processor",
+    "check_open_runs",
+    "run_batch",
+    "run_processor",
+]

@@ -28,7 +28,7 @@ import type { Refusal } from '../runs/submit-rules.js';
 import type { ShardState } from '../shard-state.js';
 import { type Work, workOf } from '../steps/dead-letter-waits.js';
 import { isHalfUndone } from '../steps/handover.js';
-import { type JournalView, journalView } from '../steps/journal-view.js';
+import { type JournalView, journalHeadOf, journalView } from '../steps/journal-view.js';
 import type { Receipt } from '../steps/receipts.js';
 import { type Timeline, timelineOf } from '../steps/timeline.js';
 import { isCutOffByErasure } from '../stops/left-work.js';
@@ -208,6 +208,13 @@ export class Views {
 
   journal(id: number, from: number, max: number): JournalView | undefined {
     return journalView(this.#state, id, from, max);
+  }
+
+  /** What the run's next dispatch would say about its journal. Undefined if it has none, or has ended. */
+  journalHead(id: number): taskd.JournalHead.$Properties | undefined {
+    const { runs, journals } = this.#state;
+    const row = runs.find(id);
+    return row !== 0 && runs.isLive(row) ? journalHeadOf(this.#state, row, journals.of(row)) : undefined;
   }
 
   /** Returns the timeline of an ended run that the history lacks, or undefined if it is empty. */

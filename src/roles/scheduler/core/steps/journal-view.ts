@@ -1,5 +1,7 @@
+import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { FailedAttempt } from '../runs/past-attempts.js';
 import type { Tables } from '../shard-state.js';
+import { keepsEarlierRules } from '../stops/kept-rules.js';
 import type { Entry, ReadonlyJournal, Signal } from './journal.js';
 
 /** What ReadSteps needs to know about a run. A run without a journal looks as if its journal were empty. */
@@ -60,6 +62,14 @@ export function journalView(
     attempts: isErased ? [] : pastAttempts.of(runs.find(id) || row),
     isForgotten: journals.forgotten.get(row) === 1,
   };
+}
+
+export function journalHeadOf(
+  state: Tables<'runs' | 'stopFacts' | 'rules'>,
+  row: number,
+  journal: ReadonlyJournal | undefined,
+): taskd.JournalHead.$Properties | undefined {
+  return journal?.head(state.runs.compensates(row), state.runs.argumentsAt(row), keepsEarlierRules(state, row));
 }
 
 /** `entries` begin at the index `from`. The taken signals are in the order of their entries, and most reads are of the last ones. */

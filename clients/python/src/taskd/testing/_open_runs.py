@@ -1,0 +1,171 @@
+"""Tells before a deploy which unfinished runs the new code would not fit. The server has the rule."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Any, cast
+from urllib.parse import quote
+
+from .._client import Client
+from .._errors import Conflict, NotFound, TaskdError
+from .._execution import perform
+from .._http import Request, path_of
+from .._lease import Lease
+from .._middleware import Middleware
+from .._model import Json
+from .._processor import Processor
+from .._threads import Threads
+from .._turns import entry_name, list_entry
+
+_SAMPLES_MAX = 20
+_TRIES_MAX = 16
+_SECONDS_MAX = 10
+_LINGER_SECONDS = 1
+
+
+@dataclass(frozen=True)
+class UnfitRun:
+    """A run that would wait for other code."""
+
+    id: str
+    step: str
+    """The new step, call or wait that would be held back."""
+    missing: str
+    """The stored step to which the code has not come."""
+
+
+@dataclass(frozen=True)
+class OpenRunsReport:
+    """What `check_open_runs` has found."""
+
+    open: int
+    """The number of the tasks' unfinished runs, without cancelled ones."""
+    checked: int
+    """How many runs were tried. One that has stored no step fits any code, and is not tried."""
+    unfit: list[UnfitRun]
+
+
+def check_open_runs(
+    client: Client, tasks: Sequence[Processor[..., Any]], *, all: bool = False, middleware: Sequence[Middleware] = ()
+) -> OpenRunsReport:
+    """Executes new code on copies of the tasks' unfinished runs, and returns those that it doesn't fit.
+
+    It calls no step's function, stores nothing, and needs only the right to see runs. But code outside steps executes.
+    Without `all`, it tries up to 20 of the runs that have stored the same steps.
+
+    A try ends where the code returns, raises, only waits, or would call the function of a step. So it can't see what
+    follows a new step with `catch_up`. A run doesn't count as checked if its try takes 10 s, if it goes on meanwhile,
+    or if it has a value above 1 MiB.
+    """
+    if not tasks or any(not isinstance(each, Processor) for each in tasks):
+        raise TypeError(f"tasks is {tasks!r}: give a list of what @worker.task or @worker.processor has returned")
+    open_count, tries = 0, []
+    with ThreadPoolExecutor(_TRIES_MAX) as pool:
+        for task in tasks:
+            counts = collections.Counter[str]()
+            for run in _open_runs(client, task):
+                open_count += 1
+                counts[run["sequence"]] += 1
+                if run["sequence"] is not None and (all or counts[run["sequence"]] <= _SAMPLES_MAX):
+                    tries.append((run["id"], pool.submit(_try, client._send, run["id"], task, middleware)))
+    ends = {run_id: end for run_id, each in tries if (end := each.result()) is not None}
+    unfit = [UnfitRun(run_id, **end["mismatch"]) for run_id, end in ends.items() if "mismatch" in end]
+    return OpenRunsReport(open_count, len(ends), unfit)
+
+
+def _open_runs(client: Client, task: Processor[..., Any]) -> Iterator[Json]:
+    path = path_of("apps", task._destination.app, "tasks", task.name, "open-runs")
+    try:
+        page = client._send(Request("GET", path, repeatable=True))
+    except NotFound:  # Before its first deploy, the app doesn't exist.
+        return
+    yield from page["runs"]
+    while page["next"] is not None:
+        page = client._send(Request("GET", f"{path}?after={quote(page['next'], safe='')}", repeatable=True))
+        yield from page["runs"]
+
+
+def _try(
+    send: Callable[[Request], Any], run_id: str, task: Processor[..., Any], middleware: Sequence[Middleware]
+) -> Json | None:
+    """Returns the body of the execution's report, or None if that says nothing about the run."""
+    try:
+        run = send(Request("GET", path_of("runs", run_id, "copy"), repeatable=True))
+    except Conflict:
+        return None
+
+    async def execute() -> Json | None:
+        lease = _DryLease(send, run)
+        lease.loop.call_later(_SECONDS_MAX, lease.abandon, "the check has taken too long")
+        with contextlib.closing(Threads()) as threads:
+            [(_, body)] = await perform(lease, task, middleware, threads.start, _LINGER_SECONDS)
+        if lease.refusal and not isinstance(lease.refusal, Conflict):
+            raise lease.refusal
+        return None if lease.is_abandoned or lease.is_woken else body
+
+    return asyncio.run(execute())
+
+
+class _DryLease(Lease):
+    """Lets no step begin. What the code stores stays in memory, and none of its waits ends."""
+
+    refusal: TaskdError | None = None
+    is_woken = _is_held = False
+
+    def __init__(self, send: Callable[[Request], Any], run: Json) -> None:
+        super().__init__(cast(Any, None), run)
+        self._send, self._entries = send, run["entries"]
+
+    async def post(self, operation: str, body: Json, **options: Any) -> Any:
+        if operation in ("checks", "patches"):
+            answer = await self._ask(operation, {name: body[name] for name in {"name", "trail", "catchUp"} & {*body}})
+            self._is_held |= bool(answer.get("held"))
+            return answer
+        if operation == "changes":
+            if "lingers" not in body:
+                await self.loop.create_future()
+            # As on a worker, work outside steps gets time to come to a missing step.
+            await asyncio.sleep(_LINGER_SECONDS + 2 * self.run.get("busyMs", 0) / 1_000 if self._is_held else 0)
+            return {"entries": body["knownEntries"], "steps": [], "mustLeave": True}
+        if operation == "wait-groups":
+            return {"steps": [self._stored(kind, each) for kind in ("waits", "sleeps") for each in body[kind]]}
+        if operation in ("steps", "sleeps", "waits", "calls", "statuses", "replies"):
+            return self._stored(operation, body)
+        return {"mayBegin": False, "roomBytes": sys.maxsize}
+
+    def _stored(self, operation: str, body: Json) -> Json:
+        index, self._entries = self._entries, self._entries + 1
+        name = (
+            list_entry(body["number"]) if "names" in body else entry_name(body.get("name", ""), body.get("number", 1))
+        )
+        kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")
+        state = "waiting" if kind != "step" else "failed" if "error" in body else "succeeded"
+        return {**body, "name": name, "kind": kind, "state": state, "value": None, "index": index, "place": index}
+
+    async def _ask(self, operation: str, body: Json) -> Json:
+        body |= {name: self.run[name] for name in ("entries", "idempotencyBase")}
+        request = Request("POST", path_of("runs", self.run["id"], "copy", operation), body, repeatable=True)
+        try:
+            return cast(Json, await asyncio.to_thread(self._send, request))
+        except TaskdError as error:
+            self.refusal = error
+            self.abandon(str(error))
+            raise
+
+    def wake(self, busy_ms: int | None, warning: str | None) -> None:
+        self.is_woken |= busy_ms is not None
+
+    def throttled(self, budget: str | None) -> None:
+        pass
+
+    def write(self, text: str) -> None:
+        pass
+
+    def set_progress(self, done: float, text: str) -> None:
+        pass

@@ -1,0 +1,107 @@
+/** Tells before a deploy which unfinished runs the new code would not fit. model/past-check.ts has the rule. */
+import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { inParallel } from '../../base/in-parallel.js';
+import { checkBoolean } from '../../base/option-values.js';
+import { checkOptions, shown } from '../../base/options.js';
+import type { TaskdClient } from '../../client/client.js';
+import { type DeclaredTask, isTask } from '../../model/declared-task.js';
+import { NodeClock } from '../../runtime/node/node-clock.js';
+import { inlineProcessor } from '../processors/inline-processor.js';
+import { checkMiddleware, type Middleware } from '../processors/middleware.js';
+import { codeOf } from '../processors/task-code.js';
+import { type OpenRun, openRunsOf, RunCopy } from '../steps/run-copy.js';
+import { DryRun } from './dry-run.js';
+
+/** The options of `checkOpenRuns`. */
+export interface OpenRunsOptions {
+  /** True: tries each run. Default: up to 20 of those that have stored the same steps. */
+  readonly all?: boolean;
+  /** That of your worker, if the tasks need it. */
+  readonly middleware?: readonly Middleware[];
+}
+
+/** A run that would wait for other code. */
+export interface UnfitRun {
+  /** The run's id. */
+  readonly id: string;
+  /** The new step, call or wait that would be held back. */
+  readonly step: string;
+  /** The stored step to which the code has not come. */
+  readonly missing: string;
+}
+
+/** What `checkOpenRuns` has found. */
+export interface OpenRunsReport {
+  /** The number of the tasks' unfinished runs, without cancelled ones. */
+  readonly open: number;
+  /** How many runs were tried. One that has stored no step fits any code, and is not tried. */
+  readonly checked: number;
+  /** Those of them that the code doesn't fit. */
+  readonly unfit: readonly UnfitRun[];
+}
+
+const samplesMax = 20;
+const triesMax = 32;
+
+/**
+ * Executes new code on copies of the tasks' unfinished runs, and returns those that it doesn't fit. It calls no step's
+ * function, stores nothing, and needs only the right to see runs. But code outside steps executes, as do `start` and `close`.
+ *
+ * A try ends where the code returns, throws, only waits, or would call the function of a step. So it can't see what follows
+ * a new step with `catchUp`. A run doesn't count as checked if its try takes 10 s.
+ */
+export async function checkOpenRuns(
+  // biome-ignore lint/suspicious/noExplicitAny: a client with any types of tasks
+  client: TaskdClient<any>,
+  tasks: readonly DeclaredTask[],
+  options: OpenRunsOptions = {},
+): Promise<OpenRunsReport> {
+  checkOptions(options, 'checkOpenRuns', { all: true, middleware: true });
+  checkBoolean(options.all, 'all');
+  if (!Array.isArray(tasks) || tasks.length === 0 || !tasks.every(isTask))
+    throw invalid(`tasks is ${shown(tasks)}: give the list of tasks that the new worker gets`);
+  const middleware = [DryRun.middleware, ...checkMiddleware(options.middleware)];
+  const { codec } = client.runs;
+  const clock = new NodeClock();
+  const report = { open: 0, checked: 0, unfit: [] as UnfitRun[] };
+  for (const [task, code] of tasks.map((task) => [task, codeOf(task.name, task)] as const)) {
+    const processor = inlineProcessor(task.name, code, { codec, middleware });
+    const counts = new Map<string, number>();
+    const isChosen = ({ sequence }: OpenRun): boolean => {
+      if (sequence === null || options.all) return sequence !== null;
+      return counts.set(sequence, (counts.get(sequence) ?? 0) + 1).get(sequence)! <= samplesMax;
+    };
+    const check = async ({ id }: OpenRun): Promise<void> => {
+      const copy = await RunCopy.of(client, id);
+      const end = copy && (await new DryRun(copy, processor, { clock, codec }).end());
+      if (end !== undefined) report.checked++;
+      if (end?.mismatch !== undefined) report.unfit.push({ id, ...end.mismatch });
+    };
+    await code.start?.();
+    try {
+      for await (const runs of pagesOf(client, task)) {
+        report.open += runs.length;
+        await inParallel(runs.filter(isChosen), triesMax, check);
+      }
+    } finally {
+      await code.close?.();
+    }
+  }
+  return report;
+}
+
+async function* pagesOf(
+  client: Pick<TaskdClient, 'runs'>,
+  { app, name }: DeclaredTask,
+): AsyncGenerator<readonly OpenRun[]> {
+  let after: string | undefined;
+  do {
+    const page = await openRunsOf(client, app, name, { after }).catch((error: unknown) => {
+      // Before its first deploy, the app doesn't exist.
+      if (after === undefined && isTaskdError(error, ErrorCode.NOT_FOUND)) return { runs: [], next: undefined };
+      throw error;
+    });
+    yield page.runs;
+    after = page.next;
+  } while (after !== undefined);
+}

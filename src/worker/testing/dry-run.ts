@@ -1,0 +1,88 @@
+/** Executes a processor on the copy of a run, until it is clear whether the code fits that run. */
+import type { PastCheck } from '../../model/past-check.js';
+import type { Timer } from '../../runtime/clock.js';
+import { type Attempt, AttemptContext } from '../attempts/attempt.js';
+import type { Middleware } from '../processors/middleware.js';
+import type { Processor, TaskContext } from '../processors/processor.js';
+import type { JournalLink, PaymentLink, StepHost } from '../steps/journal-link.js';
+import { busyStayMs, lingerLimitMs } from '../steps/linger.js';
+import type { RunCopy } from '../steps/run-copy.js';
+
+type End = { readonly mismatch: PastCheck['mismatch'] | undefined } | undefined;
+
+const timeMsMax = 10_000;
+
+const ignore = (): void => {};
+const freePayments: PaymentLink = {
+  ...{ begin: ignore, end: ignore, withdraw: ignore },
+  ...{ pay: async () => ({}), paid: async () => undefined, correct: async () => undefined },
+};
+
+export class DryRun {
+  static readonly #ofAttempt = new WeakMap<Attempt, DryRun>();
+
+  /** Replaces the function of each step. The processor must have it as its outermost middleware. */
+  static readonly middleware: Middleware = (_, context, next) => {
+    const run = DryRun.#ofAttempt.get(AttemptContext.attemptOf(context))!;
+    const { step } = context;
+    const replaced: TaskContext['step'] = (name, _work, options) =>
+      step(name, () => run.#reachedWork(), options as never);
+    Object.assign(context, { step: replaced });
+    return next();
+  };
+
+  readonly #attempt: Attempt;
+  readonly #host: Pick<StepHost<Attempt>, 'clock' | 'codec'>;
+  readonly #timers: Timer[] = [];
+  #finish: (end: End) => void = ignore;
+
+  constructor(copy: RunCopy, processor: Processor, host: Pick<StepHost<Attempt>, 'clock' | 'codec'>) {
+    const attempt = (this.#attempt = copy.attempt(processor));
+    this.#host = host;
+    DryRun.#ofAttempt.set(attempt, this);
+    const link: JournalLink = {
+      store: (steps) => copy.store(steps),
+      read: (from) => copy.read(from),
+      linger: (limitMs) => this.#patience(limitMs),
+      suspend: () => this.#judge(),
+      payments: () => freePayments,
+    };
+    attempt.stepHost = { ...host, linkOf: () => link };
+    attempt.outputHost = {
+      linkOf: () => ({ add: ignore, flush: async () => ({ roomBytes: Number.MAX_SAFE_INTEGER }) }),
+    };
+  }
+
+  /** Undefined if the code has come to no end in time. */
+  async end(): Promise<End> {
+    const attempt = this.#attempt;
+    const end = await new Promise<End>((finish) => {
+      this.#finish = finish;
+      this.#timers.push(this.#host.clock.timer(timeMsMax, () => finish(undefined)));
+      const judge = (): void => this.#judge();
+      attempt.execute().then(judge, judge);
+    });
+    for (const timer of this.#timers) timer.cancel();
+    attempt.stop('lease-lost');
+    await attempt.cleanUp();
+    return end;
+  }
+
+  #judge(): void {
+    this.#finish({ mismatch: this.#attempt.flow.execution?.mismatch });
+  }
+
+  /** As on a worker, work outside steps gets time to come to a missing step. */
+  #patience(limitMs: number): Promise<void> {
+    if (this.#attempt.flow.execution?.mismatch === undefined) return Promise.resolve();
+    return new Promise((resolve) => this.#timers.push(this.#host.clock.timer(limitMs, resolve)));
+  }
+
+  /** Stands in for the function of a step. Rejects when the attempt is stopped. */
+  #reachedWork(): Promise<never> {
+    const { flow, signal } = this.#attempt;
+    const { length, busyMs = 0 } = flow.start;
+    void this.#patience(lingerLimitMs(length) + busyStayMs(busyMs, undefined, 0)).then(() => this.#judge());
+    return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+  }
+}
