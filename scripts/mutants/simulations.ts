@@ -44,6 +44,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['deadlines-tests', testsIn('roles/scheduler/core/start-deadlines.test.js')],
   ['payments-tests', testsIn('roles/scheduler/core/budgets/payments.test.js')],
   ['undoing-tests', testsIn('roles/scheduler/core/steps/undoing.long.test.js')],
+  ['stories', testsIn('stories/table.test.js')],
   ['slow-checkpoint', standstillWith('checkpoint', 'records')],
   ['slow-erasure', standstillWith('erasure', 'records')],
   ['slow-removal', standstillWith('removal', 'records')],

@@ -35,7 +35,16 @@ export const undoMutants: readonly MutantList[] = [
     'end.hasUndos && !wait.keepsWork',
     'false',
   ]),
-  among(['undo'], 'a call with keep is not named', [`${core}/stops/child-work.js`, ' && !wait.keepsWork', '']),
+  {
+    simulation: 'stories',
+    seeds: 1,
+    mutants: [
+      {
+        name: 'a call with keep is not named',
+        edits: [[`${core}/stops/child-work.js`, ' && !wait.keepsWork', ''] as const],
+      },
+    ],
+  },
   among(['undo'], 'a caller without undos inherits an incomplete undoing', [
     `${core}/stops/child-work.js`,
     "const isIncomplete = end.outcome === 'incomplete';",

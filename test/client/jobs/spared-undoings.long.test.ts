@@ -95,6 +95,22 @@ for (const [name, erase] of Object.entries(erasures)) {
   );
 }
 
+t.test('a caller that has ended stays while its child undoes, so that a later erasure finds that child', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const { bank, processors } = shop();
+    const leaving = (_: unknown, { call, sleep }: ProcessorContext) =>
+      Promise.race([call('order', { processor: 'declared' }), sleep('patience', 1_000)]);
+    await worker({ ...processors, leaving });
+    const { id } = await client.runs.submit('a', { processor: 'leaving', labels });
+    await elapse(3_000);
+    await t.rejects(client.runs.erase(id), { code: ErrorCode.CONFLICT });
+    t.match(await client.runs.get(id), { state: 'SUCCEEDED', labels, isErased: undefined });
+    await elapse(40_000);
+    await client.runs.erase(id);
+    t.same([bank.tries, await kept(client)], [2, []]);
+  }),
+);
+
 t.test('a bulk erasure erases the other runs, also those of later steps, and counts only these', (t) =>
   onStage(async ({ client, worker, elapse }) => {
     await worker({ ...shop().processors, done: () => 1 });
