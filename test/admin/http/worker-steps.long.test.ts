@@ -30,7 +30,7 @@ t.test('a run stores a step, calls a child and waits for a signal, with one slot
   const take = await login(t, 'flow');
   const id = await submit('flow');
   const first = await take();
-  t.match(first, { id, steps: [], isCancelled: false });
+  t.match(first, { id, steps: { length: 0 }, isCancelled: false });
   t.match((await first.post('steps', { name: 'charge', result: { n: 1 } })).body, {
     state: 'succeeded',
     value: { n: 1 },
@@ -41,7 +41,7 @@ t.test('a run stores a step, calls a child and waits for a signal, with one slot
   t.equal((await first.post('suspensions')).status, 204);
 
   const child = await take();
-  t.match(child, { arguments: 7, steps: [] });
+  t.match(child, { arguments: 7, steps: { length: 0 } });
   t.not(child.idempotencyBase, first.idempotencyBase);
   await child.post('reports', { result: 'printed' });
   const second = await take();

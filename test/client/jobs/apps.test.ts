@@ -128,7 +128,7 @@ t.test('remove ends the split, deletes in the home shard last, and erases only o
       client.records(taskd.AppDelete),
       shards.map(() => ({ appId: 7, erase })),
     );
-    t.match(client.requests('awaitErasure'), erase ? shards.map((shard) => ({ shard })) : []);
+    t.match(client.requests('awaitErasure'), erase ? shards.map((shard) => ({ shard })) : { length: 0 });
     t.same(parents, erase ? ['shop'] : []);
   }
 });
