@@ -51,6 +51,21 @@ export const deployMutants: readonly MutantList[] = [
     '...newest((job) => job.paused), ',
     '',
   ]),
+  among(['deploys'], "code that doesn't fit a run begins nothing in it", [
+    'model/past-check.js',
+    'this.#held.add(name);',
+    '',
+  ]),
+  among(['deploys'], 'a held run goes on after catchUp', [
+    'model/past-check.js',
+    'id < (this.#past.checkedFrom ?? 0)',
+    'false',
+  ]),
+  among(['deploys'], 'a held run goes to a worker that fits it', [
+    `${core}/dispatch/mismatches.js`,
+    'if (this.#lots.size === 0)',
+    'if (true)',
+  ]),
   among(['deploys', 'split'], 'the extra shards of a split app follow a deploy', [
     `${tasks}/task-copies.js`,
     'changedAt <= (copies.get(name)?.changedAt ?? -1)',

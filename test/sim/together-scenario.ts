@@ -13,6 +13,7 @@ import { checkNeighbours, checkTurns, checkWaiting } from './together/budget-rul
 import { Cluster, roundMs } from './together/cluster.js';
 import { Fleet } from './together/deploys/fleet.js';
 import { PrintShop } from './together/deploys/print-shop.js';
+import { Shipments } from './together/deploys/shipments.js';
 import { type Feature, featuresOf, smallestSet } from './together/features.js';
 import { checkIdleness } from './together/idle-rules.js';
 import {
@@ -128,7 +129,9 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   await submitter.prepare();
   const tenants = new Tenants(...means);
   await tenants.prepare();
-  const shop = ledger.has('deploys') ? new PrintShop(...means, new Fleet(ledger, cluster.brokers)) : undefined;
+  const shop = ledger.has('deploys')
+    ? new PrintShop(...means, new Fleet(ledger, cluster.brokers, new Shipments(...means)))
+    : undefined;
   await shop?.open();
   if (ledger.has('late leases')) cluster.delayLeases(roundMs);
   if (ledger.has('lagging owner')) cluster.delayLogs(2 * roundMs);

@@ -200,6 +200,8 @@ export class ExecutionCore<A extends Manner> {
   readonly executing: Set<Slot<A>> = new Set();
   /** What these functions await. A step can't end without such a slot, so a drain doesn't hold that back. */
   readonly awaitedInSteps: Set<Slot<A>> = new Set();
+  /** The names of the steps whose functions await these. */
+  awaitingSteps: ReadonlySet<string> | undefined;
   /** Gets each entry once, in the order of the journal. */
   observer: { applied(entry: JournalEntry, index: number): void } | undefined;
   /** Undefined for a cancelled run, which is exempt. */
@@ -274,9 +276,16 @@ export class ExecutionCore<A extends Manner> {
   /** True if a step executes or is being stored, or if a late try must be waited for. */
   get isBusy(): boolean {
     if (this.#markedLateTries > 0 && (this.isStopped ? this.isCancelling : this.hasFailedForGood)) return true;
-    return (
-      this.executing.size + this.#outbox.length + this.#earlyOwn + (this.#marked?.size ?? 0) + this.#recentLateTries > 0
-    );
+    if (this.executing.size > 0 && !this.#awaitsHeld) return true;
+    return this.#outbox.length + this.#earlyOwn + (this.#marked?.size ?? 0) + this.#recentLateTries > 0;
+  }
+
+  /** True if the steps that execute can't end, because the code may not fit the run. */
+  get #awaitsHeld(): boolean {
+    const check = this.pastCheck;
+    if (!check?.isHolding || this.isStopped || ![...this.awaitedInSteps].some(({ name }) => check.holds(name)))
+      return false;
+    return [...this.executing].every(({ name }) => this.awaitingSteps?.has(name));
   }
 
   /** True if the processor has reacted to all its outcomes, and no step that is not cancellable is left. */

@@ -215,3 +215,21 @@ t.test('a replay does undone steps again before it comes to a kept call', (t) =>
     t.same(did, ['book', 'child', 'release', 'book']);
   }),
 );
+
+t.test('a run is also held if the function of a step awaits the step that is held', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const shop = new Shop(stage);
+    const [id] = await shop.leftOrders(1);
+    const order = async (_: unknown, { step }: ProcessorContext): Promise<void> => {
+      const charge = step('new', () => shop.charges.push('new'));
+      await step('receipt', async () => await charge, { catchUp: true });
+    };
+    await stage.worker({ order });
+    await elapse(5_000);
+    t.match(await client.runs.get(id!), mismatch);
+    await shop.release('old');
+    await elapse(5_000);
+    t.same([shop.charges, shop.shipments], [['old'], ['old']]);
+  }),
+);

@@ -5,6 +5,7 @@ import { Worker } from '../../../../src/worker/worker.js';
 import type { addressesOf } from '../../replicas/brokers.js';
 import type { Ledger } from '../ledger.js';
 import { type Hands, type Release, scheduledTasksOf, taskOf } from './releases.js';
+import type { Shipments } from './shipments.js';
 
 export const fleetSize = 3;
 export const workMs = 300;
@@ -29,11 +30,13 @@ export class Fleet {
   readonly refusedMs: Map<number, number> = new Map();
   /** True once a worker has been killed, which may use up attempts. */
   hasKilled = false;
+  readonly shipments: Shipments;
   readonly #ledger: Ledger;
   readonly #servers: ReturnType<typeof addressesOf>;
   readonly #current: Life[] = [];
 
-  constructor(ledger: Ledger, servers: ReturnType<typeof addressesOf>) {
+  constructor(ledger: Ledger, servers: ReturnType<typeof addressesOf>, shipments: Shipments) {
+    this.shipments = shipments;
     this.#ledger = ledger;
     this.#servers = servers;
   }
@@ -84,7 +87,12 @@ export class Fleet {
       },
     };
     const { release } = life;
-    const tasks = [taskOf(release, 'print', hands), taskOf(release, 'bind', hands), ...scheduledTasksOf(release)];
+    const tasks = [
+      taskOf(release, 'print', hands),
+      taskOf(release, 'bind', hands),
+      this.shipments.taskOf(release, runtime.clock),
+      ...scheduledTasksOf(release),
+    ];
     const worker = new Worker({ servers: this.#servers, runtime, slots: 4, tasks, jobSet: 'shop' });
     runtime.process.onStop(() => void worker.drain().then(() => runtime.process.exit(0)));
     await worker.start();

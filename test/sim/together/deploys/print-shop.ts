@@ -64,6 +64,7 @@ export class PrintShop extends User {
     const settlingMs = absenceMs + 2_000;
     while (ledger.nowMs < Math.max(sinceMs, calmMs()) + settlingMs) await this.wait(1_000);
     await this.#expect(this.#last, [this.#last], () => true);
+    await this.#fleet.shipments.collect(this.#last);
     const resumedMs = ledger.nowMs;
     await this.persist(() => client.apps.resume(app, { processor: 'bind' }));
     for (const run of this.#placed) await this.#read(run);
@@ -97,7 +98,8 @@ export class PrintShop extends User {
 
   async #underLoad(change: Promise<void>): Promise<void> {
     const orders = async (): Promise<void> => {
-      for (let i = 0; i < 4; i++, await this.wait(400)) await this.#order('print');
+      for (let i = 0; i < 4; i++, await this.wait(400))
+        await Promise.all([this.#order('print'), this.#fleet.shipments.order()]);
     };
     await Promise.all([change, orders()]);
   }

@@ -24,6 +24,8 @@ export interface Release {
   readonly hasLabels: boolean;
   /** Of the job `tick`, which both releases have. */
   readonly everyMs: number;
+  /** How it changes the flow `ship`. */
+  readonly flow: 'none' | 'rename' | 'insert' | 'patch' | 'append';
 }
 
 /** What a worker does with an order. */
@@ -41,9 +43,28 @@ export function releasesOf(dice: Dice): readonly [old: Release, next: Release] {
     { print: dice.for('formats').pick([1, 2], [2]), bind: [1, 2] },
   ];
   const hasLabels = dice.unit('labels') < 0.5;
+  const flow = dice.for('flow').pick('rename', 'insert', 'patch', 'append');
   return [
-    { name: 'old', formats: before, key, concurrency: limits[0], attemptsMax: attempts[0], hasLabels, everyMs: 20_000 },
-    { name: 'new', formats, key, concurrency: limits[1], attemptsMax: attempts[1], hasLabels: true, everyMs: 30_000 },
+    {
+      name: 'old',
+      formats: before,
+      key,
+      concurrency: limits[0],
+      attemptsMax: attempts[0],
+      hasLabels,
+      everyMs: 20_000,
+      flow: 'none',
+    },
+    {
+      name: 'new',
+      formats,
+      key,
+      concurrency: limits[1],
+      attemptsMax: attempts[1],
+      hasLabels: true,
+      everyMs: 30_000,
+      flow,
+    },
   ];
 }
 
