@@ -43,7 +43,7 @@ export const deployMutants: readonly MutantList[] = [
   ]),
   among(['deploys'], 'a worker passes on a run whose arguments it refuses', [
     `${core}/dispatch/leases.js`,
-    '!this.#owner.avoidance.refusals.passOn(row, session)',
+    '!this.#owner.avoidance.refusals.passOn(row, session, signal?.wait ?? 0)',
     'true',
   ]),
   among(['deploys'], 'a job that returns to its set is still paused', [

@@ -11,6 +11,7 @@ interface OrderedWait {
   /** A wait for signals takes those with one of `names`, or else with `name`. */
   readonly name: string;
   readonly names?: readonly string[] | undefined;
+  readonly about?: string | undefined;
   /** -1: never. */
   readonly dueMs: number;
   /** 0 for a wait until a time. */
@@ -19,11 +20,19 @@ interface OrderedWait {
 
 interface OrderedSignal {
   readonly name: string;
+  readonly about?: string | undefined;
   readonly appendMs: number;
 }
 
-export function takesSignal({ kind, name, names }: OrderedWait, signal: string): boolean {
-  return kind === STEP_KIND_WAIT && (names?.includes(signal) ?? name === signal);
+/** Equal for a signal and a wait that can take it. No `about` has a line break. */
+export const addressOf = (name: string, about: string | null | undefined): string => `${about ?? ''}\n${name}`;
+
+export function takesSignal(
+  { kind, name, names, about }: OrderedWait,
+  signal: Omit<OrderedSignal, 'appendMs'>,
+): boolean {
+  if (kind !== STEP_KIND_WAIT || (about || '') !== (signal.about || '')) return false;
+  return names?.includes(signal.name) ?? name === signal.name;
 }
 
 /**
@@ -36,7 +45,7 @@ export function closings<W extends OrderedWait, S extends OrderedSignal>(
   signals: readonly S[],
   nowMs: number = Number.POSITIVE_INFINITY,
 ): [wait: W, signal?: S][] {
-  /** By a signal's name: the waits that take it, newest first. */
+  /** By a signal's address: the waits that take it, newest first. */
   const takers = new Map<string, W[]>();
   const timers: W[] = [];
   let left = 0;
@@ -44,7 +53,10 @@ export function closings<W extends OrderedWait, S extends OrderedSignal>(
     if (wait.dueMs >= 0 && (wait.kind === STEP_KIND_WAIT || wait.kind === STEP_KIND_SLEEP)) timers.push(wait);
     if (wait.kind !== STEP_KIND_WAIT) continue;
     left++;
-    for (const name of wait.names ?? [wait.name]) takers.get(name)?.push(wait) ?? takers.set(name, [wait]);
+    for (const name of wait.names ?? [wait.name]) {
+      const address = addressOf(name, wait.about);
+      takers.get(address)?.push(wait) ?? takers.set(address, [wait]);
+    }
   }
   timers.sort((a, b) => lateFromMs(b) - lateFromMs(a));
   const closed = new Map<W, S | undefined>();
@@ -53,8 +65,8 @@ export function closings<W extends OrderedWait, S extends OrderedSignal>(
     closed.set(wait, signal);
     if (wait.kind === STEP_KIND_WAIT) left--;
   };
-  const takerOf = ({ name }: S): W | undefined => {
-    const list = takers.get(name);
+  const takerOf = ({ name, about }: S): W | undefined => {
+    const list = takers.get(addressOf(name, about));
     while (list?.length && closed.has(list.at(-1)!)) list.pop();
     return list?.at(-1);
   };
@@ -70,4 +82,4 @@ export function closings<W extends OrderedWait, S extends OrderedSignal>(
 }
 
 /** A signal that arrives at this time or later comes after the wait's timer. A timeout of 0 still takes what has arrived. */
-const lateFromMs = ({ dueMs, sinceMs }: OrderedWait): number => (sinceMs === 0 ? dueMs : dueMs + 1);
+export const lateFromMs = ({ dueMs, sinceMs }: OrderedWait): number => (sinceMs === 0 ? dueMs : dueMs + 1);

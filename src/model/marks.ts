@@ -86,6 +86,7 @@ export class Marks {
   /** Call this for each entry that a worker has stored. */
   stored(step: taskd.Step.$Properties, id: number): void {
     const { kind, undoes } = step;
+    if (kind === StepKind.STEP_KIND_CANCEL) return;
     if (undoes != null) {
       const mark = this.#byId.get(undoes);
       if (mark?.state !== MarkState.DONE) return;

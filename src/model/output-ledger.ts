@@ -3,7 +3,7 @@
  *
  * - A lease numbers its values, and each number is taken once.
  * - Each value belongs to a *passage*, which is open until it is kept or discarded. A discard takes an index, like a value.
- * - The passage of a step's try is kept when the step's result is stored, and discarded when its failure is.
+ * - The passage of a step's try is kept when the step's result or its own cancel is stored, and discarded when its failure is.
  * - The passage of code outside steps is kept when the run stores a step, or is suspended, or succeeds. Each lease runs
  *   that code again, and skips as many values from there as were kept.
  * - A new lease discards all open passages, and a success discards those of steps.
@@ -191,14 +191,15 @@ export class OutputLedger {
   }
 
   /** The run's worker has stored an entry of its journal. */
-  stepStored({ kind, name }: taskd.Step.$Properties): void {
+  stepStored({ kind, name, isOwnCancel }: taskd.Step.$Properties): void {
+    if (kind === taskd.StepKind.STEP_KIND_CANCEL) return;
     if (kind === taskd.StepKind.STEP_KIND_MARK || kind === taskd.StepKind.STEP_KIND_UNMARK) return;
     if (!this.last.outside?.isBesideStep) this.#takeOutside();
     const hash = hashOf(name ?? '');
     const ended = (this.last.steps as taskd.StepPassage[]).find(({ step }) => step === hash);
     if (ended === undefined) return;
     this.last = new taskd.RunOutput({ ...this.last, steps: this.last.steps.filter((each) => each !== ended) });
-    if (kind !== taskd.StepKind.STEP_KIND_RESULT) this.#discard(ended.passage);
+    if (kind !== taskd.StepKind.STEP_KIND_RESULT && !isOwnCancel) this.#discard(ended.passage);
   }
 
   suspended(): void {

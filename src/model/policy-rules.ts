@@ -138,6 +138,13 @@ export function labelProblem(name: string, value: string): string {
   return `the label "${name}" has a control character or a lone surrogate: use printable text`;
 }
 
+/** The `about` of a signal or a wait has the limits of a label's value. */
+export function signalAboutProblem(about: string): string {
+  if (about === '') return 'about is empty: give an id, or leave it out';
+  if (!fits(about, labelValueBytesMax)) return lengthProblem('about', about, labelValueBytesMax);
+  return unprintable.test(about) ? 'about has a control character or a lone surrogate: use printable text' : '';
+}
+
 /** Checks the labels of a run, a job or a search. The messages quote no value, because values may have to be erased. */
 export function labelsProblem(labels: readonly taskd.Label.$Properties[]): string {
   if (labels.length > labelsMax) return `there are ${labels.length} labels; at most ${labelsMax} are allowed`;

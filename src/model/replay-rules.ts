@@ -82,8 +82,10 @@ export const replayRulesLibraries = 31;
 export const replayRulesStopping = 32;
 /** A run waits for code that fits its steps, and a job that has left its set keeps its next fire. */
 export const replayRulesDeploys = 33;
+/** Code can cancel a part, a signal can be about one wait or be set aside, and output counts from the last restart. */
+export const replayRulesConversations = 34;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
 export const replayRulesFloor: number = replayRulesCentre;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesDeploys;
+export const replayRulesNewest: number = replayRulesConversations;

@@ -2,6 +2,12 @@ import { taskd } from '../net/wire/generated/messages.js';
 
 const { STEP_KIND_SLEEP, STEP_KIND_WAIT, STEP_KIND_CALL, STEP_KIND_MARK, STEP_KIND_UNMARK } = taskd.StepKind;
 
+/** The outcome of a step, call or wait that the code has cancelled. */
+export const ownCancel: Readonly<taskd.Step.$Properties> = {
+  kind: taskd.StepKind.STEP_KIND_FAILURE,
+  isOwnCancel: true,
+};
+
 /** True for a sleep, a wait or a call. It has no outcome of any work, so a later execution can store it instead. */
 export function beginsWait({ kind }: taskd.Step.$Properties): boolean {
   return kind === STEP_KIND_SLEEP || kind === STEP_KIND_WAIT || kind === STEP_KIND_CALL;

@@ -378,8 +378,7 @@ export class HotWriter {
       awaitedStep: awaitedStep != null && isAwaitable(awaitedStep) ? awaitedStep : null,
       unstarted: report.unstarted || null,
       refusedStep: report.refusedStep?.slice(0, stepNameLengthMax) || null,
-      leftOff:
-        leftOff == null ? null : { underWay: leftOff.underWay?.slice(0, stepsMax) ?? null, ...mismatchIn(leftOff) },
+      leftOff: leftOff == null ? null : limitedLeftOff(leftOff),
       refusesArguments: report.refusesArguments || null,
       progress: progress ?? null,
       accepted: accepted == null ? null : { ...accepted, waits: accepted.waits?.slice(0, stepsMax) ?? null },
@@ -390,6 +389,13 @@ export class HotWriter {
     };
     return Buffer.concat([value, taskd.RunReport.encode(rare).finish()]);
   }
+}
+
+function limitedLeftOff(leftOff: taskd.LeftOff.$Properties): taskd.LeftOff.$Properties {
+  const { underWay, refusedSignal: refused } = leftOff;
+  const fits = refused != null && (refused.opening?.length ?? 0) <= runArgumentsBytesMax;
+  const refusedSignal = fits ? { ...refused, error: refused.error?.slice(0, errorLengthMax) ?? null } : null;
+  return { underWay: underWay?.slice(0, stepsMax) ?? null, ...mismatchIn(leftOff), refusedSignal };
 }
 
 export const noBytes: Uint8Array = new Uint8Array(0);

@@ -503,7 +503,8 @@ export class ShardCore {
     if (session === undefined) return records;
     for (const given of reports) {
       let report = given.throttle ? this.#checkedThrottle(session.info.appId, given) : given;
-      if (report.refusesArguments === true) report = this.#owner.leases.judgeRefusal(session, report);
+      if (report.refusesArguments === true || report.leftOff?.refusedSignal != null)
+        report = this.#owner.leases.judgeRefusal(session, report);
       if (this.#owner.leases.takeReport(session, report)) {
         records.push({ type: RecordType.RUN_REPORT, value: this.#writer.workerReport(report) });
       }

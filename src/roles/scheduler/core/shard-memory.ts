@@ -105,7 +105,7 @@ export class ShardMemory {
         const signal = tryDecode(taskd.RunSignal, value);
         if (!signal) return true;
         const run = signal.appId == null ? signal.run : keyHolder(this.#state, signal, Number.POSITIVE_INFINITY);
-        return run !== undefined && awaitsSignal(journals.of(journals.rowFor(run)), signal.name);
+        return run !== undefined && awaitsSignal(journals.of(journals.rowFor(run)), signal);
       }
       case RecordType.JOB_PUT: {
         const put = tryDecode(taskd.JobPut, value);

@@ -279,6 +279,12 @@ export class CallRelay {
     if (own === to && call === undefined && guest !== undefined) {
       return { type: RecordType.CALL_DROPPED, value: taskd.CallDropped.encode({ epoch, call: id }).finish() };
     }
+    if (own === to && call?.cancelAt !== undefined && guest?.state === 0 && !guest.isCancelled) {
+      // Within one shard, the call may still lack the child's id.
+      this.#queue(childShard, id.shard, link);
+      const value = taskd.CallDropped.encode({ epoch, call: id, isOwnCancel: true }).finish();
+      return { type: RecordType.CALL_DROPPED, value };
+    }
     if (own === to && call !== undefined && guest === undefined) {
       const record = await from.records.undamagedAt(id.id);
       if (openCall(from, link) === undefined) return undefined;

@@ -3,6 +3,7 @@
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { isTraceparent, traceparentLength } from '../../../base/traceparent.js';
 import { formatRunId } from '../../../model/run-id.js';
+import { ownCancel } from '../../../model/step-kinds.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
@@ -74,8 +75,8 @@ export function shownEntry(
 }
 
 /** A signal as an inbox lists it: without its value. */
-export function inboxEntry({ name, appendMs }: Signal): StepEntry {
-  return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, name } };
+export function inboxEntry({ name, about, appendMs }: Signal): StepEntry {
+  return { appendMs, step: { kind: StepKind.STEP_KIND_SIGNAL, name, ...(about && { about }) } };
 }
 
 /** `record` is the record at `entry.at` in the log of `shard`. */
@@ -93,6 +94,7 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
   switch (type) {
     case RecordType.RUN_STEP: {
       const step = taskd.RunStep.decode(value).step as taskd.Step;
+      if (step.kind === StepKind.STEP_KIND_CANCEL && closes >= 0) return { appendMs, step: { ...ownCancel, closes } };
       if (step.child != null) step.child.arguments = null;
       if (entry.place !== undefined) step.afterEntries = entry.place;
       const hasChild = step.kind === StepKind.STEP_KIND_CALL && step.childShard == null;
@@ -113,14 +115,17 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
     case RecordType.RUN_SIGNAL: {
       const {
         name: signalName,
+        about,
         value: sent,
         valueArtifact,
         traceparent,
         isBytes,
         isEncoded,
       } = taskd.RunSignal.decode(value);
-      const about = {
+      const facts = {
         signalName,
+        ...(about && { about }),
+        ...(entry.place !== undefined && { afterEntries: entry.place }),
         ...(isBytes && { isBytes }),
         ...(isEncoded && { isEncoded }),
         ...(entry.sentMs && { sentMs: entry.sentMs }),
@@ -129,7 +134,7 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
       const sender = isTraceparent(traceparent) && { traceparent: traceparent.slice(0, traceparentLength) };
       return {
         appendMs,
-        step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact, ...about, ...sender },
+        step: { kind: StepKind.STEP_KIND_SIGNAL, closes, value: sent, valueArtifact, ...facts, ...sender },
       };
     }
     default:

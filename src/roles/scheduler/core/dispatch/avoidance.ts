@@ -82,8 +82,8 @@ export class Avoidance {
     const { runs, queues } = this.#state;
     const queue = queues.of(row);
     if (report.unfit !== true) session.lacks?.found(queue.processor);
-    // Bad arguments say nothing about a worker's health.
-    if (report.refusesArguments === true) return;
+    // Bad arguments and signals say nothing about a worker's health.
+    if (report.refusesArguments === true || report.leftOff?.refusedSignal?.isFinal === false) return;
     if (report.unfit !== true) this.refusals.forget(row);
     const mismatch = mismatchIn(report.leftOff);
     if (mismatch !== undefined) this.#mismatches.reported(row, session, mismatch);

@@ -365,14 +365,16 @@ export class Leases {
     return false;
   }
 
-  /** For a report with `refuses_arguments`. Returns the report to take, which ends the run if no worker is left to try. */
+  /** For a report that refuses arguments or a signal. Returns the report to take, which is final if no worker is left to try. */
   judgeRefusal(session: Session, report: Report): Report {
     const { runs } = this.#state;
     const row = runs.find(report.run ?? 0);
     const isLeased = row !== 0 && runs.isLeased(row) && runs.lease.get(row) === report.token;
     const isNew = isLeased && this.#owner.isActive && this.#isInApp(row, session) && !this.#reports.has(row);
-    const isLast = isNew && !this.#owner.avoidance.refusals.passOn(row, session);
-    return isLast ? { ...report, refusesArguments: false } : report;
+    const signal = report.leftOff?.refusedSignal;
+    const isLast = isNew && !this.#owner.avoidance.refusals.passOn(row, session, signal?.wait ?? 0);
+    if (signal == null) return isLast ? { ...report, refusesArguments: false } : report;
+    return { ...report, leftOff: { ...report.leftOff, refusedSignal: { ...signal, isFinal: isLast } } };
   }
 
   /** If another worker can try a run for which this worker is unfit, queues a LeaseReturned and returns true. */

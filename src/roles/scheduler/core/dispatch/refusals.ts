@@ -1,6 +1,6 @@
 /**
  * Finds a worker that accepts the arguments of a run, after another one has refused them. During a deploy, workers have
- * different schemas. See `RunReport.refuses_arguments`.
+ * different schemas. See `RunReport.refuses_arguments`. The same goes for a `RefusedSignal`.
  *
  * A run waits for each *candidate*: a worker that could take it and has not refused it. A worker that is busy, blocked or
  * reconnecting counts too. The refusal that leaves no candidate ends the run. But if only outdated workers have refused, and
@@ -30,6 +30,8 @@ type Worker = Pick<SessionInfo, 'workerId' | 'incarnation' | 'tasks'>;
 interface Refused {
   /** Refusals of earlier arguments don't count. */
   readonly argumentsAt: number;
+  /** The wait whose signal was refused, or 0 for the arguments. */
+  readonly wait: number;
   /** The incarnation of each refuser, by its id. A restarted worker may have other code. */
   readonly by: Map<string, number>;
   /** The hashes of the refusers' declarations. */
@@ -73,12 +75,13 @@ export class Refusals {
   }
 
   /** Notes a refusal. Returns true if the run should wait for another worker. */
-  passOn(row: number, { info }: Session): boolean {
+  passOn(row: number, { info }: Session, wait: number): boolean {
     const { runs, queues } = this.#state;
     const queue = queues.of(row);
     if (queue.route?.worker) return false;
     const argumentsAt = runs.argumentsAt(row);
-    const refused = this.#of(row) ?? { argumentsAt, by: new Map(), hashes: new Set(), count: 0, key: '' };
+    if (this.#of(row)?.wait !== wait) this.forget(row);
+    const refused = this.#of(row) ?? { argumentsAt, wait, by: new Map(), hashes: new Set(), count: 0, key: '' };
     this.#byRow.set(row, refused);
     refused.by.set(info.workerId, info.incarnation);
     refused.key = JSON.stringify([++refused.count, [...refused.by].sort()]);

@@ -14,7 +14,8 @@ import { isAwaitable } from '../budgets/payment-rules.js';
 import type { ReportFields } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
 import type { Children } from '../steps/children.js';
-import type { Mismatch } from '../steps/mismatch.js';
+import { mismatchIn } from '../steps/mismatch.js';
+import { setAside } from '../steps/refused-signal.js';
 import type { StepMachine } from '../steps/step-machine.js';
 import { errorsIn, needsUndoing } from '../steps/undoing.js';
 import type { UnreadSignals } from '../steps/unread-signals.js';
@@ -174,9 +175,20 @@ export class AttemptEnds {
   /**
    * The run waits for its next entry, or is ready at once if there is nothing to wait for. If that happens too often
    * without a new entry, the lease counts as lost. So a worker that only ever suspends can't keep the run busy for ever.
-   * With a `mismatch`, the run waits for another worker instead.
+   * With a mismatch, the run waits for another worker instead.
    */
-  suspend(row: number, report: ReportFields, offset: number, appendMs: number, mismatch?: Mismatch): void {
+  suspend(
+    row: number,
+    report: ReportFields,
+    offset: number,
+    appendMs: number,
+    leftOff?: taskd.LeftOff.$Properties,
+  ): void {
+    if (leftOff?.refusedSignal != null) {
+      this.#refuseSignal(row, leftOff.refusedSignal as taskd.RefusedSignal, offset, appendMs);
+      return;
+    }
+    const mismatch = mismatchIn(leftOff);
     const { runs, journals, hasResumptions, rules } = this.#state;
     const { knownEntries, isReady, awaitedStep } = report;
     const journal = journals.ensure(row);
@@ -210,6 +222,16 @@ export class AttemptEnds {
       if (!this.#state.throttles.holds(row)) journal.idleSuspensions++;
       this.#waiting.startSoon(row, appendMs);
     }
+  }
+
+  /** The execution has stopped before a signal. That counts as no suspension: the owner limits how often this is repeated. */
+  #refuseSignal(row: number, refused: taskd.RefusedSignal, offset: number, appendMs: number): void {
+    this.#state.journals.ensure(row).isResumed = true;
+    this.#steps.attemptRests(row);
+    this.#leases.end(row);
+    this.#leases.forgetTimeout(row);
+    if (refused.isFinal) setAside(this.#state, this.#steps, row, refused, { offset, appendMs });
+    this.#waiting.startSoon(row, appendMs);
   }
 
   /** The run keeps its id and its places, and begins again with the report's result as its arguments. */

@@ -24,6 +24,7 @@
  */
 
 import {
+  replayRulesConversations,
   replayRulesDeclarations,
   replayRulesDeploys,
   replayRulesMailbox,
@@ -38,7 +39,6 @@ import { JobChanges } from '../jobs/job-changes.js';
 import type { ShardState } from '../shard-state.js';
 import { Children } from '../steps/children.js';
 import { addUnderWay } from '../steps/left-off.js';
-import { type Mismatch, mismatchIn } from '../steps/mismatch.js';
 import type { Submit } from '../steps/signals.js';
 import { StepMachine } from '../steps/step-machine.js';
 import { needsUndoing } from '../steps/undoing.js';
@@ -60,6 +60,8 @@ import { Flag } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
 
 const { RunState, Outcome } = taskd;
+
+type LeftOff = taskd.LeftOff.$Properties;
 
 /** Puts the parts of a run's life together, and applies the records that only choose among them. */
 export class RunMachine {
@@ -151,13 +153,14 @@ export class RunMachine {
     return true;
   }
 
-  /** Applies `RunReport.left_off`, and returns its mismatch. A cancelled run has none. */
-  #leftOff(row: number, { value }: StoredRecord): Mismatch | undefined {
+  /** Applies `RunReport.left_off`, and returns it unless the run is cancelled. */
+  #leftOff(row: number, { value }: StoredRecord): LeftOff | undefined {
     const { runs, journals, rules } = this.#state;
     if (rules < replayRulesDeploys || !journals.hasEntries(row)) return undefined;
     const leftOff = tryDecode(taskd.RunReport, value ?? noBytes)?.leftOff;
     if (leftOff != null) addUnderWay(journals.ensure(row), leftOff.underWay ?? []);
-    return runs.compensates(row) ? undefined : mismatchIn(leftOff);
+    if (leftOff == null || runs.compensates(row)) return undefined;
+    return rules < replayRulesConversations ? { ...leftOff, refusedSignal: null } : leftOff;
   }
 
   /**
@@ -213,7 +216,7 @@ export class RunMachine {
     return name;
   }
 
-  #carryOut(action: ReportAction, row: number, record: StoredRecord, appendMs: number, mismatch?: Mismatch): void {
+  #carryOut(action: ReportAction, row: number, record: StoredRecord, appendMs: number, leftOff?: LeftOff): void {
     const { attempts, leases, ends, report } = this;
     const { offset } = record;
     switch (action) {
@@ -227,7 +230,7 @@ export class RunMachine {
         attempts.restart(row, report, record, appendMs);
         break;
       case 'suspend':
-        attempts.suspend(row, report, offset, appendMs, mismatch);
+        attempts.suspend(row, report, offset, appendMs, leftOff);
         if (this.#state.journals.isSuspended(row)) this.debouncer.replaceOutdated(row, offset, appendMs);
         break;
       case 'throttle':

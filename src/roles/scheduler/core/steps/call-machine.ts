@@ -1,6 +1,7 @@
 import { type ChildEnd, childEndOf } from '../../../../model/marks.js';
 import {
   replayRulesBudgets,
+  replayRulesConversations,
   replayRulesDeclarations,
   replayRulesTiming,
   replayRulesTogether,
@@ -61,6 +62,7 @@ export class CallMachine {
     if (step.closes != null && calls.open.get(step.closes)?.run === message.run) {
       this.#runs.children.cancel(step.closes, id, appendMs);
     }
+    if (step.kind === taskd.StepKind.STEP_KIND_CANCEL) this.#cancelByCode(message.run, step.cancels, id, appendMs);
     if (step.kind !== taskd.StepKind.STEP_KIND_CALL) return;
     const { run } = message;
     if (step.childShard != null) {
@@ -73,6 +75,14 @@ export class CallMachine {
     const origin = calls.originOf(message.run, step.name, -1);
     this.#create(id, { ...step.child, appId }, new taskd.Caller({ ...caller, ...origin }), '', appendMs);
     this.#state.recencies.share(runs.find(message.run), runs.find(id));
+  }
+
+  /** The call stays open until its child has ended. */
+  #cancelByCode(run: number, id: number, offset: number, appendMs: number): void {
+    const call = this.#state.calls.open.get(id);
+    if (call?.run !== run || call.cancelAt !== undefined) return;
+    this.#state.calls.cancelByCode(call, offset);
+    if (call.shard < 0) this.#runs.stops.cancelled(call.child, offset, appendMs);
   }
 
   taken({ call, caller, callerAppId, child, earlier }: taskd.CallTaken, id: number, appendMs: number): boolean {
@@ -157,7 +167,9 @@ export class CallMachine {
     if (windsDown) this.#runs.windDowns.leftBehind(call);
     if (outcome.app && outcome.valueArtifact) journals.addLoan(runs.find(call.run), { appId: call.appId, at });
     const hasFailed = outcome.kind === taskd.StepKind.STEP_KIND_FAILURE && outcome.errorName !== childCancelled;
-    this.#runs.steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, end);
+    const cancelAt = isResult ? undefined : call.cancelAt;
+    const entry = { at: cancelAt ?? at, closes: id, appendMs };
+    this.#runs.steps.closeCall(call.run, entry, hasFailed && cancelAt === undefined, end);
     return true;
   }
 
@@ -178,7 +190,14 @@ export class CallMachine {
     return true;
   }
 
-  dropped({ call, windsDown }: taskd.CallDropped, offset: number, appendMs: number): boolean {
+  dropped({ call, windsDown, isOwnCancel }: taskd.CallDropped, offset: number, appendMs: number): boolean {
+    if (isOwnCancel && call != null && this.#state.rules >= replayRulesConversations) {
+      const guest = this.#state.calls.guests.get(callKey(call as CallId));
+      if (guest?.state !== 0 || guest.isCancelled) return false;
+      guest.isCancelled = true;
+      this.#runs.stops.cancelled(guest.child, offset, appendMs);
+      return true;
+    }
     if (windsDown && call != null) return this.#cancelGuest(call as CallId, offset, appendMs);
     const guest = call == null ? undefined : this.#state.calls.removeGuest(call as CallId);
     if (guest?.state === 0) this.#runs.stops.cancelled(guest.child, offset, appendMs);

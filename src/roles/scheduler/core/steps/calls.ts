@@ -36,6 +36,8 @@ export interface Call {
   readonly shard: number;
   /** The child's id, or -1 while it is unknown. */
   child: number;
+  /** The offset of the CANCEL, if the code has cancelled the call. That record closes the call, unless the child succeeds. */
+  cancelAt?: number;
 }
 
 /** A remote call that is open or winds down. */
@@ -54,6 +56,8 @@ export interface Guest {
   cause: number;
   /** Set if the child may have left work behind. */
   left?: ChildEnd;
+  /** The code has cancelled the call, and that has reached the child. */
+  isCancelled?: true;
 }
 
 /** What a call has in common with the same call of a replay. See calls.proto. */
@@ -111,6 +115,11 @@ export class Calls {
     const call = this.open.get(id);
     if (this.open.delete(id) && call!.shard >= 0) this.#changed(call!);
     return call;
+  }
+
+  cancelByCode(call: Call, at: number): void {
+    call.cancelAt = at;
+    if (call.shard >= 0) this.#changed(call);
   }
 
   addGuest(guest: Guest): void {
@@ -235,9 +244,10 @@ export class Calls {
     return state === taskd.RunState.REFUSED ? undefined : { run, state, cause: runs.cause.get(row) };
   }
 
-  /** Adds the offsets of the records that guests refer to. */
-  addNeeded(offsets: NumberList): Sliced {
-    return eachOf(this.guests.values(), ({ cause }) => cause !== 0 && offsets.push(cause));
+  /** Adds the offsets of the records that calls and guests refer to. */
+  *addNeeded(offsets: NumberList): Sliced {
+    yield* eachOf(this.open.values(), ({ cancelAt }) => cancelAt !== undefined && offsets.push(cancelAt));
+    yield* eachOf(this.guests.values(), ({ cause }) => cause !== 0 && offsets.push(cause));
   }
 
   /** The offsets of the records in this shard that may name an artifact of the app, which remote calls still need. */
@@ -254,7 +264,8 @@ export class Calls {
     const orNull = (value: number): number | null => (value < 0 ? null : value);
     for (const calls of inParts(this.open.values(), partEntriesMax)) {
       yield {
-        open: calls.map(({ id, appendMs, run, appId, shard, child }) => ({
+        open: calls.map(({ id, appendMs, run, appId, shard, child, cancelAt = null }) => ({
+          cancelAt,
           id,
           appendMs,
           run,
@@ -276,13 +287,22 @@ export class Calls {
   /** Call this after the runs and the journals have been restored. */
   restore(saved: taskd.SavedCalls): void {
     const { runs, relations, journals } = this.#state;
-    for (const { id, appendMs, run, appId, shard, child } of saved.open as taskd.SavedCall[]) {
-      this.addCall({ id, appendMs, run, appId, shard: shard ?? -1, child: child ?? -1 });
+    for (const { id, appendMs, run, appId, shard, child, cancelAt } of saved.open as taskd.SavedCall[]) {
+      this.addCall({
+        id,
+        appendMs,
+        run,
+        appId,
+        shard: shard ?? -1,
+        child: child ?? -1,
+        ...(cancelAt != null && { cancelAt }),
+      });
     }
     for (const each of saved.guests as taskd.SavedGuest[]) {
       const { call, appId, child, state, cause } = each;
       const left = childEndOf(each, each.state === taskd.RunState.SUCCEEDED);
-      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...(mayLeaveWork(left) && { left }) });
+      const rare = { ...(mayLeaveWork(left) && { left }), ...(each.isCancelled && { isCancelled: true as const }) };
+      this.addGuest({ call: call as taskd.CallId, appId, child, state, cause, ...rare });
     }
     for (const { run, caller } of saved.children as taskd.SavedChild[]) {
       relations.setCaller(runs, runs.find(run), caller as taskd.Caller);

@@ -79,8 +79,10 @@ export class Children {
     if (call !== undefined) {
       if (!this.#state.windDowns.isOver(id)) this.#windDowns.leftBehind(call);
       // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
-      const at = state === taskd.RunState.CANCELLED ? id : cause;
-      const hasFailed = state !== taskd.RunState.CANCELLED && state !== taskd.RunState.SUCCEEDED;
+      const cancelAt = state === taskd.RunState.SUCCEEDED ? undefined : call.cancelAt;
+      const at = cancelAt ?? (state === taskd.RunState.CANCELLED ? id : cause);
+      const hasFailed =
+        cancelAt === undefined && state !== taskd.RunState.CANCELLED && state !== taskd.RunState.SUCCEEDED;
       this.#steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed, end);
     }
     if (!runs.isDeadLetter(row)) this.cancelOpen(journal, cause, appendMs);

@@ -10,6 +10,7 @@ export class FlowFacts implements FrozenSection<taskd.SavedFlowFacts.$Properties
   readonly #runs: RunTable;
   readonly #statusAt = new OptionalColumn();
   readonly #unread = new OptionalColumn();
+  readonly #refused = new OptionalColumn();
   readonly #restarts = new OptionalColumn();
   #isUsed = false;
 
@@ -26,6 +27,11 @@ export class FlowFacts implements FrozenSection<taskd.SavedFlowFacts.$Properties
     return this.#unread.get(row) ?? 0;
   }
 
+  /** The number of signals that were set aside. */
+  refusedSignals(row: number): number {
+    return this.#refused.get(row) ?? 0;
+  }
+
   restarts(row: number): number {
     return this.#restarts.get(row) ?? 0;
   }
@@ -38,6 +44,10 @@ export class FlowFacts implements FrozenSection<taskd.SavedFlowFacts.$Properties
     if (count > 0) this.#set(this.#unread, row, this.unreadSignals(row) + count);
   }
 
+  countRefused(row: number, count: number): void {
+    if (count > 0) this.#set(this.#refused, row, this.refusedSignals(row) + count);
+  }
+
   countRestarts(row: number, count: number): void {
     if (count > 0) this.#set(this.#restarts, row, this.restarts(row) + count);
   }
@@ -47,31 +57,36 @@ export class FlowFacts implements FrozenSection<taskd.SavedFlowFacts.$Properties
     const statusAt = this.statusAt(dead);
     if (statusAt !== undefined) this.setStatus(row, statusAt);
     this.countRestarts(row, this.restarts(dead));
+    this.countRefused(row, this.refusedSignals(dead));
   }
 
   evict(row: number): void {
-    if (this.#isUsed) for (const column of [this.#statusAt, this.#unread, this.#restarts]) column.delete(row);
+    if (this.#isUsed)
+      for (const column of [this.#statusAt, this.#unread, this.#refused, this.#restarts]) column.delete(row);
   }
 
   frozen(freeze: Freeze, runs: FrozenRuns): FrozenContent<taskd.SavedFlowFacts.$Properties> {
     if (!this.#isUsed) return { saved: () => [] };
     const statuses = this.#statusAt.frozen(freeze);
     const unread = this.#unread.frozen(freeze);
+    const refused = this.#refused.frozen(freeze);
     const restartCounts = this.#restarts.frozen(freeze);
     const content = entryForEachRun(true, (row) => {
       const statusAt = statuses.get(row) ?? null;
       const unreadSignals = unread.get(row) ?? 0;
       const restarts = restartCounts.get(row) ?? 0;
-      if (statusAt === null && unreadSignals + restarts === 0) return undefined;
-      return { run: runs.id.get(row), statusAt, unreadSignals, restarts };
+      const refusedSignals = refused.get(row) ?? 0;
+      if (statusAt === null && unreadSignals + refusedSignals + restarts === 0) return undefined;
+      return { run: runs.id.get(row), statusAt, unreadSignals, refusedSignals: refusedSignals || null, restarts };
     });
     return { ...content, addNeeded: (offsets) => runs.eachRow((row) => offsets.push(statuses.get(row) ?? -1)) };
   }
 
-  restore({ run, statusAt, unreadSignals, restarts }: taskd.SavedFlowFacts): void {
+  restore({ run, statusAt, unreadSignals, refusedSignals, restarts }: taskd.SavedFlowFacts): void {
     const row = this.#runs.find(run);
     if (statusAt != null) this.setStatus(row, statusAt);
     this.countUnread(row, unreadSignals);
+    this.countRefused(row, refusedSignals);
     this.countRestarts(row, restarts);
   }
 

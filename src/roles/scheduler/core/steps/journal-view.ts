@@ -44,8 +44,8 @@ export function journalView(
   for (let index = from; index < length && entries.length < max; index++) {
     const entry = journal!.at(index);
     const place = journal!.places?.get(entry.at);
-    if (journal!.acceptedWaits?.has(entry.closes)) entries.push({ ...entry, isAccepted: true });
-    else entries.push(place === undefined ? entry : { ...entry, place });
+    const placed = place === undefined ? entry : { ...entry, place };
+    entries.push(journal!.acceptedWaits?.has(entry.closes) ? { ...placed, isAccepted: true } : placed);
   }
   if (journal?.taken !== undefined) addSentTimes(journal, entries, from);
   const isLive = runs.isLive(row);

@@ -43,6 +43,7 @@ export interface Wait {
   keepsWork?: true;
   /** See `Step.signal_names`. `name` then only describes them. */
   names?: readonly string[];
+  about?: string;
 }
 
 export type WaitTimes = Readonly<Pick<Wait, 'id' | 'dueMs' | 'sinceMs'>>;
@@ -52,6 +53,7 @@ export interface Signal {
   /** Offset of its RunSignal. */
   readonly at: number;
   readonly name: string;
+  readonly about?: string | undefined;
   readonly appendMs: number;
   /** The size of its value. Absent before `replayRulesMailbox`. */
   readonly bytes?: number;
@@ -161,10 +163,14 @@ export class Journal {
   taken: Signal[] | undefined;
   /** For each step that has had a RETRY or a MARK: the ids of its entries, by its name. Also for rewind.ts. */
   tries: Map<string, number[]> | undefined;
-  /** For each entry with `Step.after_entries`, by its id: how many of those entries are left. */
+  /** For each entry with `Step.after_entries`, by its `at`: how many of those entries are left. */
   places: Map<number, number> | undefined;
   /** True between the records of waits that began together. See `RunStep.more`. */
   isGathering = false;
+  /** Meanwhile: the highest `Step.before_entry` of these waits. */
+  beforeEntry: number | null = null;
+  /** For each timer that has closed after a signal in the inbox had arrived, by its id: from when a signal is later than it. */
+  lateFrom: Map<number, number> | undefined;
   /** True if a signal has created the run. */
   beganWithSignal = false;
   /** True if the run has read a signal before its last restart. */
@@ -233,7 +239,7 @@ export class Journal {
       600 +
       32 * this.length +
       256 * (named + (this.marks?.size ?? 0) + (this.leftCalls?.length ?? 0)) +
-      32 * (this.acceptedWaits?.size ?? 0) +
+      32 * ((this.acceptedWaits?.size ?? 0) + (this.lateFrom?.size ?? 0)) +
       8 * (this.underWay?.length ?? 0)
     );
   }
@@ -325,6 +331,13 @@ export class Journal {
     return undefined;
   }
 
+  /** The index of the first timer from `from` on that a signal of the inbox with this arrival overtakes. */
+  overtaken(from: number, arrivalMs: number): number | undefined {
+    for (let index = from; this.lateFrom !== undefined && index < this.length; index++)
+      if (arrivalMs < (this.lateFrom.get(this.at(index).closes) ?? 0)) return index;
+    return undefined;
+  }
+
   /** Adds signals that are newer than those in the inbox. */
   receive(signals: readonly Signal[]): void {
     for (const signal of signals) (this.inbox ??= []).push(signal);
@@ -341,7 +354,7 @@ export class Journal {
     const inbox = this.inbox!;
     if (inbox.at(-1) === signal) inbox.pop();
     else inbox.splice(inbox.indexOf(signal), 1);
-    if (inbox.length === 0) this.inbox = undefined;
+    if (inbox.length === 0) this.inbox = this.lateFrom = undefined;
     if (this.taken === undefined) this.taken = [signal];
     else this.taken.push(signal);
   }

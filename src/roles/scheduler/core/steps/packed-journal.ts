@@ -169,8 +169,17 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     numbers[2 * length + i] = appendMs;
   }
   const waits: taskd.SavedWait.$Properties[] = [];
-  for (const { id, kind, name, dueMs, sinceMs, isSpared = null, keepsWork = null, names } of journal.waits?.values() ??
-    []) {
+  for (const {
+    id,
+    kind,
+    name,
+    dueMs,
+    sinceMs,
+    isSpared = null,
+    keepsWork = null,
+    names,
+    about = null,
+  } of journal.waits?.values() ?? []) {
     waits.push({
       id,
       kind,
@@ -179,6 +188,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
       sinceMs,
       isSpared,
       keepsWork,
+      about,
       names: names ? [...names] : null,
     });
   }
@@ -222,6 +232,8 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     taken: savedSignals(journal.taken, starts),
     starts: starts.size === 0 ? null : [...starts.keys()],
     isGathering: journal.isGathering || null,
+    beforeEntry: journal.beforeEntry,
+    lateFrom: journal.lateFrom === undefined ? null : [...journal.lateFrom].flat(),
     beganWithSignal: journal.beganWithSignal || null,
     hasReadSignal: journal.hasReadSignal || null,
     leasedEntries: journal.leasedEntries,
@@ -252,11 +264,22 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   const entries: number[] = [];
   for (let i = 0; i < length; i++) entries.push(numbers[i]!, numbers[length + i]!, numbers[2 * length + i]!);
   const journal = new Journal(saved.run, saved.originMs, entries);
-  for (const { id, kind, name, dueMs, sinceMs, isSpared, keepsWork, names } of saved.waits as taskd.SavedWait[]) {
+  for (const {
+    id,
+    kind,
+    name,
+    dueMs,
+    sinceMs,
+    isSpared,
+    keepsWork,
+    names,
+    about,
+  } of saved.waits as taskd.SavedWait[]) {
     const wait: Wait = { id, kind, name, dueMs: dueMs ?? -1, sinceMs };
     if (isSpared) wait.isSpared = true;
     if (keepsWork) wait.keepsWork = true;
     if (names.length > 0) wait.names = names;
+    if (about !== '') wait.about = about;
     (journal.waits ??= new SmallMap()).set(id, wait);
   }
   // The decoded arrays are views into bytes that are reused.
@@ -264,6 +287,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.inbox = restoredSignals(saved.inbox, starts);
   journal.taken = restoredSignals(saved.taken, starts);
   journal.isGathering = saved.isGathering;
+  journal.beforeEntry = saved.beforeEntry ?? null;
   journal.beganWithSignal = saved.beganWithSignal;
   journal.hasReadSignal = saved.hasReadSignal;
   journal.leasedEntries = saved.leasedEntries ?? null;
@@ -278,8 +302,8 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
   for (const { name, ids } of saved.renewedCalls as taskd.SavedTries[])
     (journal.renewedCalls ??= new Map()).set(name, ids[0]!);
-  const { places } = saved;
-  for (let i = 0; i < places.length; i += 2) (journal.places ??= new Map()).set(places[i]!, places[i + 1]!);
+  journal.places = mapOf(saved.places);
+  journal.lateFrom = mapOf(saved.lateFrom);
   if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
   if (saved.redoSteps.length > 0) journal.redoSteps = saved.redoSteps;
   if (saved.redoIfFailed.length > 0) journal.redoIfFailed = saved.redoIfFailed;
@@ -308,6 +332,12 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.heldCaller = saved.heldCaller ?? null;
   journal.awaitedStep = saved.awaitedStep ?? undefined;
   return journal;
+}
+
+function mapOf(pairs: readonly number[]): Map<number, number> | undefined {
+  let map: Map<number, number> | undefined;
+  for (let i = 0; i < pairs.length; i += 2) (map ??= new Map()).set(pairs[i]!, pairs[i + 1]!);
+  return map;
 }
 
 function restoredLateFailures(saved: taskd.SavedJournal): LateFailures | undefined {
@@ -339,9 +369,9 @@ function savedSignals(
   starts: Map<Uint8Array, number>,
 ): taskd.SavedSignal.$Properties[] | null {
   if (signals === undefined) return null;
-  return signals.map(({ at, name, appendMs, bytes, start }) => {
+  return signals.map(({ at, name, about = null, appendMs, bytes, start }) => {
     if (start !== undefined && !starts.has(start)) starts.set(start, starts.size + 1);
-    return { at, name, appendMs, bytes: bytes || null, start: start === undefined ? null : starts.get(start)! };
+    return { at, name, about, appendMs, bytes: bytes || null, start: start === undefined ? null : starts.get(start)! };
   });
 }
 
@@ -350,9 +380,10 @@ function restoredSignals(
   starts: readonly Uint8Array[],
 ): Signal[] | undefined {
   if (saved.length === 0) return undefined;
-  return (saved as taskd.SavedSignal[]).map(({ at, name, appendMs, bytes, start }) => ({
+  return (saved as taskd.SavedSignal[]).map(({ at, name, about, appendMs, bytes, start }) => ({
     at,
     name,
+    about: about || undefined,
     appendMs,
     bytes,
     start: starts[start - 1],

@@ -29,7 +29,7 @@ export interface Receipt {
   /** When its turn in its queue comes. */
   checkMs: number;
   isAsked: boolean;
-  /** Offset of the RunStep with the reply. */
+  /** Offset of the RunStep with the reply, or of the RunReport that has set the signal aside. */
   replyAt: number | null;
   /** True if no reply can be had, although its run may go on. */
   isClosed: boolean;

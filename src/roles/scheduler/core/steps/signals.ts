@@ -8,8 +8,8 @@ import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { takesSignal } from '../../../../model/event-order.js';
-import { runKeyBytesMax } from '../../../../model/policy-rules.js';
-import { replayRulesLibraries, replayRulesMailbox } from '../../../../model/replay-rules.js';
+import { runKeyBytesMax, signalAboutProblem } from '../../../../model/policy-rules.js';
+import { replayRulesConversations, replayRulesLibraries, replayRulesMailbox } from '../../../../model/replay-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { lacksBody } from '../../../../model/values/detached.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -30,13 +30,15 @@ export type Submit = (offset: number, value: Uint8Array, appendMs: number) => vo
 
 /** Returns why no run can take this signal, or undefined. */
 export function signalRefusal(
-  { name, value, valueArtifact, idempotencyKey }: taskd.RunSignal,
+  { name, about, value, valueArtifact, idempotencyKey }: taskd.RunSignal,
   rules: number,
 ): Refusal | undefined {
   const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
   if (name === '' || name.length > stepNameLengthMax) {
     return invalid(`a signal's name must have 1 to ${stepNameLengthMax} characters, not ${name.length}`);
   }
+  if (about && rules >= replayRulesConversations && signalAboutProblem(about))
+    return invalid(signalAboutProblem(about));
   if (Buffer.byteLength(idempotencyKey) > runKeyBytesMax) {
     return invalid(
       `the signal's idempotency key has more than ${runKeyBytesMax} bytes: use a shorter one, or its hash`,
@@ -129,15 +131,16 @@ export class SignalMachine {
       return { code: ErrorCode.CONFLICT, message };
     }
     if (signal.wantsReply && rules >= replayRulesMailbox && !runs.isLive(row)) return deadLetterAsked;
-    return this.#accept(row, signal, { at: offset, name: signal.name, appendMs, start }, hash);
+    const about = (rules >= replayRulesConversations && signal.about) || undefined;
+    return this.#accept(row, signal, { at: offset, name: signal.name, about, appendMs, start }, hash);
   }
 
   #accept(row: number, signal: taskd.RunSignal, received: Signal, hash: string): Refusal | true {
     const { runs, queues, journals, receipts, rules } = this.#state;
     const { name, value, idempotencyKey, wantsReply: isAsked } = signal;
-    const { at, appendMs, start } = received;
+    const { at, about, appendMs, start } = received;
     const before = journals.of(row);
-    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(before, name);
+    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(before, received);
     const problem = before === undefined ? '' : limitProblem(before, value.length, !isAwaited);
     if (problem !== '') return { code: ErrorCode.QUOTA, message: problem };
     const journal = journals.ensure(row);
@@ -153,7 +156,7 @@ export class SignalMachine {
     if (!runs.isLive(row)) journals.facts.countUnread(row, 1);
     const known = (journal.inbox ?? journal.taken)?.at(-1)?.start;
     const isSame = start !== undefined && known !== undefined && sameBytes(start, known);
-    this.#steps.signalled(row, { at, name, appendMs, bytes: value.length, start: isSame ? known : start });
+    this.#steps.signalled(row, { at, name, about, appendMs, bytes: value.length, start: isSame ? known : start });
     return true;
   }
 
@@ -198,8 +201,8 @@ export function keyHolder(
   return queues.apps.get(appId!)?.idempotencyKeys?.find(runKey, atMs);
 }
 
-export function awaitsSignal(journal: ReadonlyJournal | undefined, name: string): boolean {
-  for (const wait of journal?.waits?.values() ?? []) if (takesSignal(wait, name)) return true;
+export function awaitsSignal(journal: ReadonlyJournal | undefined, signal: Pick<Signal, 'name' | 'about'>): boolean {
+  for (const wait of journal?.waits?.values() ?? []) if (takesSignal(wait, signal)) return true;
   return false;
 }
 

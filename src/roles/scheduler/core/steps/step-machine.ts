@@ -1,6 +1,7 @@
-import { closings, takesSignal } from '../../../../model/event-order.js';
+import { closings, lateFromMs, takesSignal } from '../../../../model/event-order.js';
 import { type ChildEnd, isMarking, Marks } from '../../../../model/marks.js';
 import {
+  replayRulesConversations,
   replayRulesDeclarations,
   replayRulesDeploys,
   replayRulesLibraries,
@@ -64,6 +65,9 @@ export class StepMachine {
       journal !== undefined &&
       (journal.isGathering || (isStored && message.step!.kind === StepKind.STEP_KIND_WAIT))
     ) {
+      const { kind, beforeEntry } = (isStored && (message.step as taskd.Step)) || {};
+      if (kind === StepKind.STEP_KIND_WAIT && rules >= replayRulesConversations)
+        journal.beforeEntry = Math.max(journal.beforeEntry ?? 0, beforeEntry ?? journal.length);
       journal.isGathering = isStored && message.more;
       this.deliver(row, appendMs);
     }
@@ -90,7 +94,7 @@ export class StepMachine {
       runs.abandoned.set(row, 0);
       runs.stops.set(row, 0);
     }
-    if (step.closes == null) noteTry(journal, step, offset);
+    if (step.closes == null && step.kind !== StepKind.STEP_KIND_CANCEL) noteTry(journal, step, offset);
     if (rules >= replayRulesUndo && isMarking(step)) journal.marks ??= new Marks();
     journal.marks?.stored(step, offset);
     if (rules >= replayRulesLibraries) {
@@ -107,18 +111,11 @@ export class StepMachine {
     this.add(row, { at: offset, closes: step.closes ?? -1, appendMs });
     if (step.kind === StepKind.STEP_KIND_RESULT && rules >= replayRulesMailbox)
       this.#publish(row, journal, step, offset);
-    if (!opensWait(step.kind)) return true;
-    const wait = waitOf(step, offset, appendMs);
-    if (step.isSpared && rules >= replayRulesTogether) wait.isSpared = true;
-    if (step.keepsWork && rules >= replayRulesStopping) wait.keepsWork = true;
-    const { signalNames: names } = step;
-    const isList = step.kind === StepKind.STEP_KIND_WAIT && names.length > 0 && rules >= replayRulesMailbox;
-    this.#open(
-      row,
-      journal,
-      isList ? { ...wait, names, name: names.join(', ').slice(0, stepNameLengthMax) } : wait,
-      appendMs,
-    );
+    if (opensWait(step.kind)) this.open(row, journal, waitOf(step, offset, appendMs, rules), appendMs);
+    // `CallMachine` cancels a child.
+    const cancelled = step.kind === StepKind.STEP_KIND_CANCEL ? journal.waits?.get(step.cancels) : undefined;
+    if (cancelled !== undefined && cancelled.kind !== StepKind.STEP_KIND_CALL)
+      this.add(row, { at: offset, closes: cancelled.id, appendMs });
     return true;
   }
 
@@ -144,13 +141,13 @@ export class StepMachine {
   /** Gives the run a signal that has just arrived. */
   signalled(row: number, signal: Signal): void {
     const journal = this.#state.journals.ensure(row);
-    const { name, appendMs } = signal;
+    const { appendMs } = signal;
     journal.receive([signal]);
     if (journal.waits === undefined || journal.isGathering || this.waitsGetCancel(row)) return;
     const hasOrder = this.#state.rules >= replayRulesMailbox;
     const concerned: Wait[] = [];
     for (const wait of journal.waits.values()) {
-      if (takesSignal(wait, name)) concerned.push(hasOrder ? wait : { ...wait, dueMs: -1 });
+      if (takesSignal(wait, signal)) concerned.push(hasOrder ? wait : { ...wait, dueMs: -1 });
       else if (hasOrder && wait.dueMs >= 0 && wait.dueMs <= appendMs) concerned.push(wait);
     }
     this.#close(row, journal, closings(concerned, [signal]), appendMs);
@@ -159,17 +156,40 @@ export class StepMachine {
   /** Closes the waits for which the inbox has signals, and those that were due before such a signal. See model/event-order.ts. */
   deliver(row: number, appendMs: number): void {
     const journal = this.#state.journals.edit(row);
-    if (journal?.waits === undefined || journal.inbox === undefined) return;
-    if (journal.isGathering || this.waitsGetCancel(row)) return;
+    if (journal === undefined || journal.isGathering) return;
+    const { beforeEntry } = journal;
+    journal.beforeEntry = null;
+    if (journal.waits === undefined || journal.inbox === undefined || this.waitsGetCancel(row)) return;
     const nowMs = this.#state.rules >= replayRulesUndo ? appendMs : undefined;
-    this.#close(row, journal, closings(journal.waits.values(), journal.inbox, nowMs), appendMs);
+    this.#close(row, journal, closings(journal.waits.values(), journal.inbox, nowMs), appendMs, beforeEntry);
   }
 
-  #close(row: number, journal: Journal, waits: readonly (readonly [Wait, Signal?])[], appendMs: number): void {
-    for (const [{ id }, signal] of waits) {
-      if (signal !== undefined) journal.take(signal);
-      this.add(row, { at: signal?.at ?? id, closes: id, appendMs });
+  #close(
+    row: number,
+    journal: Journal,
+    waits: readonly (readonly [Wait, Signal?])[],
+    appendMs: number,
+    beforeEntry: number | null = null,
+  ): void {
+    for (const [wait, signal] of waits) {
+      if (signal === undefined) this.#noteDue(journal, wait);
+      else {
+        const place = beforeEntry === null ? undefined : journal.overtaken(beforeEntry, signal.appendMs);
+        if (place !== undefined) {
+          (journal.places ??= new Map()).set(signal.at, place);
+          journal.requireLibrary(replayRulesConversations);
+        }
+        journal.take(signal);
+      }
+      this.add(row, { at: signal?.at ?? wait.id, closes: wait.id, appendMs });
     }
+  }
+
+  /** Updates `Journal.lateFrom`. */
+  #noteDue(journal: Journal, wait: Wait): void {
+    if (journal.inbox === undefined || wait.kind === StepKind.STEP_KIND_RETRY) return;
+    if (this.#state.rules >= replayRulesConversations && journal.inbox[0]!.appendMs < lateFromMs(wait))
+      (journal.lateFrom ??= new Map()).set(wait.id, lateFromMs(wait));
   }
 
   /** Call this when a lease of a run with a journal has ended. */
@@ -214,6 +234,7 @@ export class StepMachine {
     const open = journal?.waits?.get(wait);
     if (open === undefined || open.dueMs < 0) return false;
     if (open.kind !== StepKind.STEP_KIND_RETRY && this.waitsGetCancel(row)) return false;
+    this.#noteDue(journal!, open);
     this.add(row, { at: offset, closes: wait, appendMs });
     return true;
   }
@@ -361,7 +382,7 @@ export class StepMachine {
     if (waits !== undefined) for (const wait of waits.values()) this.#state.observer?.waitTimers.disarm(row, wait);
   }
 
-  #open(row: number, journal: Journal, wait: Wait, appendMs: number): void {
+  open(row: number, journal: Journal, wait: Wait, appendMs: number): void {
     const takesAtOnce = wait.kind === StepKind.STEP_KIND_WAIT && this.#state.rules < replayRulesMailbox;
     const signal = takesAtOnce ? journal.inbox?.find(({ name }) => name === wait.name) : undefined;
     if (signal !== undefined) {
@@ -384,14 +405,20 @@ function noteTry(journal: Journal, { kind, name }: taskd.Step, id: number): void
 const isRetry = (journal: Journal, { kind, name }: taskd.Step): boolean =>
   kind === StepKind.STEP_KIND_RETRY || journal.wasRetried(name);
 
-function waitOf({ kind, name, signalName, untilMs, delayMs }: taskd.Step, id: number, appendMs: number): Wait {
+export function waitOf(step: taskd.Step, id: number, appendMs: number, rules: number): Wait {
+  const { kind, name, signalName, signalNames: names, untilMs, delayMs } = step;
   const isTimed = kind !== StepKind.STEP_KIND_CALL;
   const isDelay = isTimed && untilMs == null && delayMs != null;
-  return {
+  const wait: Wait = {
     id,
     kind,
     name: (kind === StepKind.STEP_KIND_WAIT && signalName) || name,
     dueMs: isDelay ? appendMs + delayMs : ((isTimed ? untilMs : null) ?? -1),
     sinceMs: isDelay ? appendMs : 0,
   };
+  if (step.isSpared && rules >= replayRulesTogether) wait.isSpared = true;
+  if (step.keepsWork && rules >= replayRulesStopping) wait.keepsWork = true;
+  if (step.about && rules >= replayRulesConversations) wait.about = step.about;
+  const isList = kind === StepKind.STEP_KIND_WAIT && names.length > 0 && rules >= replayRulesMailbox;
+  return isList ? { ...wait, names, name: names.join(', ').slice(0, stepNameLengthMax) } : wait;
 }

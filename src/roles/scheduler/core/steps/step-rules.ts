@@ -4,7 +4,8 @@ import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { isMarking } from '../../../../model/marks.js';
-import { replayRulesMailbox, replayRulesUndo } from '../../../../model/replay-rules.js';
+import { signalAboutProblem } from '../../../../model/policy-rules.js';
+import { replayRulesConversations, replayRulesMailbox, replayRulesUndo } from '../../../../model/replay-rules.js';
 import {
   openWaitsMax,
   statusBytesMax,
@@ -84,7 +85,7 @@ function mailboxRefusal({ signalNames, isStatus, value, valueArtifact }: taskd.S
 }
 
 function formProblem(
-  { kind, name, signalName, valueArtifact, untilMs, delayMs, closes, isCancel }: taskd.Step,
+  { kind, name, signalName, about, valueArtifact, untilMs, delayMs, closes, isCancel }: taskd.Step,
   rules: number,
 ): string {
   if (name === '' || name.length > stepNameLengthMax) {
@@ -94,7 +95,9 @@ function formProblem(
     return `a signal's name must have 1 to ${stepNameLengthMax} characters, not ${signalName.length}`;
   }
   const isMark = rules >= replayRulesUndo && (kind === StepKind.STEP_KIND_MARK || kind === StepKind.STEP_KIND_UNMARK);
-  if (!isMark && (kind < StepKind.STEP_KIND_RESULT || kind > StepKind.STEP_KIND_CALL))
+  const isCancelEntry = rules >= replayRulesConversations && kind === StepKind.STEP_KIND_CANCEL;
+  if (about && rules >= replayRulesConversations && signalAboutProblem(about)) return signalAboutProblem(about);
+  if (!isMark && !isCancelEntry && (kind < StepKind.STEP_KIND_RESULT || kind > StepKind.STEP_KIND_CALL))
     return `a worker can't store a step of the kind ${kind}`;
   if (valueArtifact !== '' && valueArtifact.length !== digestTextLength)
     return `the artifact of the step ${JSON.stringify(name)} is no digest`;
@@ -111,7 +114,7 @@ function limitProblem(
   { steps, bytes, waits, compensates, hasMarks }: Usage,
 ): string {
   // A run that is at the limit must still be able to cancel its waits, and to undo its steps.
-  const usualMax = closes == null ? stepsMax : stepsMax + openWaitsMax;
+  const usualMax = closes == null && kind !== StepKind.STEP_KIND_CANCEL ? stepsMax : stepsMax + openWaitsMax;
   if (steps >= (compensates && hasMarks ? undoingStepsMax : usualMax)) {
     return `the run has ${stepsMax} steps, which is the limit: give parts of the work to children, or go on with restart`;
   }
