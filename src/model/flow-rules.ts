@@ -5,7 +5,11 @@
  */
 import { invalid } from '../base/errors.js';
 import { shown } from '../base/options.js';
+import { taskd } from '../net/wire/generated/messages.js';
+import { isAside } from './past-check.js';
 import type { RunStep } from './steps.js';
+
+type Step = taskd.Step.$Properties;
 
 /** A step, wait or call of a cancelled run that has no outcome. */
 export interface OpenWork {
@@ -60,7 +64,9 @@ export function checkNoRival(signals: readonly string[], openWaitFor: (signal: s
     const rival = openWaitFor(signal);
     if (rival === undefined) continue;
     const problem = `the signal ${shown(signal)} is used twice at the same time, because the wait ${shown(rival)} is still open`;
-    throw invalid(`${problem}: await that wait again in each round, and begin the next one after it has ended`);
+    throw invalid(
+      `${problem}: if it has lost a race, cancel it first. To wait for several at once, give each its own "about"`,
+    );
   }
 }
 
@@ -111,10 +117,20 @@ export const firstLine: Position = { place: -1, isOnNewWork: false, asksBefore: 
 
 /**
  * The code gets outcomes in the order of their places, so the lowest wins a race. `index` is that of the outcome's entry.
- * A failure that the code got before it was stored keeps the place that it had then.
+ * A failure that the code got before it was stored keeps the place that it had then. A signal comes just before the timer that
+ * it has overtaken.
  */
-export function placeOf(outcome: { readonly afterEntries?: number | null }, index: number): number {
-  return outcome.afterEntries == null ? index : Math.min(index, outcome.afterEntries) - 0.5;
+export function placeOf({ kind, afterEntries }: Pick<Step, 'kind' | 'afterEntries'>, index: number): number {
+  if (afterEntries == null) return index;
+  return Math.min(index, afterEntries) - (kind === taskd.StepKind.STEP_KIND_SIGNAL ? 0.25 : 0.5);
+}
+
+/**
+ * Whether a library of 0.5.0 has begun the journal, if this is the first entry that tells. Such a flow is *halfway*: its `restart`
+ * cancels its children, and a timer that has lost a race comes all the same.
+ */
+export function isHalfwayEntry(step: Step): boolean | undefined {
+  return isAside(step) ? undefined : !step.isChecked;
 }
 
 /** The position after the code has got the outcome of `step`. */

@@ -27,8 +27,15 @@ export const isAside = ({ isAside, isStatus, repliesTo }: Step): boolean =>
   !!(isAside || isStatus) || repliesTo != null;
 
 /** True if later code must ask for the name of this entry, if that is checked. */
-const isWork = ({ kind }: Step): boolean =>
-  kind === StepKind.STEP_KIND_RESULT || kind === StepKind.STEP_KIND_FAILURE || kind === StepKind.STEP_KIND_CALL;
+function isWork({ kind, insteadOf, isOwnCancel }: Step): boolean {
+  if (isOwnCancel && (insteadOf === StepKind.STEP_KIND_SLEEP || insteadOf === StepKind.STEP_KIND_WAIT)) return false;
+  return kind === StepKind.STEP_KIND_RESULT || kind === StepKind.STEP_KIND_FAILURE || kind === StepKind.STEP_KIND_CALL;
+}
+
+/** The mismatch of code that waits for `awaited` where the run has taken another signal. */
+export function waitMismatch(awaited: readonly string[], taken: string): { step: string; missing: string } {
+  return { step: `waitFor ${awaited.join(', ')}`, missing: `waitFor ${taken}` };
+}
 
 /** For one execution. */
 export class PastCheck {

@@ -27,7 +27,7 @@ export type {
   SchemaProcessor,
   TaskContext,
 } from './processors/processor.js';
-export { StepFailed } from './steps/step-errors.js';
+export { StepCancelled, StepFailed } from './steps/step-errors.js';
 export type { AttemptOptions, TestSignal } from './testing/attempt-options.js';
 export type { AttemptOutcome, MailboxOutcome } from './testing/attempt-outcome.js';
 export { type CodecCases, checkCodec } from './testing/check-codec.js';

@@ -66,6 +66,7 @@ export type {
 export type { TaskRunOptions } from './processors/task-code.js';
 export type {
   Call,
+  Cancellable,
   CatchUpOption,
   ChildRun,
   SignalMessage,
@@ -77,7 +78,7 @@ export type {
   UndoOptions,
   WaitOptions,
 } from './steps/step-context.js';
-export { StepFailed } from './steps/step-errors.js';
+export { StepCancelled, StepFailed } from './steps/step-errors.js';
 export {
   type BatchTask,
   type TaskOptions,

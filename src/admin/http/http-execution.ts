@@ -216,6 +216,16 @@ export class HttpExecution {
     });
   }
 
+  /** Like `HttpSteps.cancel`. Resolves with the part's state. */
+  async cancel(request: StepRequest): Promise<ToldStep> {
+    const { name } = request.step;
+    this.#linger.stop();
+    this.payments.end(name);
+    await this.steps.cancel({ ...request, step: this.#traced(request.step) });
+    this.permits.ended(name);
+    return this.steps.tell(name);
+  }
+
   async patched(name: string, reached: readonly string[], trail?: readonly string[]): Promise<boolean> {
     const isPatched = await this.steps.patched(name, reached, trail);
     return this.#mayGoOn() ? isPatched : this.#dismiss();
@@ -243,7 +253,7 @@ export class HttpExecution {
   /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */
   async checkSuspension(throttle: Report | undefined, mismatch?: Mismatch): Promise<void> {
     const cause = throttle ?? mismatch ?? this.payments.awaited;
-    if ((await this.steps.isAwaiting()) || this.#isReady || cause !== undefined) return;
+    if ((await this.steps.isAwaiting()) || this.#isReady || this.steps.hasRefusedSignal || cause !== undefined) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 

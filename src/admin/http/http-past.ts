@@ -16,9 +16,10 @@ export class HttpPast {
   }
 
   /** Takes each entry, in order. */
-  read({ kind, name, isChecked, underWay, beginsList }: Step, id: number, index: number): void {
+  read(step: Step, id: number, index: number): void {
+    const { kind, name, insteadOf, isOwnCancel, isChecked, underWay, beginsList } = step;
     if (isChecked && index < this.#start.length)
-      this.#entries.push([{ kind, name, isChecked, underWay, beginsList } as Step, id, index]);
+      this.#entries.push([{ kind, name, insteadOf, isOwnCancel, isChecked, underWay, beginsList } as Step, id, index]);
   }
 
   /** `aside` has the names that are aside if they have no entry. */

@@ -7,6 +7,7 @@ import {
   checkNoRival,
   checkUnusedName,
   hasPassed,
+  isHalfwayEntry,
   isStrict,
   otherKind,
   placeOf,
@@ -14,7 +15,8 @@ import {
   toRedo,
 } from '../../model/flow-rules.js';
 import { isAside, type PastCheck } from '../../model/past-check.js';
-import { beginsWait, isMarkEntry } from '../../model/step-kinds.js';
+import { replayRulesConversations } from '../../model/replay-rules.js';
+import { beginsWait, isMarkEntry, ownCancel } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type {
   JournalEntry,
@@ -58,6 +60,10 @@ export interface ToldStep extends ListedStep {
   readonly order?: { readonly index: number; readonly place: number };
   /** A wait with a list has `signals`. It has a `signal` once one has closed it. */
   readonly wait?: { readonly signal?: string; readonly signals?: string[]; readonly number: number };
+  /** The code has cancelled it. */
+  readonly isOwnCancel?: true;
+  /** For a wait that has taken a signal: code that no longer waits for that signal must suspend the run with a mismatch. */
+  readonly mustFit?: true;
   /** As in its first entry. */
   readonly checks?: { readonly isChecked: true } | { readonly isAside: true };
   /** For a reply: the name of its wait. */
@@ -138,6 +144,12 @@ export class HttpSteps {
   #lastBegun = '';
   #firstRefused: string | undefined;
   #hasSpared = false;
+  /** The ids of the waits that have a CANCEL. */
+  readonly #cancelled = new Set<number>();
+  #refusedSignal: LeftOff['refusedSignal'];
+  #rules = replayRulesConversations;
+  /** See `isHalfwayEntry`. */
+  #isHalfway: boolean | undefined;
   readonly #mutex = new Mutex();
 
   /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
@@ -188,6 +200,22 @@ export class HttpSteps {
   /** True if a call with an undo has succeeded after the worker got the run, so that its list lacks that undo. */
   get hasNewUndos(): boolean {
     return this.undos.some(({ name }) => !this.#toldUndos.has(name));
+  }
+
+  get isHalfway(): boolean {
+    return this.#isHalfway === true;
+  }
+
+  /** True if a restart must wait for a child. A worker that doesn't check its steps can't be told from one of 0.5.0. */
+  get holdsRestart(): boolean {
+    if (this.#past === undefined || this.#isHalfway) return false;
+    const isAwaited = ({ kind, name }: Step): boolean =>
+      kind === StepKind.STEP_KIND_CALL && !this.#cancelled.has(this.#byName.get(name!)![0]!.id);
+    return [...this.#open.values()].some(isAwaited);
+  }
+
+  get hasRefusedSignal(): boolean {
+    return this.#refusedSignal !== undefined;
   }
 
   get hasLateTries(): boolean {
@@ -287,11 +315,13 @@ export class HttpSteps {
 
   /** For the report of a suspension or a failure. */
   leftOff(how: 'suspends' | 'fails', mismatch?: Pick<LeftOff, 'step' | 'missing'>): LeftOff | undefined {
-    if (this.#past === undefined) return undefined;
+    const refused = how === 'suspends' && this.#refusedSignal && { refusedSignal: this.#refusedSignal };
+    if (this.#past === undefined) return refused || undefined;
     const mayRedo = ({ isOpenCall, outcome }: JournalStep): boolean =>
       isOpenCall || outcome?.kind === StepKind.STEP_KIND_FAILURE;
     const redone = how === 'fails' ? this.#journalSteps().filter(mayRedo) : [];
     const underWay = this.#past.leftUnderWay(redone.map(({ name }) => name));
+    if (refused) return { underWay, ...refused };
     return underWay.length === 0 && mismatch === undefined ? undefined : { underWay, ...mismatch };
   }
 
@@ -305,6 +335,31 @@ export class HttpSteps {
       if (this.#additions.push({ requests, resolve, reject }) > 1) return;
       void this.#mutex.run(() => this.#addAll(this.#additions.splice(0)));
     });
+  }
+
+  /** The code cancels a step, call or wait. Unless that is open or has ended, `step` completes its entry. */
+  cancel({ kind, step }: StepRequest): Promise<void> {
+    return this.#mutex.run(async () => {
+      const { name } = step;
+      this.#checkKind(name, kind);
+      if ((this.find(name)?.step.state ?? 'waiting') !== 'waiting') return;
+      const cancels = this.#open.has(name) ? this.#byName.get(name)!.at(-1)!.id : undefined;
+      if (cancels === undefined) {
+        const entry = { ...this.#marks.completed({ ...step, ...ownCancel }), name };
+        this.#past?.storing(entry);
+        await this.#store(entry);
+        this.#used.add(name);
+      } else if (!this.#cancelled.has(cancels)) await this.#store({ kind: StepKind.STEP_KIND_CANCEL, name, cancels });
+    });
+  }
+
+  /** The worker refuses the signal that has ended this wait. Resolves with false if its code must get an error instead. */
+  async refuseSignal(name: string, error: string, trail: readonly string[] | undefined): Promise<boolean> {
+    const wait = await this.signalledWait(name);
+    if (this.#start.isCancelled || this.#rules < replayRulesConversations) return false;
+    if (this.#places.get(name)!.first < this.#start.length && this.#hasPassed(trail)) return false;
+    this.#refusedSignal ??= { wait, opening: taskd.Step.encode(this.#byName.get(name)![0]!.step!).finish(), error };
+    return true;
   }
 
   async #addAll(additions: readonly Addition[]): Promise<void> {
@@ -345,12 +400,13 @@ export class HttpSteps {
     const { step: stored, retry } = this.find(name) ?? {};
     const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
     this.#checkKind(name, kind);
-    if (kind === 'waitFor' && !step.signalNames) this.#checkWait(name, step.signalName || name, number);
+    if (kind === 'waitFor' && !step.signalNames) this.#checkWait(step, number, fresh);
     if (kind === 'waitFor' && stored === undefined) {
       const open = [...this.#open.values(), ...fresh.values()].filter(({ kind }) => kind === StepKind.STEP_KIND_WAIT);
+      const rivals = open.filter(({ about }) => (about || '') === (step.about || ''));
       checkNoRival(
         signalsOf(step),
-        (signal) => open.find((each) => signalsOf(each).includes(signal))?.name ?? undefined,
+        (signal) => rivals.find((each) => signalsOf(each).includes(signal))?.name ?? undefined,
       );
     }
     if (stored !== undefined && !(kind === 'step' && stored.state === 'waiting' && (!isRetry || retry?.isDue)))
@@ -457,7 +513,14 @@ export class HttpSteps {
     const index = this.#places.get(name)!.last;
     const order = { index, place: this.#sharedPlaces.get(index) ?? placeOf(last, index) };
     const checks = first.isAside ? ({ isAside: true } as const) : first.isChecked && ({ isChecked: true } as const);
-    const listed = { ...this.#get(name), isSeen: this.#isSeen(name), order, ...(checks && { checks }) };
+    const mustFit =
+      last.kind === StepKind.STEP_KIND_SIGNAL && this.#past && entries[0]!.id >= (this.#start.checkedFrom ?? 0);
+    const flags = {
+      ...(checks && { checks }),
+      ...(mustFit && ({ mustFit: true } as const)),
+      ...(last.isOwnCancel && ({ isOwnCancel: true } as const)),
+    };
+    const listed = { ...this.#get(name), isSeen: this.#isSeen(name), order, ...flags };
     if (listed.step.kind !== 'waitFor') {
       const retry = first.kind === StepKind.STEP_KIND_RETRY && {
         tries: listed.step.tries!,
@@ -544,13 +607,18 @@ export class HttpSteps {
     return isAnswer && last < answeredEntries;
   }
 
-  #checkWait(name: string, signal: string, number: number): void {
+  #checkWait({ name, signalName, about }: NamedStep, number: number, fresh: ReadonlyMap<string, NamedStep>): void {
+    const signal = signalName || name;
     const stored = this.find(name);
     if (stored !== undefined && stored.wait!.signal !== signal) {
       throw invalid(`the name ${shown(name)} is stored as a wait for another signal: rename one of the two signals`);
     }
-    if (stored !== undefined || number === 1) return;
-    if (this.find(waitName(signal, number - 1))?.wait?.signal === signal) return;
+    if (stored !== undefined && (stored.step.about ?? '') !== (about ?? '')) {
+      throw invalid(`the wait ${shown(name)} is stored with another "about": give this one the next free number`);
+    }
+    const before = waitName(signal, number - 1);
+    if (stored !== undefined || number === 1 || about || fresh.has(before)) return;
+    if (this.find(before)?.wait?.signal === signal) return;
     throw invalid(
       `wait ${number - 1} for the signal ${shown(signal)} has not begun: number the waits of a name from 1`,
     );
@@ -591,7 +659,8 @@ export class HttpSteps {
 
   async #readTo(length: number): Promise<void> {
     while (this.#length < length) {
-      const { entries, refusal } = await this.#link.read(this.#length);
+      const { entries, refusal, rules = this.#rules } = await this.#link.read(this.#length);
+      this.#rules = rules;
       if (refusal !== undefined) throw refused(refusal);
       for (const entry of entries) this.#note(entry);
     }
@@ -599,6 +668,11 @@ export class HttpSteps {
 
   #note({ id, step, childRun = '', appendMs = 0 }: JournalEntry): void {
     const last = this.#length++;
+    if (step.kind === StepKind.STEP_KIND_CANCEL) {
+      this.#cancelled.add(step.cancels!);
+      return;
+    }
+    if (id !== 0 && last < this.#start.length && this.#past) this.#isHalfway ??= isHalfwayEntry(step);
     this.#past?.read(step, id, last);
     this.#marks.note(id, step, last, last >= this.#start.length);
     if (isMarkEntry(step)) return;

@@ -57,7 +57,12 @@ export interface HttpRun {
   readonly arguments: Uint8Array;
   readonly context: TaskContext;
   /** For a worker that uses steps: what earlier executions have stored. Undefined until it is loaded. */
-  stored?: { readonly steps: readonly ToldStep[]; readonly entries: number; readonly undos: readonly OpenUndo[] };
+  stored?: {
+    readonly steps: readonly ToldStep[];
+    readonly entries: number;
+    readonly undos: readonly OpenUndo[];
+    readonly isHalfway: boolean;
+  };
   /** True if the worker had no free slot when the run was sent. */
   isAhead?: boolean;
   /** For a batch processor: the number that the runs of one batch share. */
@@ -432,7 +437,10 @@ export class HttpWorker {
     const run = this.#removeForReport(token);
     const { flow } = AttemptContext.attemptOf(run.context);
     const { execution } = run;
-    if (execution?.isDismissed || execution?.steps.defersWaits || execution?.steps.hasNewUndos) execution.suspend();
+    const { defersWaits, hasNewUndos, hasRefusedSignal } = execution?.steps ?? {};
+    const awaitsChildren = result instanceof Restart && execution?.steps.holdsRestart;
+    if (execution?.isDismissed || defersWaits || hasNewUndos || hasRefusedSignal || awaitsChildren)
+      execution!.suspend();
     else if (flow.start.isUndoing) {
       const { error = '', errorCopy = '' } = flow.start;
       run.reject(new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_UNDONE, error, errorCopy }));
@@ -617,7 +625,7 @@ export class HttpWorker {
         );
       }
       const { steps } = run.execution;
-      run.stored = { steps: await steps.load(), entries: steps.length, undos: steps.undos };
+      run.stored = { steps: await steps.load(), entries: steps.length, undos: steps.undos, isHalfway: steps.isHalfway };
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();
     } catch (error) {
       if (this.#runs.get(run.leaseToken) === run) this.#runs.delete(run.leaseToken);

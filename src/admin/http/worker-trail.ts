@@ -60,7 +60,7 @@ function markOf(step: JournalStep | undefined): Draft {
     ...{ firstId: step?.firstId ?? 0, firstIndex: step?.first ?? Number.POSITIVE_INFINITY },
     ...{ askNumber: 0, asksBefore: 0, isPatch: false, isUnstored: outcome === undefined },
     isOpenCall: step?.isOpenCall ?? false,
-    hasFailed: outcome?.kind === taskd.StepKind.STEP_KIND_FAILURE,
+    hasFailed: outcome?.kind === taskd.StepKind.STEP_KIND_FAILURE && !outcome.isOwnCancel,
     isCancelled: outcome?.isCancel === true,
     isChildCancelled: outcome?.closes != null && outcome.errorName === childCancelled,
   };

@@ -31,6 +31,7 @@ export function stepList(entries: readonly taskd.StepEntry[], isOver: boolean, i
   const tries = new MarkedTries();
   for (const entry of entries) {
     const stored = entry.step as taskd.Step;
+    if (stored.kind === StepKind.STEP_KIND_CANCEL) continue;
     const listed = (stored.closes == null ? byName.get(stored.name) : byId.get(stored.closes)) ?? begun(entry, stored);
     byName.set(listed.step.name, listed);
     if (stored.closes == null) byId.set(entry.id, listed);
@@ -92,10 +93,11 @@ class MarkedTries {
 }
 
 function begun({ appendMs }: taskd.StepEntry, stored: taskd.Step): ListedStep {
-  const kind = waitKinds.get(stored.kind) ?? 'step';
+  const kind = waitKinds.get(stored.isOwnCancel ? stored.insteadOf : stored.kind) ?? 'step';
   const step: Draft = { name: stored.name, kind, state: 'waiting', startedMs: appendMs - stored.ranMs };
   if (kind === 'call') step.child = { processor: stored.child?.processor ?? '' };
   if (stored.signalNames.length > 0) step.signals = stored.signalNames;
+  if (stored.about !== '') step.about = stored.about;
   if (stored.isStatus || stored.repliesTo != null) step.role = stored.isStatus ? 'status' : 'reply';
   return { step, outcome: undefined };
 }
@@ -107,7 +109,8 @@ function apply(listed: ListedStep, { appendMs, childRun }: taskd.StepEntry, stor
     step.endedMs = appendMs;
   };
   if (step.child !== undefined && childRun !== '') step.child = { ...step.child, runId: childRun };
-  if (step.kind === 'step' && stored.closes == null && !stored.isCancel) step.tries = (step.tries ?? 0) + 1;
+  if (step.kind === 'step' && stored.closes == null && !stored.isCancel && !(stored.isOwnCancel && stored.ranMs === 0))
+    step.tries = (step.tries ?? 0) + 1;
   if (step.signals !== undefined && stored.kind === StepKind.STEP_KIND_SIGNAL) step.signal = stored.signalName;
   if (stored.error !== '') step.error = stored.error;
   const dueMs = stored.untilMs ?? (stored.delayMs == null ? undefined : appendMs + stored.delayMs);
@@ -121,7 +124,7 @@ function apply(listed: ListedStep, { appendMs, childRun }: taskd.StepEntry, stor
       break;
     case StepKind.STEP_KIND_FAILURE:
       // A cancel has the copy of an error if the step went on, and then failed by itself.
-      end(stored.isCancel && stored.errorCopy === '' ? 'cancelled' : 'failed');
+      end(stored.isOwnCancel || (stored.isCancel && stored.errorCopy === '') ? 'cancelled' : 'failed');
       break;
     case StepKind.STEP_KIND_DUE:
       // A step whose next try is due stays `waiting` until that try is stored.

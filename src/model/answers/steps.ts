@@ -33,6 +33,7 @@ export const runStep: Answer = {
     tries: { kind: 'integer', unset: 'absent', help: 'For a step: how many of its tries are stored' },
     signals: { kind: 'text', isList: true, unset: 'absent', help: 'For a "waitFor" with a list: the names that it takes' },
     signal: { kind: 'text', unset: 'absent', help: 'For a "waitFor" with a list: the name of the signal that it has got' },
+    about: { kind: 'text', unset: 'absent', help: 'For a "waitFor": it takes only signals that are about this' },
     role: { kind: { choice: 'StepRole', values: ['status', 'reply'] }, unset: 'absent', help: 'Set for a step that stores a status or a reply' },
     hasUndo: { kind: 'flag', unset: 'absent', help: 'Set if the step or call declares an undo' },
     isUndone: { kind: 'flag', unset: 'absent', help: 'Set once its undo has succeeded' },

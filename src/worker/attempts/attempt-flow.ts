@@ -169,7 +169,9 @@ export class AttemptFlow {
     const checked = async (): Promise<unknown> => {
       if (problem !== '') throw invalid(problem);
       if (cancel !== undefined) throw cancel;
-      return restartWith(args, attempt.task, attempt.format);
+      const restart = await restartWith(args, attempt.task, attempt.format);
+      await this.execution?.childrenEnded();
+      return restart;
     };
     const promise = StepPromise.create(
       (resolve, reject) =>
@@ -177,7 +179,6 @@ export class AttemptFlow {
           call.hasFailed = true;
           reject(error);
         }),
-      () => {},
     );
     const call = (this.#restart = { promise, hasFailed: false as boolean });
     return promise;

@@ -456,6 +456,7 @@ export class AttemptContext extends SignalContext implements TaskContext {
   declare sleep: TaskContext['sleep'];
   declare waitFor: TaskContext['waitFor'];
   declare setStatus: TaskContext['setStatus'];
+  declare now: TaskContext['now'];
   declare restart: TaskContext['restart'];
   declare call: TaskContext['call'];
   declare patched: TaskContext['patched'];
@@ -531,6 +532,7 @@ const lazyNames = [
   'used',
   'setStatus',
   'restart',
+  'now',
 ] as const;
 for (const kind of lazyNames) {
   Object.defineProperty(AttemptContext.prototype, kind, {
@@ -541,14 +543,20 @@ for (const kind of lazyNames) {
       if (kind === 'defer' || kind === 'emit' || kind === 'used') return (given: unknown) => attempt[kind](given);
       if (kind === 'restart') return (args: unknown) => attempt.flow.restart(args);
       if (kind === 'setStatus') return (status: unknown) => attempt.flow.ask(kind, 'taskd.status', status);
+      if (kind === 'now') return () => attempt.flow.ask(kind, 'taskd.now');
       return (name: string, second: unknown, third: unknown, fourth: unknown) =>
-        attempt.flow.ask(kind, name, second, kind === 'call' && isTask(second) ? [third, fourth] : third);
+        withCancel(attempt.flow.ask(kind, name, second, kind === 'call' && isTask(second) ? [third, fourth] : third));
     },
     // Users' code may assign its own value to the name.
     set(value: unknown) {
       Object.defineProperty(this, kind, { value, writable: true, enumerable: true, configurable: true });
     },
   });
+}
+
+/** A request that was refused, or that came after a suspension, is a plain promise. Its `cancel` ends like it. */
+function withCancel(promise: Promise<unknown>): Promise<unknown> {
+  return 'cancel' in promise ? promise : Object.assign(promise, { cancel: () => promise });
 }
 
 const contextTraps = copyTraps(AttemptContext.prototype, lazyNames);

@@ -10,6 +10,7 @@ import type { AnySignals } from '../../model/task-signals.js';
 import type { AnyClasses, AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
 import type {
   Call,
+  Cancellable,
   CatchUpOption,
   StepInfo,
   StepOptions,
@@ -133,20 +134,21 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
     name: string,
     fn: (info: StepInfo) => R,
     options?: StepOptions<StepValue<Awaited<R>, T, L>>,
-  ) => Promise<StepValue<Awaited<R>, T, L>>;
+  ) => Cancellable<StepValue<Awaited<R>, T, L>>;
   /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
-  readonly sleep: (name: string, duration: number | DateLike, options?: CatchUpOption) => Promise<void>;
+  readonly sleep: (name: string, duration: number | DateLike, options?: CatchUpOption) => Cancellable<void>;
   /**
    * Takes the oldest signal with this name that was sent to the run, or waits for one. Resolves with undefined after the
    * time limit. The run holds no slot meanwhile.
    *
    * Once a wait has ended, another with the same name takes the next signal. Lists of steps show it as `name #2`. A wait
-   * that has lost a race stays open and still gets its signal: keep its promise, and await it again.
+   * that has lost a race stays open and still gets its signal, until you `cancel()` it.
    *
    * With a list, it takes the oldest signal that has one of these names, and leaves no wait open. Waits with a list are
    * identified by their order in the run, so later code may add names to a list.
    *
-   * Rejects with INVALID if the task's `signals` lack a name, or if the signal can't be decoded or fails its schema.
+   * Rejects with INVALID if the task's `signals` lack a name. A signal that no worker can decode, or that fails the schema of
+   * each, is set aside, and the wait goes on.
    */
   readonly waitFor: WaitFor<S>;
   /**
@@ -165,9 +167,13 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
    * Rejects with TOO_LARGE above 64 KiB.
    */
   readonly setStatus: (status: unknown) => Promise<void>;
+  /** The time in milliseconds since 1970. It is stored as a step, so each execution gets the same. */
+  readonly now: () => Promise<number>;
   /**
    * Write `return restart(args)`. The run then begins again with these arguments, an empty journal, no attempts used, and
-   * new idempotency keys for its steps. It keeps its id, key, labels, status and unread signals. Open calls are cancelled.
+   * new idempotency keys for its steps. It keeps its id, key, labels, status and unread signals.
+   *
+   * It first waits for the children that the code has not cancelled, and rejects with a failure of one that no code has caught.
    *
    * Rejects with INVALID if the arguments fail the task's schema. If the processor returns anything else after this call,
    * the run becomes a dead letter.

@@ -16,10 +16,15 @@ import type { Undo } from './step-requests.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
 
 /** A *note* is a status or a reply: a step whose value is known at once. */
-export type NoteKind = 'setStatus' | 'reply';
+export type NoteKind = 'setStatus' | 'reply' | 'reject';
 
 /** The functions that a processor can call to use its journal. */
-export type RequestKind = StepFunction | NoteKind | 'restart';
+export type RequestKind = StepFunction | NoteKind | 'restart' | 'cancel' | 'now';
+
+export interface AskOwner {
+  awaitedChanged(ask: Ask, isAwaited: boolean): void;
+  cancelCalled(ask: Ask): Promise<unknown>;
+}
 
 /** One call of `step`, `sleep`, `waitFor` or `call`, or one note. */
 export class Ask {
@@ -38,6 +43,15 @@ export class Ask {
   /** Undefined until the journal was read. */
   slot: Slot<Ask> | undefined;
   isAwaited = false;
+  /** Whether its `cancel` is awaited, and whether `restart` awaits it. */
+  declare isCancelAwaited?: boolean;
+  declare holdsRestart?: true;
+  /** The result of its `cancel`. */
+  declare cancelling?: StepPromise;
+  /** Set once the try that executes was cancelled. */
+  declare cancelReason?: Error;
+  /** The try that executes. */
+  tried: StepTry | undefined;
   isCancellable = true;
   controller: AbortController | undefined;
   /** The error of an unstored failure. */
@@ -49,6 +63,7 @@ export class Ask {
   /** Only for a `waitFor` that is stored: the signals of that entry. */
   declare storedSignals?: readonly string[] | undefined;
   declare isNote?: true;
+  declare isTime?: true;
   /** It has `catchUp`, or is a note. See model/past-check.ts. */
   declare isAside?: true;
   /** Only for a call of a task: the classes that the task lists. */
@@ -58,14 +73,25 @@ export class Ask {
   /** Only for an undo: the id of its mark. */
   declare undoes?: number;
 
-  constructor(kind: SlotKind, name: string, handsBefore: number, onAwaited: (isAwaited: boolean) => void) {
+  readonly #owner: AskOwner;
+
+  constructor(kind: SlotKind, name: string, handsBefore: number, owner: AskOwner) {
+    this.#owner = owner;
     this.kind = kind;
     this.name = name;
     this.handsBefore = handsBefore;
     this.promise = StepPromise.create((resolve, reject) => {
       this.resolve = resolve;
       this.reject = reject;
-    }, onAwaited);
+    }, this);
+  }
+
+  awaitedChanged(isAwaited: boolean): void {
+    this.#owner.awaitedChanged(this, isAwaited);
+  }
+
+  cancel(): Promise<unknown> {
+    return this.#owner.cancelCalled(this);
   }
 }
 
@@ -115,6 +141,8 @@ export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock'> {
   readonly unsettled: Set<Ask>;
   /** Why the execution can't go on. The attempt fails with it. */
   broken: Error | undefined;
+  /** The replay rules of the run's shard, as of the latest read. */
+  rules: number;
   /** Asks for a turn. */
   readonly plan: () => void;
 }

@@ -10,6 +10,7 @@ import {
   submissionOf,
   submitNames,
 } from '../../model/declared-task.js';
+import { addressOf } from '../../model/event-order.js';
 import { checkNoRival, checkUnusedName, otherKind } from '../../model/flow-rules.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, isJson, type PayloadFormat, resultValue } from '../../model/payload.js';
@@ -20,13 +21,15 @@ import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { AttemptStopped } from '../attempts/run-error.js';
-import { Ask, type NoteKind, type Shared } from './ask.js';
+import { Ask, type AskOwner, type NoteKind, type Shared } from './ask.js';
 import type { Hand, Slot, SlotKind } from './execution-core.js';
 import type { Step } from './journal-link.js';
-import { messageOf } from './messages.js';
+import { type BadSignal, messageOf } from './messages.js';
+import { RestartChildren } from './restart-children.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
-import { errorOfOutcome } from './step-errors.js';
-import { patchName, replyName, restartName, statusName, undoName } from './step-keys.js';
+import { errorOfOutcome, rejectionStep } from './step-errors.js';
+import { patchName, replyName, restartName, statusName, timeName, undoName } from './step-keys.js';
+import { StepPromise } from './step-promise.js';
 import {
   callStep,
   catchUpOf,
@@ -50,7 +53,8 @@ const { StepKind } = taskd;
 
 const taskCallNames = { ...submitNames, cancellable: true, keep: true, catchUp: true, ...undoNames } as const;
 
-export class Asks {
+export class Asks implements AskOwner {
+  readonly children: RestartChildren;
   readonly verdict: Verdict<Ask>;
   /** Gets each request once it has its slot. It is called in the async context of the request. */
   onEntered: ((ask: Ask) => void) | undefined;
@@ -58,8 +62,8 @@ export class Asks {
   readonly #tries: StepTries;
   readonly #onAwaited: (ask: Ask) => void;
   readonly #names = new Set<string>();
-  /** The latest wait for each signal, and the number of the waits for that signal alone. */
-  #signalWaits: Map<string, { readonly ask: Ask; readonly number: number }> | undefined;
+  /** The latest wait for each address, and for each signal the number of the waits for that signal alone. */
+  #signalWaits: { readonly latest: Map<string, Ask>; readonly numbers: Map<string, number> } | undefined;
   #listWaits = 0;
   #statuses = 0;
   #restarts = 0;
@@ -71,6 +75,7 @@ export class Asks {
     this.#shared = shared;
     this.#tries = tries;
     this.#onAwaited = onAwaited;
+    this.children = new RestartChildren(shared, this);
     this.verdict = new Verdict(shared.core, shared.attempt);
   }
 
@@ -79,7 +84,7 @@ export class Asks {
    * task, and `options` is a pair: the child's arguments, and the call's options. The `name` of a wait may be a list.
    */
   add(kind: SlotKind, name: string, given: unknown, options: unknown): Promise<unknown> {
-    const ask: Ask = new Ask(kind, name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
+    const ask = new Ask(kind, name, this.#hands, this);
     try {
       if (kind === 'waitFor') ask.signals = Array.isArray(name) ? checkedSignalNames(name) : name;
       if (typeof ask.signals !== 'object') checkStepName(name, `the name of a ${kind}`);
@@ -91,19 +96,75 @@ export class Asks {
     } catch (error) {
       ask.reject(error);
     }
+    if (kind === 'call') this.children.calls.push(ask);
     return ask.promise;
+  }
+
+  /** For a call of `now`. */
+  addTime(): Promise<unknown> {
+    const { attempt, clock, core } = this.#shared;
+    const ask = new Ask('step', timeName(1), this.#hands, this);
+    try {
+      this.#checkAllowed('now', ask.name);
+      const { isPrompt } = core;
+      ask.find = () => core.numbered.time(isPrompt ? core.latest : -1);
+      ask.isCancellable = false;
+      ask.isTime = true;
+      if (attempt.flow.defaults.catchUp) ask.isAside = true;
+      this.#tries.prepare(
+        ask,
+        stepWork(ask.name, () => Math.floor(clock.wallMs()), undefined, undefined),
+      );
+      this.#accept(ask);
+    } catch (error) {
+      ask.reject(error);
+    }
+    return ask.promise;
+  }
+
+  cancelCalled(ask: Ask): Promise<unknown> {
+    const { attempt, unsettled } = this.#shared;
+    return ask.cancelling ?? (unsettled.has(ask) ? attempt.flow.ask('cancel', ask.name, ask) : this.cancel(ask));
+  }
+
+  /** See `Cancellable.cancel`. */
+  cancel(ask: Ask): Promise<unknown> {
+    const { core, unsettled } = this.#shared;
+    try {
+      this.#checkAllowed('cancel of', ask.name);
+    } catch (error) {
+      return StepPromise.create((_, reject) => reject(error));
+    }
+    const awaitedChanged = (isAwaited: boolean): void => {
+      ask.isCancelAwaited = isAwaited;
+      if (isAwaited && unsettled.has(ask)) this.#onAwaited(ask);
+      this.review(ask);
+    };
+    if (unsettled.has(ask)) this.whenLoaded(() => ask.slot && core.cancel(ask.slot, identityOf(ask)));
+    return (ask.cancelling = StepPromise.create(
+      (resolve, reject) =>
+        StepPromise.observe(
+          ask.promise,
+          () => resolve(false),
+          (error) => (error instanceof AttemptStopped ? reject(error) : resolve(ask.slot?.isOwnCancel === true)),
+        ),
+      { awaitedChanged },
+    ));
   }
 
   /** For a reply, `wait` and `waitId` are the name and the id of the entry that has opened its signal's wait. */
   addNote(kind: NoteKind, wait: string, value: unknown, waitId: number): Promise<unknown> {
-    const name = kind === 'reply' ? replyName(wait) : statusName(++this.#statuses);
-    const ask: Ask = new Ask('step', name, this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
+    const name = kind === 'setStatus' ? statusName(++this.#statuses) : replyName(wait);
+    const ask = new Ask('step', name, this.#hands, this);
     try {
       this.#checkAllowed(kind, name);
-      if (kind === 'reply') checkUnusedName(this.#names, name, wait);
+      if (kind !== 'setStatus') checkUnusedName(this.#names, name, wait);
       const { attempt, core } = this.#shared;
       const { format } = attempt;
-      const step = kind === 'reply' ? replyStep(name, value, waitId, format) : statusStep(name, value, format);
+      let step: Step;
+      if (kind === 'setStatus') step = statusStep(name, value, format);
+      else if (kind === 'reply') step = replyStep(name, value, waitId, format);
+      else step = rejectionStep(name, value, waitId, attempt.classes);
       ask.begin = () => step;
       if (kind === 'setStatus') {
         const { isPrompt } = core;
@@ -127,7 +188,7 @@ export class Asks {
 
   /** Asks for the undo of the step or call `name`, whose mark has the id `mark`. */
   addUndo(name: string, mark: number, work: StepWork): Ask {
-    const ask: Ask = new Ask('step', undoName(name), this.#hands, (isAwaited) => this.#awaited(ask, isAwaited));
+    const ask = new Ask('step', undoName(name), this.#hands, this);
     ask.undoes = mark;
     ask.isCancellable = false;
     this.#tries.prepare(ask, work);
@@ -153,7 +214,7 @@ export class Asks {
     if (ask.find === undefined) this.#names.add(ask.name);
     this.#shared.unsettled.add(ask);
     const enter = (): void => this.#enter(ask);
-    this.#whenLoaded(this.onEntered === undefined ? enter : inPresentContext(enter));
+    this.whenLoaded(this.onEntered === undefined ? enter : inPresentContext(enter));
   }
 
   /** Rejects the request, and writes a warning unless an earlier execution has done so. */
@@ -167,7 +228,7 @@ export class Asks {
     return new Promise((resolve, reject) => {
       checkStepName(name, 'the name of a patch');
       this.#checkAllowed('patched', name);
-      this.#whenLoaded(() => {
+      this.whenLoaded(() => {
         const { core, broken } = this.#shared;
         if (broken === undefined) resolve(core.patched(patchName(name)));
         else reject(stopFor(broken));
@@ -212,10 +273,15 @@ export class Asks {
 
   #handSignal(ask: Ask, signal: Step): Promise<void> | undefined {
     const refuse = (error: unknown): void => this.#refuse(ask, error, `waitFor "${ask.name}" has failed`);
+    const leave: BadSignal = (leftOff) => {
+      this.#shared.unsettled.add(ask);
+      this.#shared.core.leave(leftOff);
+    };
+    const give = (message: unknown): void => void (message !== undefined && ask.resolve(message));
     try {
-      const message = messageOf(this.#shared, ask, signal);
-      if ('then' in message) return message.then(ask.resolve, refuse);
-      ask.resolve(message);
+      const message = messageOf(this.#shared, ask, signal, leave);
+      if (message instanceof Promise) return message.then(give, refuse);
+      give(message);
     } catch (error) {
       refuse(error);
     }
@@ -224,10 +290,12 @@ export class Asks {
 
   /** Call this when the processor returns. Warns of the steps and calls that it leaves behind, except the losers of races. */
   warnOfForgotten(): void {
-    const [first, ...others] = [...this.#shared.unsettled].filter(({ kind, slot, isAwaited, isNote, handsBefore }) => {
-      if ((kind !== 'step' && kind !== 'call') || isNote || slot?.state === 'done') return false;
-      return !(slot?.isAwaited ?? isAwaited) || ((slot?.state ?? 'new') === 'new' && handsBefore === this.#hands);
-    });
+    const [first, ...others] = [...this.#shared.unsettled].filter(
+      ({ kind, slot, isAwaited, isNote, cancelling, handsBefore }) => {
+        if ((kind !== 'step' && kind !== 'call') || isNote || cancelling || slot?.state === 'done') return false;
+        return !(slot?.isAwaited ?? isAwaited) || ((slot?.state ?? 'new') === 'new' && handsBefore === this.#hands);
+      },
+    );
     if (first === undefined) return;
     const what = `${first.kind} "${first.name}"${others.length === 0 ? '' : ` and ${others.length} more`}`;
     const problem = `the processor has returned without waiting for ${what}, so that work may not be done`;
@@ -308,25 +376,30 @@ export class Asks {
     const { attempt, clock, unsettled } = this.#shared;
     const signals = ask.signals as string | string[];
     const names = [signals].flat();
-    const waits = (this.#signalWaits ??= new Map());
+    const { latest, numbers } = (this.#signalWaits ??= { latest: new Map(), numbers: new Map() });
     if (attempt.task !== undefined) for (const name of names) signalSchema(attempt.task, name);
-    checkNoRival(names, (name) => (unsettled.has(waits.get(name)?.ask) ? waits.get(name)!.ask.name : undefined));
     const isList = typeof signals !== 'string';
-    const number = (isList ? this.#listWaits : (waits.get(signals)?.number ?? 0)) + 1;
+    const number = (isList ? this.#listWaits : (numbers.get(signals) ?? 0)) + 1;
     const step = waitStep(signals, number, clock, options);
+    const about = step.about ?? '';
+    checkNoRival(names, (name) => {
+      const rival = latest.get(addressOf(name, about));
+      return unsettled.has(rival) && rival.cancelling === undefined ? rival.name : undefined;
+    });
     ask.name = step.name!;
     ask.find = () => {
-      const found = this.#shared.core.numbered.wait(signals, number);
+      const found = this.#shared.core.numbered.wait(signals, about, number);
       ask.storedSignals = found.signals;
       if (!isList && found.name !== signals) step.signalName = signals;
       return (step.name = found.name);
     };
     if (isList) this.#listWaits = number;
-    for (const name of names) waits.set(name, { ask, number: isList ? (waits.get(name)?.number ?? 0) : number });
+    else numbers.set(signals, number);
+    for (const name of names) latest.set(addressOf(name, about), ask);
     return step;
   }
 
-  #whenLoaded(enter: () => void): void {
+  whenLoaded(enter: () => void): void {
     if (this.#shared.core.isLoaded) enter();
     else this.#early.push(enter);
     this.#shared.plan();
@@ -360,23 +433,39 @@ export class Asks {
       return;
     }
     ask.slot = slot;
-    if (ask.isAwaited) core.awaited(slot);
+    if (isAwaitedAtAll(ask)) core.awaited(slot);
     this.onEntered?.(ask);
-    if (!isCancellable) attempt.flow.hasSparedStep ||= !ask.isNote;
+    if (!isCancellable) attempt.flow.hasSparedStep ||= !ask.isNote && !ask.isTime;
     else if (core.isCancelHanded && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
       attempt.flow.noteRefusal(kind, name, slot.isCancelled);
     }
   }
 
-  #awaited(ask: Ask, isAwaited: boolean): void {
-    const { core, unsettled, plan } = this.#shared;
-    if (!unsettled.has(ask)) return;
+  awaitedChanged(ask: Ask, isAwaited: boolean): void {
+    if (!this.#shared.unsettled.has(ask)) return;
     if (isAwaited) this.#onAwaited(ask);
     ask.isAwaited = isAwaited;
-    if (ask.slot !== undefined && isAwaited) core.awaited(ask.slot);
-    else if (ask.slot !== undefined) core.abandoned(ask.slot);
+    this.review(ask);
+  }
+
+  /** Tells the core whether anything awaits the request. */
+  review(ask: Ask): void {
+    const { core, unsettled, plan } = this.#shared;
+    if (!unsettled.has(ask)) return;
+    if (ask.slot !== undefined && isAwaitedAtAll(ask)) core.awaited(ask.slot);
+    else if (ask.slot !== undefined) core.abandoned(ask.slot, StepPromise.isOnlyRaced(ask.promise));
     plan();
   }
+}
+
+const isAwaitedAtAll = ({ isAwaited, isCancelAwaited, holdsRestart }: Ask): boolean =>
+  isAwaited || isCancelAwaited === true || holdsRestart === true;
+
+/** The fields by which a later execution finds a wait for signals. */
+function identityOf({ kind, begin }: Ask): Step {
+  if (kind !== 'waitFor') return {};
+  const { signalName = null, signalNames = null, about = null } = begin!()!;
+  return { signalName, signalNames, about };
 }
 
 /** What the requests of an execution reject with when it has to give up its lease because of `error`. */

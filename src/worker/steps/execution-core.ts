@@ -9,7 +9,9 @@
  * ```
  * These rules make each execution of a run take the same branches:
  * - Of the outcomes that the processor awaits, the one that is first in the journal is handed out, one a turn.
- * - Nothing begins while there is such an outcome, or before the journal was read.
+ * - Nothing begins while there is such an outcome, or before the journal was read. Only before a timer, new waits are opened,
+ *   because their signals may overtake it: see `Step.before_entry`.
+ * - What the code has cancelled doesn't begin. Its outcome is the first that is stored for it, as always.
  * - The failure of a step without retries is handed out *unstored*, so that the next attempt tries the step again. If
  *   the processor goes on, the failure is stored first, with the place that it had among the outcomes.
  * - A try that was throttled leaves its slot THROTTLED for the rest of the execution, which then suspends.
@@ -25,6 +27,7 @@ import {
   cancelRefuses,
   firstLine,
   hasPassed,
+  isHalfwayEntry,
   isSpared,
   isStrict,
   type OpenWork,
@@ -34,7 +37,8 @@ import {
   toRedo,
 } from '../../model/flow-rules.js';
 import { isAside, PastCheck } from '../../model/past-check.js';
-import { beginsWait, lateTryEnd } from '../../model/step-kinds.js';
+import { replayRulesConversations } from '../../model/replay-rules.js';
+import { beginsWait, lateTryEnd, openingKinds, ownCancel } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { type Due, DueHeap } from '../../runtime/due-heap.js';
@@ -50,13 +54,6 @@ const waitKinds: Readonly<Partial<Record<taskd.StepKind, SlotKind>>> = {
   [StepKind.STEP_KIND_SLEEP]: 'sleep',
   [StepKind.STEP_KIND_WAIT]: 'waitFor',
   [StepKind.STEP_KIND_CALL]: 'call',
-};
-
-const openingKinds: Readonly<Record<SlotKind, taskd.StepKind>> = {
-  step: StepKind.STEP_KIND_UNSPECIFIED,
-  sleep: StepKind.STEP_KIND_SLEEP,
-  waitFor: StepKind.STEP_KIND_WAIT,
-  call: StepKind.STEP_KIND_CALL,
 };
 
 /**
@@ -106,6 +103,12 @@ export class Slot<A> implements Due {
   awaitsLateTry = false;
   /** The entry that has opened its wait. */
   wait: JournalEntry | undefined;
+  /** For a wait for signals: the same, also after its end. */
+  opening: Step | undefined;
+  /** Set once the code has cancelled it. If it never begins, its entry gets these fields. */
+  cancelFields: Step | undefined;
+  /** The id of the wait whose CANCEL is stored or on its way. */
+  cancelledWait = 0;
   childRun = '';
   /** Set from DONE until it is handed out. */
   outcome: Step | undefined;
@@ -117,6 +120,8 @@ export class Slot<A> implements Due {
   hasFailed = false;
   /** True if its failure is the cancel. */
   isCancelled = false;
+  /** True if its outcome is `Step.is_own_cancel`. That counts as no failure. */
+  isOwnCancel = false;
   /** True if its child was cancelled. That child may have undone its steps, so their keys must not be used again. */
   isChildCancelled = false;
   /** The idempotency key of its stored tries, or ''. */
@@ -146,19 +151,20 @@ export interface Hand<A> {
  * - `hand`: settle the slot's promise.
  * - `begin`: call the function of each step, and `store` the entry that opens each wait. If a slot's `mark` is
  *   'storing', only `store` that. Otherwise, if it has a `payment`, only pay for it.
+ * - `abort`: abort the signal of each step's try, because the code has cancelled it.
  * - `idle`: the processor only waits. Linger, then suspend.
  * - `suspend`: end the attempt now.
  */
 export type Action<A> =
   | Hand<A>
-  | { readonly kind: 'begin'; readonly slots: readonly Slot<A>[] }
+  | { readonly kind: 'begin' | 'abort'; readonly slots: readonly Slot<A>[] }
   | { readonly kind: 'idle' }
   | { readonly kind: 'suspend'; readonly isReady: boolean };
 
 const suspendReady = { kind: 'suspend', isReady: true } as const;
 
-function canBegin({ state, payment, awaitsLateTry }: Slot<unknown>): boolean {
-  return state === 'new' && !awaitsLateTry && (payment === undefined || payment === 'paid');
+function canBegin({ state, payment, awaitsLateTry, cancelFields }: Slot<unknown>): boolean {
+  return state === 'new' && !awaitsLateTry && !cancelFields && (payment === undefined || payment === 'paid');
 }
 
 function isCancellable({ kind, wait, ask }: Slot<Manner>): boolean {
@@ -200,8 +206,12 @@ export class ExecutionCore<A extends Manner> {
   readonly executing: Set<Slot<A>> = new Set();
   /** What these functions await. A step can't end without such a slot, so a drain doesn't hold that back. */
   readonly awaitedInSteps: Set<Slot<A>> = new Set();
-  /** The names of the steps whose functions await these. */
-  awaitingSteps: ReadonlySet<string> | undefined;
+  /** Returns the names of the steps whose functions await these. */
+  awaitingSteps: (() => ReadonlySet<string>) | undefined;
+  /** See `leave`. */
+  leavesWith: LeftOff | undefined;
+  /** See `isHalfwayEntry`. */
+  isHalfway: boolean | undefined;
   /** Gets each entry once, in the order of the journal. */
   observer: { applied(entry: JournalEntry, index: number): void } | undefined;
   /** Undefined for a cancelled run, which is exempt. */
@@ -245,6 +255,16 @@ export class ExecutionCore<A extends Manner> {
   #recentLateTries = 0;
   /** The number of late tries of steps with an undo, however old they are. */
   #markedLateTries = 0;
+  /** The slots that the code has cancelled, and for which something is left to do. Undefined until there is one. */
+  #toCancel: Set<Slot<A>> | undefined;
+  /** The waits with a `Step.before_entry`, until it is known whether they have taken a signal at once. */
+  #opening: Slot<A>[] = [];
+  /** The timer before which the waits that begin now are opened. */
+  #dueTimer: Slot<A> | undefined;
+  #hasTimers = false;
+  /** The latest outcome's slot, and the highest place among all outcomes that the processor has got. */
+  #lastHanded: Slot<A> | undefined;
+  #highestPlace = -1;
   #asks = 0;
   #orders = 0;
   #hasAwaitedSinceHand = true;
@@ -280,12 +300,36 @@ export class ExecutionCore<A extends Manner> {
     return this.#outbox.length + this.#earlyOwn + (this.#marked?.size ?? 0) + this.#recentLateTries > 0;
   }
 
-  /** True if the steps that execute can't end, because the code may not fit the run. */
+  /** True if the steps that execute can't end, because they await what the code will not get here. */
   get #awaitsHeld(): boolean {
     const check = this.pastCheck;
-    if (!check?.isHolding || this.isStopped || ![...this.awaitedInSteps].some(({ name }) => check.holds(name)))
-      return false;
-    return [...this.executing].every(({ name }) => this.awaitingSteps?.has(name));
+    if (this.isStopped || this.awaitedInSteps.size === 0 || !(this.leavesWith || check?.isHolding)) return false;
+    if (!this.leavesWith && ![...this.awaitedInSteps].some(({ name }) => check!.holds(name))) return false;
+    const awaiting = this.awaitingSteps!();
+    return [...this.executing].every(({ name }) => awaiting.has(name));
+  }
+
+  /** Set while the code gets no further because it doesn't fit the run. */
+  get mismatch(): PastCheck['mismatch'] | undefined {
+    const { step, missing } = this.leavesWith ?? {};
+    return step ? { step, missing: missing! } : this.pastCheck?.isHolding ? this.pastCheck.mismatch : undefined;
+  }
+
+  /** Call this instead of giving the latest outcome to the processor. Nothing more is handed out or begins, and the run leaves. */
+  leave(leftOff: LeftOff): void {
+    this.leavesWith = leftOff;
+    this.isDraining = this.isHeld = true;
+  }
+
+  /** True if later code must be able to take the slot's outcome, or else the run waits for code that can. */
+  mustFit({ firstId }: Slot<A>): boolean {
+    return this.pastCheck !== undefined && firstId >= (this.#start.checkedFrom ?? 0);
+  }
+
+  /** Call this for the latest outcome. True if no code has gone on from it, and the run is not cancelled. */
+  isFresh({ firstIndex }: Slot<A>): boolean {
+    if (this.#start.isCancelled) return false;
+    return firstIndex >= this.#start.length || !hasPassed(this.#start, this.#position, this.#slots.values(), true);
   }
 
   /** True if the processor has reacted to all its outcomes, and no step that is not cancellable is left. */
@@ -367,19 +411,37 @@ export class ExecutionCore<A extends Manner> {
   awaited(slot: Slot<A>): void {
     this.#hasAwaitedSinceHand = true;
     if (slot.state !== 'done') this.#awaited.add(slot);
-    else if (!slot.isAwaited) this.#outcomes.push(slot);
+    else if (!slot.isAwaited && slot.index === -1) this.#outcomes.push(slot);
     slot.isAwaited = true;
   }
 
-  /** The processor has stopped awaiting the slot's promise, so the slot is no reason to suspend. */
-  abandoned(slot: Slot<A>): void {
+  /**
+   * The processor has stopped awaiting the slot's promise, so the slot is no reason to suspend.
+   * `isUnseen`: no code would notice its outcome. A sleep that has lost against a wait then comes only when it is awaited again, so
+   * that the code may do steps before its next wait.
+   */
+  abandoned(slot: Slot<A>, isUnseen: boolean): void {
     if (this.#awaited.delete(slot)) this.#hasLosers = true;
+    if (isUnseen && slot.kind === 'sleep' && this.#lastHanded?.kind === 'waitFor' && !this.isHalfway)
+      slot.isAwaited = false;
+  }
+
+  /** The processor cancels the slot. */
+  cancel(slot: Slot<A>, fields: Step): void {
+    if (slot.state === 'done') return;
+    slot.cancelFields = fields;
+    (this.#toCancel ??= new Set()).add(slot);
   }
 
   /** Queues the slot's next entry. */
   store(slot: Slot<A>, step: Step): void {
     this.executing.delete(slot);
     slot.state = 'storing';
+    if (step.kind === StepKind.STEP_KIND_WAIT && this.#hasTimers) {
+      step.beforeEntry = Math.ceil(this.#dueTimer?.dueMs ?? this.known);
+      if (this.#dueTimer !== undefined) step.libraryRules = replayRulesConversations;
+      this.#opening.push(slot);
+    }
     this.#queue(slot, step);
   }
 
@@ -444,7 +506,7 @@ export class ExecutionCore<A extends Manner> {
   }
 
   #isWanted(slot: Slot<A>, isOver: boolean): boolean {
-    return !isOver && !this.isStopped && (!this.isDraining || this.awaitedInSteps.has(slot));
+    return !isOver && !this.isStopped && !slot.cancelFields && (!this.isDraining || this.awaitedInSteps.has(slot));
   }
 
   /** The budgets have no room for the slot now. From here on, it counts as a wait. */
@@ -501,11 +563,11 @@ export class ExecutionCore<A extends Manner> {
 
   /**
    * Removes the first step of the outbox, which was refused. Returns its slot, which needs a failure. Returns undefined
-   * if the step was a caught failure, an UNMARK or the cancel: the execution then can't go on.
+   * if the step was a caught failure, an UNMARK or a cancel: the execution then can't go on.
    */
   refused(): Slot<A> | undefined {
     const step = this.#outbox.shift()!;
-    if (step.isCancel || step.kind === StepKind.STEP_KIND_UNMARK) return undefined;
+    if (step.isCancel || step.isOwnCancel || step.kind! >= StepKind.STEP_KIND_UNMARK) return undefined;
     return this.#committing.delete(step.name!) ? undefined : this.#slots.get(step.name!);
   }
 
@@ -517,11 +579,21 @@ export class ExecutionCore<A extends Manner> {
   /** Call this once a turn. Afterwards, store the outbox. Undefined: nothing can be done until there is new input. */
   next(): Action<A> | undefined {
     if (!this.isLoaded) return undefined;
+    this.#hasJustHanded = false;
+    this.#dueTimer = undefined;
+    if (this.leavesWith !== undefined) return this.isBusy ? undefined : { kind: 'suspend', isReady: false };
+    const overtaking = this.#overtaking();
+    if (overtaking !== undefined) return this.#beginBeforeTimer(overtaking);
     const hand = this.nextOutcome();
     this.#hasJustHanded = hand !== undefined;
     if (hand !== undefined) return hand;
     if (this.isStopped) return this.isBusy || this.#awaited.size === 0 ? undefined : suspendReady;
     if (this.#committing.size > 0 || this.#outcomes.size > 0) return undefined;
+    if (this.#toCancel?.size && !this.pastCheck?.isHolding) {
+      if (this.#commit()) return undefined;
+      const slots = this.#storeCancels();
+      if (slots.length > 0) return { kind: 'abort', slots };
+    }
     if (this.#start.isCancelled) {
       if (this.cancelMode === 'closing' && this.#refuseCancellable()) return this.next();
       if (this.#cancelId === 0 || this.cancelMode !== 'cancelling') return this.#nextSpared();
@@ -539,6 +611,54 @@ export class ExecutionCore<A extends Manner> {
     const slots = this.isDraining ? free.filter((slot) => this.awaitedInSteps.has(slot)) : free;
     if (slots.length === 0) return isQuiet ? suspendReady : undefined;
     return this.#begin(slots);
+  }
+
+  /** If the next outcome is a timer, returns the new waits and sleeps that begin before it. Undefined if no wait does. */
+  #overtaking(): Slot<A>[] | undefined {
+    if (!this.#hasTimers || this.#signalled === undefined || this.isStopped || this.#start.isCancelled)
+      return undefined;
+    const timer = this.#firstOutcome;
+    if (timer === undefined || timer.outcome!.kind !== StepKind.STEP_KIND_DUE) return undefined;
+    // A later execution would hand out the wait's signal before the outcomes that have come since its request.
+    const askedAfter = this.#highestPlace < timer.dueMs ? 0 : this.#lastHanded!.asksBefore;
+    const mayBegin = (slot: Slot<A>): boolean =>
+      canBegin(slot) && slot.askNumber > askedAfter && !this.pastCheck!.holds(slot.name);
+    const slots = this.#toBegin.filter((slot) => (slot.kind === 'waitFor' || slot.kind === 'sleep') && mayBegin(slot));
+    const isNeeded = slots.some(({ kind }) => kind === 'waitFor') && !this.awaitedInSteps.has(timer);
+    return isNeeded ? slots : undefined;
+  }
+
+  #beginBeforeTimer(slots: readonly Slot<A>[]): Action<A> | undefined {
+    if (this.isDraining) return this.isBusy ? undefined : suspendReady;
+    if (this.#commit()) return undefined;
+    // A wait that the code has cancelled must not take the signal of its successor.
+    const aborted = this.#toCancel?.size && !this.pastCheck!.isHolding ? this.#storeCancels() : [];
+    if (aborted.length > 0) return { kind: 'abort', slots: aborted };
+    this.#dueTimer = this.#firstOutcome;
+    return this.#begin(slots);
+  }
+
+  /** Queues the entries for `#toCancel`. Returns the steps that execute: the end of their try gives them an entry. */
+  #storeCancels(): Slot<A>[] {
+    const executing: Slot<A>[] = [];
+    for (const slot of this.#toCancel!) {
+      const { name, kind, state, wait } = slot;
+      if (state === 'done') this.#toCancel!.delete(slot);
+      else if (state === 'executing' && kind === 'step') {
+        this.#toCancel!.delete(slot);
+        executing.push(slot);
+      } else if (slot.awaitsLateTry) continue;
+      else if (state === 'new' || state === 'throttled') {
+        this.#dropPayment(slot);
+        this.store(slot, { ...slot.cancelFields, ...ownCancel, name, insteadOf: openingKinds[kind] });
+      } else if (state === 'open' && slot.cancelledWait !== wait!.id) {
+        // The run's cancel ends the others.
+        if (this.#start.isCancelled && !this.#spared.has(slot)) continue;
+        slot.cancelledWait = wait!.id;
+        this.#outbox.push({ kind: StepKind.STEP_KIND_CANCEL, name, cancels: wait!.id });
+      }
+    }
+    return executing;
   }
 
   /** Only the steps that are not cancellable go on. Then the others get the cancel, if the mode allows that. */
@@ -618,7 +738,7 @@ export class ExecutionCore<A extends Manner> {
     const mayRedo = (slot: Slot<A>): boolean => slot.firstId > 0 && (slot.hasFailed || slot.isOpenCall);
     const redone = how === 'fails' ? [...this.#slots.values()].filter(mayRedo).map(({ name }) => name) : [];
     const underWay = this.pastCheck?.leftUnderWay(redone) ?? [];
-    if (how === 'gives up') return { underWay, ...this.pastCheck!.mismatch };
+    if (how === 'gives up') return { underWay, ...(this.leavesWith ?? this.pastCheck!.mismatch) };
     return underWay.length === 0 ? undefined : { underWay };
   }
 
@@ -632,9 +752,19 @@ export class ExecutionCore<A extends Manner> {
     return { knownEntries: this.known, lostWaits: this.#signalled.filter(isLost).map(({ firstId }) => firstId) };
   }
 
+  get #firstOutcome(): Slot<A> | undefined {
+    while (this.#outcomes.peek()?.isAwaited === false) this.#outcomes.pop();
+    return this.#outcomes.peek();
+  }
+
   /** The part of `next` that only hands out outcomes. */
   nextOutcome(): Hand<A> | undefined {
-    const first = this.#outcomes.peek();
+    const first = this.#firstOutcome;
+    if (this.#opening.length > 0) {
+      if (!this.isStopped && (this.isBehind || this.#opening.some(({ state }) => state === 'storing')))
+        return undefined;
+      this.#opening = [];
+    }
     if (first?.mark === 'removing' || (this.isCancelling && this.isBusy && first?.hasFailed)) return undefined;
     const slot = this.#outcomes.pop();
     if (slot === undefined) return undefined;
@@ -643,6 +773,8 @@ export class ExecutionCore<A extends Manner> {
     slot.asksBefore = this.#asks;
     this.#position = advanced(this.#start, this.#position, slot, slot.dueMs);
     if (!slot.isAside) this.latest = Math.max(this.latest, slot.dueMs);
+    this.#lastHanded = slot;
+    this.#highestPlace = Math.max(this.#highestPlace, slot.dueMs);
     this.#hasAwaitedSinceHand = false;
     if (slot.isUnstored) this.#caught.push(outcome);
     if (outcome.isCancel) this.isCancelHanded = true;
@@ -705,10 +837,16 @@ export class ExecutionCore<A extends Manner> {
     if (id !== 0) {
       this.storedCount++;
       if (step.endsLateTry) return;
+      if (step.kind === StepKind.STEP_KIND_CANCEL) {
+        const slot = this.#byWait.get(step.cancels!);
+        if (slot !== undefined) slot.cancelledWait = step.cancels!;
+        return;
+      }
       if (!this.isLoaded) {
         this.#lastStored = this.known;
         this.pastCheck?.read(step, id, this.known);
-        if (step.isStatus || step.kind === StepKind.STEP_KIND_WAIT) this.numbered.read(step, this.known);
+        this.isHalfway ??= isHalfwayEntry(step);
+        if (NumberedEntries.concerns(step)) this.numbered.read(step, this.known);
       }
     }
     const kind = waitKinds[step.insteadOf || step.kind!] ?? 'step';
@@ -733,6 +871,8 @@ export class ExecutionCore<A extends Manner> {
       const { delayMs = null, untilMs = null } = step;
       slot.wait = { id, step: { delayMs, untilMs, isSpared: step.isSpared ?? null } };
       this.#byWait.set(id, slot);
+      if (slot.kind === 'waitFor') slot.opening = step;
+      this.#hasTimers ||= slot.kind !== 'step' && (delayMs ?? untilMs) !== null;
     } else if (step.kind === StepKind.STEP_KIND_DUE && slot.kind === 'step') {
       // The cancel of this step may be on its way.
       if (slot.state === 'storing') return;
@@ -759,7 +899,8 @@ export class ExecutionCore<A extends Manner> {
     const isDue = slot.isAwaited && slot.state !== 'done';
     slot.state = 'done';
     slot.outcome = outcome;
-    slot.hasFailed = outcome.kind === StepKind.STEP_KIND_FAILURE;
+    slot.isOwnCancel = outcome.isOwnCancel === true;
+    slot.hasFailed = outcome.kind === StepKind.STEP_KIND_FAILURE && !slot.isOwnCancel;
     slot.isCancelled = outcome.isCancel === true;
     slot.isChildCancelled = slot.kind === 'call' && outcome.errorName === childCancelled;
     slot.dueMs = placeOf(outcome, index);

@@ -12,6 +12,7 @@ import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { PastCheck } from '../../model/past-check.js';
+import { replayRulesNewest } from '../../model/replay-rules.js';
 import { compensationMsMax, stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -82,6 +83,7 @@ export class Execution {
       clock,
       spans,
       broken: undefined,
+      rules: replayRulesNewest,
       unsettled: new Set(),
       plan: () => this.#plan(),
     };
@@ -112,8 +114,7 @@ export class Execution {
 
   /** Set while the execution holds back something new, because its code has not come to a stored step. */
   get mismatch(): PastCheck['mismatch'] | undefined {
-    const check = this.#core.pastCheck;
-    return check?.isHolding ? check.mismatch : undefined;
+    return this.#core.mismatch;
   }
 
   /** True while a step's function runs, or its outcome is being stored. */
@@ -134,8 +135,11 @@ export class Execution {
   /** Calls the function `kind` of the context. */
   ask(kind: RequestKind, name: string, second: unknown, third: unknown): Promise<unknown> {
     if (this.#state === 'running') {
-      if (kind === 'setStatus' || kind === 'reply') return this.#asks.addNote(kind, name, second, third as number);
+      if (kind === 'setStatus' || kind === 'reply' || kind === 'reject')
+        return this.#asks.addNote(kind, name, second, third as number);
       if (kind === 'restart') return this.#asks.addCancelledRestart();
+      if (kind === 'cancel') return this.#asks.cancel(second as Ask);
+      if (kind === 'now') return this.#asks.addTime();
       return kind === 'patched' ? this.#asks.patched(name) : this.#asks.add(kind, name, second, third);
     }
     if (this.suspension.hasGivenUp) return this.suspension.refuse(kind === 'patched' ? patchName(name) : name);
@@ -151,6 +155,11 @@ export class Execution {
     }
     if (this.#onQuiet === undefined) return tooLate(kind, name);
     return Promise.reject(stopFor(new Error(`${kind} ${shown(name)} was called after the processor had thrown`)));
+  }
+
+  /** See restart-children.ts. */
+  childrenEnded(): Promise<void> {
+    return this.#asks.children.ended();
   }
 
   /**
@@ -316,8 +325,12 @@ export class Execution {
     if (action === undefined) return;
     if (action.kind === 'idle') this.#idle();
     else if (action.kind === 'suspend') this.#suspend(action.isReady);
+    else if (action.kind === 'hand') this.#hand(action);
     else if (action.kind === 'begin') for (const slot of action.slots) this.#begin(slot);
-    else this.#hand(action);
+    else {
+      for (const { ask } of action.slots) this.tries.cancel(ask!);
+      this.#plan();
+    }
   }
 
   #mayBegin(): boolean {
@@ -424,8 +437,9 @@ export class Execution {
     const core = this.#core;
     const from = core.known;
     this.#isReading = true;
-    void this.#shared.link.read(from).then(({ entries, length, refusal }) => {
+    void this.#shared.link.read(from).then(({ entries, length, refusal, rules }) => {
       this.#isReading = false;
+      this.#shared.rules = rules ?? this.#shared.rules;
       core.read(from, entries, length);
       if (entries.length > 0 && this.#state === 'running') this.suspension.stopLingering();
       if (refusal !== undefined) this.#unlink(new TaskdError(refusal.code, refusal.message));
@@ -458,8 +472,5 @@ export class Execution {
 export function tooLate(kind: string, name: string): Promise<unknown> {
   const problem = `${kind} ${shown(name)} was called after the processor had returned or thrown`;
   const error = invalid(`${problem}: await each step before the processor returns`);
-  return StepPromise.create(
-    (_, reject) => reject(error),
-    () => {},
-  );
+  return StepPromise.create((_, reject) => reject(error));
 }

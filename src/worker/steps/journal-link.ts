@@ -72,6 +72,8 @@ export interface JournalPage {
   readonly entries: readonly JournalEntry[];
   readonly length: number;
   readonly refusal?: Refusal;
+  /** The replay rules of the run's shard. Default: the newest. */
+  readonly rules?: number;
 }
 
 /** A cost for each budget, sorted by name. See `checkedUses` and `checkedUsed`. */

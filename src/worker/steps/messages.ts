@@ -1,37 +1,67 @@
 /** Turns the signal that has closed a wait into the message that `waitFor` gives. */
-import { invalid } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { waitMismatch } from '../../model/past-check.js';
 import { decodePayload, type PayloadFormat, plainDecoder, resultValue } from '../../model/payload.js';
+import { replayRulesConversations } from '../../model/replay-rules.js';
 import { signalSchema } from '../../model/task-signals.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import type { Ask, Shared } from './ask.js';
-import type { Step } from './journal-link.js';
+import type { LeftOff, Step } from './journal-link.js';
 import { withReparsed } from './reparse.js';
 import type { SignalMessage } from './step-context.js';
 
-/** Fails if the code must not get the signal. The result is a promise only if the signal's schema is asynchronous. */
-export function messageOf({ attempt }: Shared, ask: Ask, signal: Step): SignalMessage | Promise<SignalMessage> {
-  const signals = ask.signals!;
-  const awaited = [signals].flat();
+/** Called if this worker's code must not get the signal, and the run goes on without it or elsewhere. */
+export type BadSignal = (leftOff: LeftOff) => void;
+
+type Given = SignalMessage | undefined;
+
+/** Gives undefined after it has called `leave`. The result is a promise only if the signal's schema is asynchronous. */
+export function messageOf(shared: Shared, ask: Ask, signal: Step, leave: BadSignal): Given | Promise<Given> {
+  const { core } = shared;
+  const slot = ask.slot!;
+  const awaited = [ask.signals!].flat();
   const name = signal.signalName || (ask.storedSignals ?? awaited)[0]!;
   if (!awaited.includes(name)) {
-    const problem = `this run has stored signal "${name}" for the wait "${ask.name}", but the code now waits there for ${awaited.join(', ')}`;
-    throw invalid(`${problem}: keep the name in the list, or put the change behind patched`);
+    if (core.mustFit(slot)) return void leave(waitMismatch(awaited, name));
+    const problem = `this run has taken the signal "${name}" where the code now waits for ${awaited.join(', ')}`;
+    throw invalid(`${problem}: keep the name in the list`);
   }
+  const refused = (error: unknown): undefined => {
+    const isBad = error instanceof Mismatched || isTaskdError(error, ErrorCode.INVALID);
+    if (!isBad || shared.rules < replayRulesConversations || !core.isFresh(slot)) {
+      const remedy = 'an earlier execution has gone on with it, so remove the rule that now fails';
+      throw error instanceof Mismatched ? invalid(`${error.message}: ${remedy}`) : error;
+    }
+    const opening = taskd.Step.encode(slot.opening!).finish();
+    return void leave({ refusedSignal: { wait: slot.firstId, opening, error: (error as Error).message } });
+  };
+  try {
+    const message = parsed(shared, ask, signal, name);
+    return message instanceof Promise ? message.catch(refused) : message;
+  } catch (error) {
+    return refused(error);
+  }
+}
+
+/** The value fails the signal's schema. */
+class Mismatched extends Error {}
+
+function parsed({ attempt }: Shared, ask: Ask, signal: Step, name: string): SignalMessage | Promise<SignalMessage> {
   const message = (value: unknown): SignalMessage => {
-    const reply = (answer?: unknown) => attempt.flow.ask('reply', ask.name, answer, ask.slot!.firstId) as Promise<void>;
-    const sentMs = signal.sentMs ?? 0;
-    if (typeof signals !== 'string') return { name, value, sentMs, reply };
+    const note = (kind: 'reply' | 'reject') => (given?: unknown) =>
+      attempt.flow.ask(kind, ask.name, given, ask.slot!.firstId) as Promise<void>;
+    const [reply, reject, sentMs] = [note('reply'), note('reject'), signal.sentMs ?? 0];
+    if (typeof ask.signals !== 'string') return { name, value, sentMs, reply, reject };
     // So that returning or spreading the message adds only its value, and overwrites no `name` of the user's.
     const hidden = (value: unknown): PropertyDescriptor => ({ value, writable: true, configurable: true });
-    const others = { name: hidden(name), sentMs: hidden(sentMs), reply: hidden(reply) };
+    const others = { name: hidden(name), sentMs: hidden(sentMs), reply: hidden(reply), reject: hidden(reject) };
     return Object.defineProperties({ value }, others) as SignalMessage;
   };
   const what = `the contents of signal "${name}"`;
   const value = decoded(signal, what, attempt.format);
   const schema = attempt.task && signalSchema(attempt.task, name);
   if (schema === undefined) return message(value);
-  const remedy =
-    'send it with client.signal, which checks it. To get past this one, catch the error and wait again. If an earlier execution has got it, the schema had changed its value: remove the rule that now fails';
-  const refusal = (problem: string): Error => invalid(`${problem}: ${remedy}`);
+  const refusal = (problem: string): Error => new Mismatched(problem);
   const accept = (): void => attempt.flow.acceptance.add({ waits: [ask.slot!.firstId] });
   const plain = () => (signal.value ? plainDecoder(signal.value, what, attempt.format) : undefined);
   const stored = { what, plain, wasAccepted: signal.isAccepted === true, accept, refusal };

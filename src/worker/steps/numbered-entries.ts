@@ -1,14 +1,16 @@
 /**
- * Finds the entries of waits for signals and of statuses. The code doesn't name these, and a deploy may widen a wait or
+ * Finds the entries of waits for signals, of statuses and of times. The code doesn't name these, and a deploy may widen a wait or
  * remove a status, so their numbers alone don't tell which entry is meant.
  */
+import { addressOf } from '../../model/event-order.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Step } from './journal-link.js';
-import { listWaitName, statusName, waitName } from './step-keys.js';
+import { listWaitName, statusName, timeName, timePrefix, waitName } from './step-keys.js';
 
 interface StoredWait {
   readonly name: string;
   readonly signals: readonly string[];
+  readonly about: string;
   readonly index: number;
   /** False if a library of 0.5.0 has stored it, which went only by its name. */
   readonly isFoundBySignal: boolean;
@@ -22,7 +24,7 @@ interface StoredStatus {
 export class NumberedEntries {
   /** The unclaimed ones, by name. */
   readonly #waits = new Map<string, StoredWait>();
-  /** By signal, oldest first. Each list has the index of its first wait that may be unclaimed. */
+  /** By the signal's address, oldest first. Each list has the index of its first wait that may be unclaimed. */
   readonly #bySignal = new Map<string, { readonly waits: StoredWait[]; first: number }>();
   /** The unclaimed ones by name, oldest first. */
   readonly #statuses = new Map<string, StoredStatus>();
@@ -31,33 +33,50 @@ export class NumberedEntries {
   /** The last number in the name of a new wait: by its signal, or by '' for lists. */
   readonly #waitNumbers = new Map<string, number>();
   #statusNumber = 0;
+  /** The indexes of the stored times, by name. */
+  readonly #times = new Map<string, number>();
+  #timeNumber = 0;
 
-  /** Takes each entry that an earlier execution has stored, in order. */
+  static concerns({ kind, name, insteadOf, isStatus, isOwnCancel }: Step): boolean {
+    return (
+      !!isStatus || (isOwnCancel ? insteadOf : kind) === taskd.StepKind.STEP_KIND_WAIT || name!.startsWith(timePrefix)
+    );
+  }
+
+  /** Takes each entry that an earlier execution has stored and that this `concerns`, in order. */
   read(step: Step, index: number): void {
     const name = step.name!;
-    if (step.isStatus) this.#statuses.set(name, { index, value: step.value ?? new Uint8Array(0) });
-    else if (step.kind !== taskd.StepKind.STEP_KIND_WAIT) return;
     this.#taken.add(name);
-    if (step.isStatus) return;
+    if (step.isStatus) this.#statuses.set(name, { index, value: step.value ?? new Uint8Array(0) });
+    else if (name.startsWith(timePrefix)) this.#times.set(name, index);
+    else this.#readWait(step, name, index);
+  }
+
+  #readWait(step: Step, name: string, index: number): void {
     const signals = step.signalNames?.length ? step.signalNames : [step.signalName || name];
-    const wait = { name, signals, index, isFoundBySignal: !!(step.isChecked || step.isAside) };
+    const wait = { name, signals, about: step.about ?? '', index, isFoundBySignal: !!(step.isChecked || step.isAside) };
     this.#waits.set(name, wait);
-    for (const signal of signals) {
-      if (this.#bySignal.get(signal)?.waits.push(wait) === undefined)
-        this.#bySignal.set(signal, { waits: [wait], first: 0 });
+    for (const address of signals.map((signal) => addressOf(signal, wait.about))) {
+      if (this.#bySignal.get(address)?.waits.push(wait) === undefined)
+        this.#bySignal.set(address, { waits: [wait], first: 0 });
     }
   }
 
   /**
-   * The oldest unclaimed wait that shares one of the signals, or else a free name. `number` counts the execution's waits for
+   * The oldest unclaimed wait that has this `about` and shares one of the signals, or else a free name. `number` counts the execution's waits for
    * this single signal, or those with a list.
    */
-  wait(signals: string | readonly string[], number: number): { name: string; signals?: readonly string[] } {
+  wait(
+    signals: string | readonly string[],
+    about: string,
+    number: number,
+  ): { name: string; signals?: readonly string[] } {
     const names = [signals].flat();
     const nameAt = (at: number): string => (typeof signals === 'string' ? waitName(signals, at) : listWaitName(at));
     const named = this.#waits.get(nameAt(number));
-    const isOldRule = named?.isFoundBySignal === false && named.signals.some((each) => names.includes(each));
-    const stored = isOldRule ? named : this.#oldest(names);
+    const isOldRule =
+      named?.isFoundBySignal === false && named.about === about && named.signals.some((each) => names.includes(each));
+    const stored = isOldRule ? named : this.#oldest(names.map((name) => addressOf(name, about)));
     if (stored !== undefined) {
       this.#waits.delete(stored.name);
       return stored;
@@ -69,10 +88,10 @@ export class NumberedEntries {
     return { name: nameAt(free) };
   }
 
-  #oldest(signals: readonly string[]): StoredWait | undefined {
+  #oldest(addresses: readonly string[]): StoredWait | undefined {
     let oldest: StoredWait | undefined;
-    for (const signal of signals) {
-      const list = this.#bySignal.get(signal);
+    for (const address of addresses) {
+      const list = this.#bySignal.get(address);
       if (list === undefined) continue;
       while (list.first < list.waits.length && !this.#waits.has(list.waits[list.first]!.name)) list.first++;
       const wait = list.waits[list.first];
@@ -89,6 +108,12 @@ export class NumberedEntries {
     const name = (isPrompt ? undefined : this.#statusWith(value)) ?? this.#nextStatus(latest);
     this.#statuses.delete(name);
     return name;
+  }
+
+  /** The name of the next time. Like `status`, it skips those before the `latest` outcome. */
+  time(latest: number): string {
+    while ((this.#times.get(timeName(++this.#timeNumber)) ?? Number.POSITIVE_INFINITY) < latest);
+    return timeName(this.#timeNumber);
   }
 
   #statusWith(value: Uint8Array): string | undefined {

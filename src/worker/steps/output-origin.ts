@@ -17,7 +17,9 @@ export interface StepTry extends PartScope {
   signal?: AbortSignal;
   /** Set once the step's function has noticed the abort of the attempt's signal. */
   hasNoticedStop?: true;
-  /** Set once the step's `timeoutMs` is over. */
+  /** Ends the try with this error, although its function has not ended. */
+  giveUp?: (error: Error) => void;
+  /** Set once the step's `timeoutMs` is over, or its function has ignored its cancel for too long. */
   timeout?: Error;
   /** True from then until its function has ended. */
   isLate?: boolean;

@@ -11,6 +11,9 @@ import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { storePayload } from '../../client/artifacts/payload-artifacts.js';
 import type { PayloadCodec } from '../../model/payload.js';
+import { ownRelease } from '../../model/releases.js';
+import { replayRulesConversations } from '../../model/replay-rules.js';
+import { needsConversations } from '../../model/step-kinds.js';
 import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
@@ -124,6 +127,8 @@ export class SessionSteps implements StepHost<Attempt> {
   #isPlanned = false;
   #unansweredBytes = 0;
   #reads = 0;
+  /** The shard's replay rules, as of the latest read. */
+  #rules = 0;
   #warnedMs = Number.NEGATIVE_INFINITY;
   readonly #lingering = new Map<Attempt, { readonly lease: Lease; readonly timer: Timer; readonly end: () => void }>();
   /** Those of the attempts that have not ended. */
@@ -312,6 +317,10 @@ export class SessionSteps implements StepHost<Attempt> {
     // A stored step is not executed again, so its output must be stored first.
     const refusal = lease.attempt.output && (await lease.attempt.output.link.flush()).refusal;
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
+    if (this.#rules < replayRulesConversations && given.some(needsConversations)) {
+      const tooOld = await this.#rulesRefusal(lease);
+      if (tooOld !== undefined) return { indexes: [], ids: [], length: 0, refusal: tooOld };
+    }
     const steps: Step[] = [];
     let bytes = 0;
     for (const each of given) {
@@ -330,6 +339,24 @@ export class SessionSteps implements StepHost<Attempt> {
       if (bytes > requestBytesMax) break;
     }
     return new Promise((resolve) => this.#enqueue({ lease, steps, bytes, resolve }));
+  }
+
+  /** An older scheduler would store a step without the fields that it doesn't know. */
+  async #rulesRefusal(lease: Lease): Promise<Refusal | undefined> {
+    const ask = async (): Promise<number> => {
+      await this.#untilInformed(lease);
+      const { shard, run } = lease.attempt;
+      const request = { shard, run, from: lease.length, jobsTopicId: this.#session().location!.jobsTopicId };
+      return (await this.#connectionFor(lease)!.call(readSteps, request)).message.rules;
+    };
+    try {
+      this.#rules = await this.#persist(lease, ask);
+    } catch (error) {
+      return refusalOf(error, "the steps can't be stored");
+    }
+    if (this.#rules >= replayRulesConversations) return undefined;
+    const message = `cancel, reject and about need servers of ${ownRelease.name}: complete their upgrade`;
+    return { code: ErrorCode.UNSUPPORTED_VERSION, message };
   }
 
   async #withArtifact(lease: Lease, step: Step): Promise<Step> {
@@ -456,7 +483,7 @@ export class SessionSteps implements StepHost<Attempt> {
       lease.lastEntryMs = entries.at(-1)?.appendMs ?? lease.lastEntryMs;
       lease.known = Math.max(lease.known, from + entries.length);
       if (from < lease.length && entries.length === 0) this.#stalled(lease);
-      return { entries, length };
+      return { entries, length, rules: this.#rules };
     } catch (error) {
       return { entries: [], length: 0, refusal: refusalOf(error, "the run's stored steps can't be read") };
     }
@@ -475,6 +502,7 @@ export class SessionSteps implements StepHost<Attempt> {
       const call = connection.call(readSteps, request, { deadlineMs: pollMs });
       const { message } = await this.#follow(call, (lease.read = { settle: undefined }));
       const entries = (message.entries as taskd.StepEntry[]).map(plainEntry);
+      this.#rules = message.rules;
       if (message.isPlaceNeeded) {
         lease.isPlaceNeeded = true;
         this.#lingering.get(lease.attempt)?.end();

@@ -30,7 +30,8 @@ export class StepAwaits {
     const awaiters = (this.#awaiters ??= new Map<Ask, Set<StepTry>>());
     awaiters.set(ask, (awaiters.get(ask) ?? new Set<StepTry>()).add(begun));
     this.#shared.core.awaitedInSteps.add(slot);
-    this.#noteAwaiters();
+    this.#shared.core.awaitingSteps ??= () =>
+      new Set([...awaiters.values()].flatMap((tries) => [...tries].map(({ step }) => step)));
     if (kind === 'step' || kind === 'call') return;
     const problem = `the function of a step awaits ${kind} "${name}", so the run keeps its slot, and other runs may get none`;
     this.#shared.attempt.flow.warnOnce(
@@ -48,18 +49,11 @@ export class StepAwaits {
       this.#awaiters.delete(ask);
       core.awaitedInSteps.delete(ask.slot!);
     }
-    this.#noteAwaiters();
     const waiting = [...this.#awaiters.keys()].filter(({ slot }) => !['executing', 'storing'].includes(slot!.state));
     if (core.isStopped) for (const { reject } of waiting) reject(neverUnhandled(this.#tries.abortReason!));
     else this.#reportCalls(waiting.filter(({ kind, slot }) => kind === 'call' && slot!.state === 'open'));
     for (const { slot, reject } of waiting)
       if (slot!.state === 'throttled') reject(this.#tries.longestThrottle()!.original);
-  }
-
-  #noteAwaiters(): void {
-    const { core } = this.#shared;
-    if (!core.pastCheck?.isHolding) return;
-    core.awaitingSteps = new Set([...this.#awaiters!.values()].flatMap((tries) => [...tries].map(({ step }) => step)));
   }
 
   #reportCalls(calls: readonly Ask[]): void {

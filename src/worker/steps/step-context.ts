@@ -5,6 +5,19 @@ import type { Retry, Submission, WorkFor } from '../../model/job-definition.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap, ValueOf } from '../../model/tasks.js';
 
+/** The promise of a step, call, sleep or wait. */
+export interface Cancellable<V> extends Promise<V> {
+  /**
+   * Stops this part of the flow. Resolves with true once it has stopped, and the part then rejects with `StepCancelled`. Resolves
+   * with false if it has ended by itself: await the part for its outcome. The answer is stored.
+   *
+   * A step's signal is aborted, and it gets no further try. A function that returns without having noticed that has ended by
+   * itself. One that hangs is given up after 10 s. What the step has emitted stays. A child is cancelled, and undoes its steps.
+   * A wait takes no signal.
+   */
+  cancel(): Promise<boolean>;
+}
+
 /** The argument of a step's function. */
 export interface StepInfo {
   /**
@@ -13,7 +26,7 @@ export interface StepInfo {
    */
   readonly idempotencyKey: string;
   /**
-   * Aborted when the attempt should stop, after the step's `timeoutMs`, or when the processor has returned without waiting
+   * Aborted when the attempt should stop, after the step's `timeoutMs` or `cancel()`, or when the processor has returned without waiting
    * for this step. If the function reads `aborted` or `reason` after that, and then returns, it ends as if it had thrown
    * the reason.
    */
@@ -106,6 +119,11 @@ export interface StepOptions<V = any> extends UndoOptions<V>, CatchUpOption {
 
 /** The second argument of `context.waitFor`. */
 export interface WaitOptions extends CatchUpOption {
+  /**
+   * Takes only signals that were sent with the same `about`, such as the id of what is to be approved. It has the limits of a
+   * label's value. Default: takes only signals without one.
+   */
+  readonly about?: string | undefined;
   /** How long to wait, counted from when the wait is first stored; at most 10 years. Default: no limit. */
   readonly timeoutMs?: number;
   /**
@@ -115,7 +133,7 @@ export interface WaitOptions extends CatchUpOption {
   readonly until?: number | DateLike | undefined;
 }
 
-interface NoTimeLimit extends CatchUpOption {
+interface NoTimeLimit extends Pick<WaitOptions, 'about' | 'catchUp'> {
   readonly timeoutMs?: undefined;
   readonly until?: undefined;
 }
@@ -134,6 +152,8 @@ export interface SignalMessage<V = any, N extends string = string> {
    * awaits no reply. A second reply to a message rejects with INVALID.
    */
   readonly reply: (value?: unknown) => Promise<void>;
+  /** Instead of `reply`: makes `client.ask` fail with a copy of this error. The flow goes on. */
+  readonly reject: (error: unknown) => Promise<void>;
 }
 
 /** The type of `waitFor`. `S` has the types of the values of signals, by their names. */
@@ -141,16 +161,19 @@ export type WaitFor<S> = string extends keyof S ? WaitForAny : WaitForDeclared<S
 
 interface WaitForAny {
   // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
-  <V = any>(names: string | readonly string[], options?: NoTimeLimit): Promise<SignalMessage<V>>;
+  <V = any>(names: string | readonly string[], options?: NoTimeLimit): Cancellable<SignalMessage<V>>;
   // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
-  <V = any>(names: string | readonly string[], options?: WaitOptions): Promise<SignalMessage<V> | undefined>;
+  <V = any>(names: string | readonly string[], options?: WaitOptions): Cancellable<SignalMessage<V> | undefined>;
 }
 
 type MessageOf<S, N> = N extends keyof S & string ? SignalMessage<S[N], N> : never;
 
 interface WaitForDeclared<S> {
-  <N extends keyof S & string>(names: N | readonly N[], options?: NoTimeLimit): Promise<MessageOf<S, N>>;
-  <N extends keyof S & string>(names: N | readonly N[], options?: WaitOptions): Promise<MessageOf<S, N> | undefined>;
+  <N extends keyof S & string>(names: N | readonly N[], options?: NoTimeLimit): Cancellable<MessageOf<S, N>>;
+  <N extends keyof S & string>(
+    names: N | readonly N[],
+    options?: WaitOptions,
+  ): Cancellable<MessageOf<S, N> | undefined>;
 }
 
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
@@ -177,11 +200,11 @@ export type StepValue<R, T = AnyTasks, L = never> = Arriving<R, string extends k
 
 /** The type of `call`. The task map `T` describes the worker's own app, so children in other apps are not checked. */
 export interface Call<T extends TaskMap<T> = AnyTasks> {
-  (name: string, run: ChildRun & { readonly app: string }): Promise<unknown>;
+  (name: string, run: ChildRun & { readonly app: string }): Cancellable<unknown>;
   <P extends ProcessorName<T>>(
     name: string,
     run: WorkFor<Omit<ChildRun, 'undo'>, T, P> & UndoOptions<ValueOf<T, P>>,
-  ): Promise<ValueOf<T, P>>;
+  ): Cancellable<ValueOf<T, P>>;
 }
 
 /** The options of a `call` of a task. They replace the task's own settings, as in `client.submit`. */
@@ -204,4 +227,4 @@ export type TaskCall<T = AnyTasks> = <A, R, L = never>(
   name: string,
   task: DeclaredTask<A, R, unknown, L>,
   ...rest: TaskArguments<A, CallOptions & UndoOptions<TaskValue<R, T, L>>>
-) => Promise<TaskValue<R, T, L>>;
+) => Cancellable<TaskValue<R, T, L>>;

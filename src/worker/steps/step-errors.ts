@@ -6,6 +6,7 @@ import { describeThrown, failedInStep, framesOf } from '../../base/thrown.js';
 import { copiedError, type ErrorCopy } from '../../model/copied-error.js';
 import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { copyOfThrown } from '../attempts/error-copy.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
 import type { Slot } from './execution-core.js';
@@ -39,6 +40,29 @@ export class StepFailed extends Error {
 }
 shareErrorClass('StepFailed', StepFailed);
 
+/** What a step, call, sleep or wait rejects with after its `cancel()` has stopped it. It is never an unhandled rejection. */
+export class StepCancelled extends Error {
+  override readonly name = 'StepCancelled';
+  /** The name of the step, call, sleep or wait. */
+  readonly step: string;
+
+  constructor(step: string) {
+    super(`"${step}" was cancelled by the code`);
+    this.step = step;
+  }
+}
+shareErrorClass('StepCancelled', StepCancelled);
+
+/** Returns the entry for `message.reject`. `wait` is the id of the entry that has opened the signal's wait. @internal */
+export function rejectionStep(name: string, error: unknown, wait: number, classes: Classes): Step {
+  return {
+    ...failureStep(name, error, classes),
+    kind: taskd.StepKind.STEP_KIND_RESULT,
+    repliesTo: wait,
+    isRejection: true,
+  };
+}
+
 /** Returns the FAILURE that stands for a thrown value. @internal */
 export function failureStep(name: string, thrown: unknown, classes: Classes): Step {
   const errorCopy = copyOfThrown(thrown, classes, 'journal');
@@ -62,6 +86,7 @@ export function storedError({ error, errorName, errorCopy }: Step, classes: Clas
 
 /** Returns what the step or call in `slot` rejects with after this FAILURE. @internal */
 export function errorOfOutcome({ name, kind, childRun }: Slot<unknown>, failure: Step, classes: Classes): Error {
+  if (failure.isOwnCancel) return neverUnhandled(new StepCancelled(name));
   if (failure.isCancel && !failure.errorCopy) return new AttemptStopped('cancelled');
   const error = storedError(failure, classes);
   if (failure.isCancel) return Object.assign(new AttemptStopped('cancelled'), { cause: error });

@@ -33,6 +33,13 @@ export function statusName(number: number): string {
   return `taskd.status #${number}`;
 }
 
+export const timePrefix = 'taskd.now #';
+
+/** The name of the step that stores a call of `now`. `number` counts these from 1. */
+export function timeName(number: number): string {
+  return timePrefix + number;
+}
+
 /** The name of the RESULT with the reply to the signal of a wait. `wait` is that wait's name in the journal. */
 export function replyName(wait: string): string {
   return fitted('taskd.reply ', wait, '');

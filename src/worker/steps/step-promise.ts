@@ -24,19 +24,37 @@ let isDeriving = false;
 /** The promise whose `constructor` was just read. A combinator's call of `then` belongs to that subscription. */
 let justRead: object | undefined;
 
+/** Learns what the code does with a promise. */
+export interface PromiseOwner {
+  /** It is also called for each subscription by a step. */
+  awaitedChanged(isAwaited: boolean): void;
+  cancel?(): Promise<unknown>;
+}
+
+const nobody: PromiseOwner = { awaitedChanged: ignore };
+/** True while `finally` calls `then`. */
+let isInFinally = false;
+
 export class StepPromise extends Promise<unknown> {
   #subscriptions = 0;
-  #onAwaited: (isAwaited: boolean) => void = ignore;
+  #owner = nobody;
   /** For a derived promise: the one that `create` has returned. */
   #origin: StepPromise | undefined;
   /** True once its outcome has reached a combinator that was not decided yet. */
   #hasWon = false;
+  /** The remaining fields count for the promises that are derived from it too. The number of `await`s. */
+  #awaits = 0;
+  /** True once a function of the code's was given to `then`, `catch` or `finally`. */
+  #hasHandler = false;
+  /** True once such a function is for its rejection, or its outcome has reached a combinator that was not decided yet. */
+  #isTaken = false;
 
   static {
     Object.defineProperty(StepPromise.prototype, 'constructor', {
       get(this: object) {
         if (isDeriving || !(#subscriptions in this)) return StepPromise;
         this.#count(1);
+        (this.#origin ?? this).#awaits++;
         if (justRead === undefined) void settled.then(() => (justRead = undefined));
         justRead = this;
         return Promise;
@@ -44,17 +62,17 @@ export class StepPromise extends Promise<unknown> {
     });
   }
 
-  /** The promise's rejection never counts as unhandled. `onAwaited` is also called for each subscription by a step. */
+  /** The promise's rejection never counts as unhandled. */
   static create(
     executor: (resolve: (value: unknown) => void, reject: (error: unknown) => void) => void,
-    onAwaited: (isAwaited: boolean) => void,
+    owner: PromiseOwner = nobody,
   ): StepPromise {
     let fulfil!: Settle;
     let reject!: Settle;
     const promise = new StepPromise((...both) => {
       [fulfil, reject] = both;
     });
-    promise.#onAwaited = onAwaited;
+    promise.#owner = owner;
     executor(fulfil, (error) => {
       // Not earlier: an async stack trace ends at a promise that has two handlers.
       void promise.#derive(undefined, ignore);
@@ -68,6 +86,35 @@ export class StepPromise extends Promise<unknown> {
     return promise.#subscriptions > 0 || promise.#hasWon;
   }
 
+  /** True if only combinators have subscribed to the promise. */
+  static isOnlyRaced(promise: StepPromise): boolean {
+    return promise.#awaits === 0 && !promise.#hasHandler;
+  }
+
+  /** True if the promise's rejection has reached code that can handle it. */
+  static wasCaught(promise: StepPromise): boolean {
+    return promise.#awaits > 0 || promise.#isTaken;
+  }
+
+  /** Like `then`, but doesn't count as a subscription. */
+  static observe(promise: StepPromise, resolved: () => void, rejected: (error: unknown) => void): void {
+    void promise.#derive(resolved, rejected);
+  }
+
+  /** See `Cancellable`. */
+  cancel(): Promise<unknown> {
+    return (this.#origin ?? this).#owner.cancel?.() ?? this.then(() => false);
+  }
+
+  override finally(fn?: (() => void) | null): Promise<unknown> {
+    isInFinally = true;
+    try {
+      return super.finally(fn);
+    } finally {
+      isInFinally = false;
+    }
+  }
+
   /** The subscription also ends while the result was awaited and is not any more. */
   // biome-ignore lint/suspicious/noThenProperty: this class is a promise
   override then<A = unknown, B = never>(
@@ -75,8 +122,14 @@ export class StepPromise extends Promise<unknown> {
     rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
     const settles = isBuiltIn(resolved) && isBuiltIn(rejected);
-    if (settles && justRead === this) justRead = undefined;
-    else this.#count(1);
+    const origin = this.#origin ?? this;
+    const isCombined = settles && !isInFinally;
+    origin.#hasHandler ||= !isCombined;
+    origin.#isTaken ||= !settles && rejected != null;
+    if (settles && justRead === this) {
+      justRead = undefined;
+      origin.#awaits--;
+    } else this.#count(1);
     let isCounted = true;
     let isDecided = false;
     const update = (isAwaited: boolean): void => {
@@ -88,14 +141,15 @@ export class StepPromise extends Promise<unknown> {
       update(false);
       isDecided = true;
     };
-    const origin = this.#origin ?? this;
     const arrives = (): void => {
-      if (!isDecided) origin.#hasWon = true;
+      if (isDecided) return;
+      origin.#hasWon = true;
+      origin.#isTaken ||= isCombined;
     };
     const derived = settles
       ? this.#derive(deciding(resolved, arrives, end), deciding(rejected, arrives, end))
       : this.#derive(resolved, rejected);
-    derived.#onAwaited = update;
+    derived.#owner = { awaitedChanged: update };
     derived.#origin = origin;
     return derived as Promise<A | B>;
   }
@@ -111,8 +165,8 @@ export class StepPromise extends Promise<unknown> {
 
   #count(change: 1 | -1): void {
     this.#subscriptions += change;
-    if (this.#subscriptions === (change === 1 ? 1 : 0)) this.#onAwaited(change === 1);
-    if (change === 1 && isInPart()) (this.#origin ?? this).#onAwaited(true);
+    if (this.#subscriptions === (change === 1 ? 1 : 0)) this.#owner.awaitedChanged(change === 1);
+    if (change === 1 && isInPart()) (this.#origin ?? this).#owner.awaitedChanged(true);
   }
 }
 

@@ -14,6 +14,7 @@ import {
   submissionNames,
 } from '../../model/job-definition.js';
 import { encodePayload, isRawBytes, type PayloadFormat, ways } from '../../model/payload.js';
+import { signalAboutProblem } from '../../model/policy-rules.js';
 import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js';
 import { catalogue } from '../../model/setting-catalogue.js';
 import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/steps.js';
@@ -55,7 +56,7 @@ const stepOptions: OptionNames<StepOptions> = {
 };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
-const waitOptions: OptionNames<WaitOptions> = { timeoutMs: true, until: true, catchUp: true };
+const waitOptions: OptionNames<WaitOptions> = { about: true, timeoutMs: true, until: true, catchUp: true };
 const sleepOptions: OptionNames<CatchUpOption> = { catchUp: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
 const childOptions: OptionNames<ChildRun> = {
@@ -173,15 +174,23 @@ export function checkedSignalNames(names: readonly unknown[]): string[] {
 export function waitStep(signals: string | string[], number: number, clock: Clock, options: WaitOptions = {}): Step {
   const label = `"${[signals].flat().join('", "')}"`;
   checkOptions(options, `the second argument of waitFor ${label}`, waitOptions);
-  const { timeoutMs, until } = options;
+  const { about, timeoutMs, until } = options;
   if (timeoutMs !== undefined && until !== undefined) {
     throw invalid(`waitFor ${label} has both timeoutMs and until: leave one of them out`);
   }
   const delayMs = timeoutMs === undefined ? null : durationMs(timeoutMs, `timeoutMs of ${label}`, 'leave it out');
   const wait: Step = { kind: StepKind.STEP_KIND_WAIT, delayMs };
+  if (about !== undefined) wait.about = checkedAbout(about, `waitFor ${label}`);
   if (until !== undefined) wait.untilMs = waitEndMs(until, `until of ${label}`, clock);
   if (typeof signals !== 'string') return { ...wait, name: listWaitName(number), signalNames: signals };
   return { ...wait, name: waitName(signals, number), ...(number > 1 && { signalName: signals }) };
+}
+
+function checkedAbout(about: unknown, what: string): string {
+  if (typeof about !== 'string') throw invalid(`about of ${what} is ${shown(about)}: give a string, such as an id`);
+  const problem = signalAboutProblem(about);
+  if (problem !== '') throw invalid(`${what}: ${problem}`);
+  return about;
 }
 
 function waitEndMs(until: unknown, what: string, clock: Clock): number {

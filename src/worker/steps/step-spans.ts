@@ -118,6 +118,6 @@ export class StepSpans {
 
 /** As `RunStep.state`. */
 function stateOf(isSleep: boolean, closing: Step | undefined): string {
-  if (closing === undefined || closing.isCancel) return 'cancelled';
+  if (closing === undefined || closing.isCancel || closing.isOwnCancel) return 'cancelled';
   return isSleep || closing.kind === StepKind.STEP_KIND_SIGNAL ? 'succeeded' : 'timed-out';
 }

@@ -16,8 +16,8 @@ interface LateTry {
 
 export class StepTimeouts {
   readonly #shared: Shared;
-  /** Of a try's time limit, or of the wait for a late try. */
-  readonly #timers = new Map<StepTry, Timer>();
+  /** By try: of its time limit, or of the wait for it once it is late. By request: of the wait after its cancel. */
+  readonly #timers = new Map<StepTry | Ask, Timer>();
   /** The tries whose functions have not ended, and that the execution has ended nevertheless. */
   readonly #late = new Map<StepTry, LateTry>();
   #onLateEnded: (() => void) | undefined;
@@ -42,7 +42,7 @@ export class StepTimeouts {
           const message = `step "${ask.name}" has not ended within its timeoutMs of ${timeoutMs}`;
           begun.timeout = Object.assign(new Error(message), { name: 'TimeoutError' });
           begun.isLate = true;
-          const ended = (): void => this.#functionEnded(begun);
+          const ended = (): void => this.functionEnded(begun);
           called.then(ended, ended);
           reject(begun.timeout);
           if (ask.controller !== undefined) abortAndWatch(ask.controller, begun.timeout);
@@ -53,9 +53,21 @@ export class StepTimeouts {
       });
   }
 
-  ended(begun: StepTry): void {
-    this.#timers.get(begun)?.cancel();
-    this.#timers.delete(begun);
+  /** The function of the try that executes gets as long to obey its cancel as a late one. Call `ended` with both. */
+  cancelled(ask: Ask, begun: StepTry, reason: Error): void {
+    const giveUp = (): void => {
+      begun.timeout = reason;
+      begun.isLate = true;
+      begun.giveUp!(reason);
+    };
+    this.#timers.set(ask, this.#shared.clock.timer(lateTryMs, giveUp));
+  }
+
+  ended(...keys: (StepTry | Ask)[]): void {
+    for (const key of keys) {
+      this.#timers.get(key)?.cancel();
+      this.#timers.delete(key);
+    }
   }
 
   /** Call this after `ended` if the try `isLate`. `onReleased` is called when its function ends, or after `lateTryMs`. */
@@ -81,7 +93,7 @@ export class StepTimeouts {
     });
   }
 
-  #functionEnded(begun: StepTry): void {
+  functionEnded(begun: StepTry): void {
     begun.isLate = false;
     const late = this.#late.get(begun);
     if (late === undefined) return;

@@ -4,8 +4,10 @@ import { abortAndWatch, peekReason, wasNoticed } from '../../base/noticed-signal
 import { isRetryError, meansThrow } from '../../base/thrown.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, isRawBytes, ways } from '../../model/payload.js';
+import { ownCancel } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inScope } from '../../runtime/node/scope.js';
+import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { callHandler } from '../../runtime/node/who-awaits.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
@@ -15,7 +17,7 @@ import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
 import { OutputOrigin, type StepTry } from './output-origin.js';
 import type { StepInfo } from './step-context.js';
-import { failureStep } from './step-errors.js';
+import { failureStep, StepCancelled } from './step-errors.js';
 import { stepKey } from './step-keys.js';
 import type { StepWork } from './step-requests.js';
 import { StepTimeouts } from './step-timeouts.js';
@@ -82,7 +84,7 @@ export class StepTries {
 
   #try(ask: Ask, work: StepWork): void {
     const { attempt, clock, link, spans, plan } = this.#shared;
-    const begun = this.origin.began(ask.name);
+    const begun = (ask.tried = this.origin.began(ask.name));
     if (work.uses !== undefined) {
       begun.paid = { uses: work.uses, correct: (used) => link.payments().correct(ask.name, used) };
       link.payments().begin(ask.name);
@@ -93,9 +95,15 @@ export class StepTries {
       call = (this.#timeouts ??= new StepTimeouts(this.#shared)).limited(ask, begun, work.timeoutMs, call);
     const beganMs = clock.monotonicMs();
     const ended = (value: unknown, failure?: { readonly error: unknown }): void => {
+      if (ask.tried !== begun) {
+        this.#timeouts!.functionEnded(begun);
+        return;
+      }
+      ask.tried = undefined;
       const ranMs = Math.round(clock.monotonicMs() - beganMs);
-      this.#timeouts?.ended(begun);
-      if (this.abortReason !== undefined && failure === undefined) failure = this.#earlyReturn(begun, value);
+      this.#timeouts?.ended(begun, ask);
+      const reason = this.abortReason ?? ask.cancelReason;
+      if (reason !== undefined && failure === undefined) failure = earlyReturn(begun, value, reason);
       const isUnknown = ask.undo !== undefined && this.#mayHaveWorked(begun, value, failure);
       if (begun.isLate) this.#follow(ask, work, begun);
       else if (work.uses !== undefined) link.payments().end(ask.name);
@@ -118,6 +126,7 @@ export class StepTries {
       ask.controller = undefined;
       plan();
     };
+    begun.giveUp = (error) => ended(undefined, { error });
     callHandler(attempt, {
       call: () => spans?.aroundTry(ask.name, ask.slot!.failedTries + 1, call) ?? call(),
       returned: (_, value) => ended(value),
@@ -130,11 +139,11 @@ export class StepTries {
     this.#timeouts!.follow(ask, begun, () => uses && this.#shared.link.payments().end(ask.name));
   }
 
-  /** The failure that replaces the value of a function that has noticed its abort, because its work may be half done. */
-  #earlyReturn(begun: StepTry, value: unknown): { readonly error: unknown } | undefined {
-    return (begun.hasNoticedStop || wasNoticed(begun.signal)) && !meansThrow(value)
-      ? { error: this.abortReason }
-      : undefined;
+  /** The code has cancelled a step that executes. */
+  cancel(ask: Ask): void {
+    const reason = (ask.cancelReason = neverUnhandled(new StepCancelled(ask.name)));
+    (this.#timeouts ??= new StepTimeouts(this.#shared)).cancelled(ask, ask.tried!, reason);
+    if (ask.controller !== undefined) abortAndWatch(ask.controller, reason);
   }
 
   /** False if the function has failed by itself, which means that it has had no effect. */
@@ -156,6 +165,7 @@ export class StepTries {
       if (begun.timeout !== undefined) return (begun.signal ??= AbortSignal.abort(begun.timeout));
       ask.controller ??= new AbortController();
       if (this.abortReason !== undefined && !this.#isSpared(ask)) abortAndWatch(ask.controller, this.abortReason);
+      else if (ask.cancelReason !== undefined) abortAndWatch(ask.controller, ask.cancelReason);
       return (begun.signal = ask.controller.signal);
     };
     const { attempt } = this.#shared;
@@ -182,6 +192,10 @@ export class StepTries {
   /** The fields of `stored` are added to the try's entry. */
   #tryFailed(ask: Ask, { retry }: StepWork, thrown: unknown, stored: Step): void {
     const slot = ask.slot!;
+    if (ask.cancelReason !== undefined && !this.#core.isStopped && this.#shared.broken === undefined) {
+      this.#core.store(slot, { ...ownCancel, name: slot.name, ...stored });
+      return;
+    }
     const failure = { ...failureStep(slot.name, thrown, this.#shared.attempt.classes), ...stored };
     // A failure that is stored only later must not count the late try again.
     const { isLate, ...fields } = stored;
@@ -254,6 +268,11 @@ export class StepTries {
   #isSpared(ask: Ask): boolean {
     return this.#core.isCancelling && !ask.isCancellable;
   }
+}
+
+/** The failure that replaces the value of a function that has noticed its abort, because its work may be half done. */
+function earlyReturn(begun: StepTry, value: unknown, error: Error): { readonly error: unknown } | undefined {
+  return (begun.hasNoticedStop || wasNoticed(begun.signal)) && !meansThrow(value) ? { error } : undefined;
 }
 
 async function callAsync(fn: StepWork['fn'], info: Parameters<StepWork['fn']>[0]): Promise<unknown> {

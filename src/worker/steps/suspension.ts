@@ -5,7 +5,7 @@
  * - If it fails, they stay no longer, or a leftover timer would fail a flow that only waits. If it keeps failing, the
  *   scheduler waits longer each time, and shows the error on the run.
  *
- * An execution that *gives up*, because its code doesn't fit the run, rejects all requests. So only a request for a step that
+ * An execution that *gives up*, because its code doesn't fit the run or refuses a signal, rejects all requests. So only a request for a step that
  * it has missed wakes that run.
  */
 import { thrownLine } from '../../base/user-code.js';
@@ -63,7 +63,7 @@ export class Suspension {
     core.observer = undefined;
     this.#busyTimer?.cancel();
     const { known } = core;
-    this.hasGivenUp = !isReady && core.pastCheck?.isHolding === true;
+    this.hasGivenUp = !isReady && (core.leavesWith ?? core.mismatch) !== undefined;
     attempt.flow.leftOff = core.leftOff(this.hasGivenUp ? 'gives up' : 'suspends');
     const report = (): void => {
       attempt.flow.throttle = throttle?.report;
@@ -85,9 +85,12 @@ export class Suspension {
   }
 
   #givenUp(): Error {
-    const { step, missing } = this.#shared.core.pastCheck!.mismatch;
-    const problem = `the code has come to the new step "${step}", but not to the stored step "${missing}"`;
-    return neverUnhandled(new AttemptStopped('lease-lost', `${problem}, so the run waits for code that fits it`));
+    const { step, missing } = this.#shared.core.mismatch ?? {};
+    const text =
+      step === undefined
+        ? 'this worker refuses a signal, so the run goes on in another execution'
+        : `the code has come to the new step "${step}", but not to the stored step "${missing}", so the run waits for code that fits it`;
+    return neverUnhandled(new AttemptStopped('lease-lost', text));
   }
 
   /** The processor has made a request or returned. Warns if the run had already stayed longer for such work. */

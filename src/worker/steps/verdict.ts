@@ -6,7 +6,7 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
 import type { ExecutionCore, Manner, Slot } from './execution-core.js';
-import { StepFailed } from './step-errors.js';
+import { StepCancelled, StepFailed } from './step-errors.js';
 
 const partsMax = 100;
 
@@ -67,7 +67,8 @@ export class Verdict<A extends Manner> {
 
   /** For an error that may follow from a stored failure, such as "2 of 5 have failed". */
   #hint(): string {
-    const hadOneTry = (each: unknown): boolean => !(each instanceof AttemptStopped || each instanceof StepFailed);
+    const hadOneTry = (each: unknown): boolean =>
+      !(each instanceof AttemptStopped || each instanceof StepFailed || each instanceof StepCancelled);
     const slot = this.#handed.get([...this.#handed.keys()].findLast((each) => this.#isStored(each) && hadOneTry(each)));
     if (slot?.kind !== 'step') return '';
     return `The failure of "${slot.name}" is stored, so no attempt tries that step again. If it has caused this error, replay with fromStep. ${retryAdvice}`;
@@ -82,7 +83,12 @@ const retryAdvice =
   'To try a step again before the code sees its error, give it retry, or set stepRetry on the worker or the processor.';
 
 /** `isKept`: a plain replay would get the same stored failure. */
-function adviceFor({ name, kind, isChildCancelled }: Slot<unknown>, hadRetries: boolean, isKept: boolean): string {
+function adviceFor(
+  { name, kind, isChildCancelled, isOwnCancel }: Slot<unknown>,
+  hadRetries: boolean,
+  isKept: boolean,
+): string {
+  if (isOwnCancel) return `Await "${name}" after its cancel only if that has given false, or catch StepCancelled.`;
   const kept = `A plain replay keeps the failure of "${name}", because`;
   if (isChildCancelled) {
     return `${kept} its child was cancelled. A new child repeats all its steps with new keys: to get one, replay with fromStep set to this call or an earlier step.`;

@@ -96,7 +96,7 @@ async function loaded(
   if (known && (known.entries !== start.length || known.idempotencyBase !== idempotencyBase(start)))
     throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has gone on since it was copied: get a new copy`);
   const steps = new HttpSteps(copy, start, () => {}, true);
-  const stored = { steps: await steps.load(), entries: start.length, undos: [] };
+  const stored = { steps: await steps.load(), entries: start.length, undos: [], isHalfway: steps.isHalfway };
   const { processor, arguments: bytes } = copy.run;
   return { run: { leaseToken: 0, processor, arguments: bytes, context: new AttemptContext(attempt), stored }, steps };
 }

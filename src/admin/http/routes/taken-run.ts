@@ -94,6 +94,10 @@ const shape = namedObject('TakenRun', {
     .boolean()
     .optional()
     .describe('With "isCancelled": the run was under way before 0.6.0, so its cancellable steps and calls still begin'),
+  isHalfway: z
+    .boolean()
+    .optional()
+    .describe('A worker of 0.5.0 has begun its steps, so a restart cancels its children'),
   isUndoing: z.boolean().optional().describe('Set with "isCancelled" if the run must execute its "undos"'),
   undos: z
     .array(
@@ -173,6 +177,7 @@ export function takenJson({
       steps: stored.steps.map(storedStepJson),
       entries: stored.entries,
       ...journalJson(context),
+      ...(stored.isHalfway && { isHalfway: true }),
       ...(flow.start.isUndoing && { isUndoing: true, undos: [...stored.undos] }),
     }),
   } satisfies z.infer<typeof shape>;

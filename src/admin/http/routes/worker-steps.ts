@@ -9,6 +9,8 @@ import { budgetsMax } from '../../../model/budget-rules.js';
 import { checkedUsed, checkedUses } from '../../../model/budgets.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
 import type { PastCheck } from '../../../model/past-check.js';
+import { signalAboutProblem } from '../../../model/policy-rules.js';
+import { openingKinds } from '../../../model/step-kinds.js';
 import { stepNameLengthMax, stepsMax, waitNamesMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { payloadFields } from '../../../text/payload-fields.js';
@@ -109,6 +111,9 @@ export interface StoredStepJson {
   readonly signal?: string | undefined;
   readonly signals?: string[] | undefined;
   readonly number?: number | undefined;
+  readonly about?: string | undefined;
+  readonly mustFit?: boolean | undefined;
+  readonly isOwnCancel?: boolean | undefined;
   readonly sent?: string | undefined;
   readonly form?: 'json' | 'bytes' | 'undecodable' | undefined;
   readonly valueBase64?: string | undefined;
@@ -147,6 +152,15 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
     .int()
     .optional()
     .describe('For a wait: its number among the waits for that signal, or among those with "names"'),
+  about: z.string().optional().describe('For a wait: it takes only signals that are about this'),
+  mustFit: z
+    .boolean()
+    .optional()
+    .describe('For a wait: if the code no longer waits for its "signal", suspend the run with a "mismatch"'),
+  isOwnCancel: z
+    .boolean()
+    .optional()
+    .describe('With the state "cancelled": the code has cancelled it, and the run goes on'),
   sent: z.iso.datetime().optional().describe('For a wait: when its signal arrived'),
   form: namedEnum('SignalForm', ['json', 'bytes', 'undecodable'])
     .optional()
@@ -189,8 +203,10 @@ export function storedStepJson({
   isSeen,
   order,
   checks,
+  mustFit,
+  isOwnCancel,
 }: ToldStep): StoredStepJson {
-  const { name, kind, state, error = null, child } = step;
+  const { name, kind, state, error = null, child, about } = step;
   const fields = outcome === undefined ? { value: null } : payloadFields('value', outcome.value, valueForm(outcome));
   return {
     name,
@@ -199,6 +215,7 @@ export function storedStepJson({
     ...fields,
     error,
     ...definedFields({ child: child?.runId, repliesTo, undoes, errorFields: failure && errorFieldsOf(failure) }),
+    ...definedFields({ about, mustFit, isOwnCancel }),
     ...wait,
     ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, fields.value)),
     ...(outcome?.isAccepted && { isAccepted: true }),
@@ -295,7 +312,7 @@ function sleepRequest({ name, delayMs, until, catchUp }: z.infer<typeof groupedS
   return { kind: 'sleep', step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times, ...aside(catchUp) }, number: 1 };
 }
 
-const waitFields = {
+const waitIdentity = {
   name: name.optional().describe('The name of the signal'),
   names: z
     .array(name)
@@ -308,6 +325,18 @@ const waitFields = {
     .describe(
       'Counts the waits for this name, or all waits with "names". The same number gives the same wait, and the next one takes the next signal',
     ),
+  about: z
+    .string()
+    .optional()
+    .describe('The wait takes only signals with this "about". Default: only those without one'),
+};
+const waitFields = {
+  ...waitIdentity,
+  beforeEntry: entryCount
+    .optional()
+    .describe(
+      'The code gets no outcome from this "index" on before the answer. A signal that the wait takes at once then has its "place" before the timers that were due after its arrival',
+    ),
   timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
   until: instant.optional().describe('Instead of timeoutMs. The wait still takes a signal that arrived before then'),
   catchUp,
@@ -318,6 +347,8 @@ function waitRequest({
   name,
   names,
   number,
+  about,
+  beforeEntry,
   timeoutMs: delayMs,
   until,
   catchUp,
@@ -328,9 +359,14 @@ function waitRequest({
     name === undefined
       ? { name: listWaitName(number), signalNames: [...new Set(names)] }
       : { name: waitName(name, number), ...(number > 1 && { signalName: name }) };
-  const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
-  return { kind: 'waitFor', step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...times, ...aside(catchUp) }, number };
+  const problem = about === undefined ? '' : signalAboutProblem(about);
+  if (problem !== '') throw invalidBody(problem);
+  const fields = definedFields({ about, beforeEntry, delayMs, untilMs: untilMsOf(until) });
+  return { kind: 'waitFor', step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...fields, ...aside(catchUp) }, number };
 }
+
+const errorText = (error: string): string =>
+  withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
 
 function invalidBody(remedy: string): HttpProblem {
   return new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
@@ -483,7 +519,7 @@ export const workerStepRoutes: readonly Route[] = [
         return add(call, 'step', resultOf('result', result));
       }
       if (result != null) throw invalidBody('send either a result or an error');
-      const text = withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
+      const text = errorText(error);
       if (retryAfterMs !== undefined) {
         const delayMs = Math.min(retryAfterMs, retryDelayMsMax);
         return add(call, 'step', {
@@ -576,13 +612,73 @@ export const workerStepRoutes: readonly Route[] = [
       ...unnamed,
       wait: name.describe('The name that the wait has in "steps"'),
       ...requested({ value: z.unknown().optional().describe('Any JSON value') }),
+      error: z.string().optional().describe("Instead of a value: the sender's ask fails with this"),
+      errorFields,
     }),
     status: 200,
     answer: storedStep,
     handle: async (call) => {
-      const { wait, value } = call.body;
+      const { wait, value, error, errorFields } = call.body;
+      if (error === undefined ? errorFields !== undefined : value != null)
+        throw invalidBody('send either a value, or an error with its errorFields');
       const repliesTo = await withExecution(call, ({ steps }) => steps.signalledWait(wait));
-      return add(call, 'step', { ...resultOf('value', value), name: replyName(wait), repliesTo });
+      const rejection = error !== undefined && {
+        isRejection: true,
+        error: errorText(error),
+        errorCopy: errorCopyOf(errorFields),
+      };
+      return add(call, 'step', { ...resultOf('value', value), ...rejection, name: replyName(wait), repliesTo });
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/signal-refusals',
+    id: 'refuseSignal',
+    summary:
+      'Refuse the signal that has ended a wait. Other workers are tried. If all refuse it, it is set aside, and the wait goes on.',
+    body: namedObject('SignalRefusal', {
+      leaseToken,
+      wait: name.describe('The name that the wait has in "steps"'),
+      error: z.string().describe("What is wrong with the signal's value"),
+      trail,
+    }),
+    status: 200,
+    answer: namedObject('SignalRefusalAnswer', {
+      mustLeave: z
+        .boolean()
+        .describe(
+          'True: give the code nothing more, and suspend the run once its steps have ended. False: an earlier execution has gone on with the signal, so give the code the error',
+        ),
+    }),
+    handle: (call) =>
+      withExecution(call, async ({ steps }) => ({
+        mustLeave: await steps.refuseSignal(call.body.wait, errorText(call.body.error), call.body.trail ?? undefined),
+      })),
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/cancels',
+    id: 'cancelStep',
+    summary:
+      'Cancel a step, call, sleep or wait, unless it has ended. Stop the function of a step first. A call is "waiting" until its child has ended.',
+    body: namedObject('StepCancelRequest', {
+      ...unnamed,
+      kind: stepKind,
+      ...waitIdentity,
+      name: name.optional().describe('Its name. For a wait, this and the next fields are as in "waits"'),
+      isUnknown: z.boolean().optional().describe('The marked try may have had its effect all the same'),
+      isLate,
+      catchUp,
+    }),
+    status: 200,
+    answer: storedStep,
+    handle: async (call) => {
+      const { kind, name, isUnknown, isLate, catchUp } = call.body;
+      if (kind !== 'waitFor' && name === undefined) throw invalidBody('send the name');
+      const fields = { name: name!, ...definedFields({ isUnknown, isLate }), ...aside(catchUp) };
+      const { step, number } = kind === 'waitFor' ? waitRequest(call.body) : { step: fields, number: 1 };
+      const request = marked(call, { kind, step: { ...step, insteadOf: openingKinds[kind] }, number });
+      return storedStepJson(await withExecution(call, (execution) => execution.cancel(request)));
     },
   }),
   route({

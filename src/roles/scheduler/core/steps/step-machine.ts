@@ -175,10 +175,7 @@ export class StepMachine {
       if (signal === undefined) this.#noteDue(journal, wait);
       else {
         const place = beforeEntry === null ? undefined : journal.overtaken(beforeEntry, signal.appendMs);
-        if (place !== undefined) {
-          (journal.places ??= new Map()).set(signal.at, place);
-          journal.requireLibrary(replayRulesConversations);
-        }
+        if (place !== undefined) (journal.places ??= new Map()).set(signal.at, place);
         journal.take(signal);
       }
       this.add(row, { at: signal?.at ?? wait.id, closes: wait.id, appendMs });
