@@ -20,6 +20,10 @@ export const needs: Readonly<Record<string, Need>> = {
     lackedBy: ['Python sync'],
     isIn: (story) => uses(story, 'all', 'race', 'keep', 'timeLimit', 'isAwaited'),
   },
+  'steps between the waits that race one timer': {
+    lackedBy: ['Python sync', 'Python async', 'Python pool', 'Python kit'],
+    isIn: (story) => uses(story, 'each'),
+  },
   'slow work outside steps, beside a wait': {
     lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'work'),
@@ -52,6 +56,10 @@ export const needs: Readonly<Record<string, Need>> = {
   'a signal that is repeated or refused': {
     lackedBy: ['Python kit'],
     isIn: (story) => uses(story, 'idempotencyKey', 'refused'),
+  },
+  'a signal during a step': {
+    lackedBy: ['Python kit'],
+    isIn: ({ events = [] }) => events.some((event) => 'signal' in event && 'during' in event),
   },
   'a signal that starts the next run': {
     lackedBy: ['Python kit'],

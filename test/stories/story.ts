@@ -33,6 +33,8 @@ export interface Step extends Failing {
   readonly lateSeconds?: number;
   /** After a cancel `during` its first call, its function looks whether it should stop, and then returns. */
   readonly returnsEarly?: true;
+  /** After `does`, its function waits until the code cancels the step. */
+  readonly hangs?: true;
   /** What its function does before it returns or throws. */
   readonly does?: Code;
   /** Default: its name. */
@@ -50,11 +52,15 @@ export interface Step extends Failing {
 export type Operation =
   | Step
   | { readonly sleep: string; readonly hours: number }
-  | { readonly waitFor: string; readonly hours?: number; readonly untilHour?: number }
+  | { readonly waitFor: string; readonly about?: string; readonly hours?: number; readonly untilHour?: number }
   /** One wait for a list of signals. It gives `NAME: VALUE`. `untilHour` counts from the run's creation. */
   | { readonly oldest: string; readonly among: readonly string[]; readonly hours?: number; readonly untilHour?: number }
   /** Replies with this text to the latest message that a `waitFor` or an `oldest` outside races has given. */
   | { readonly reply: string; readonly isAwaited?: false }
+  /** Instead of `reply`: rejects the message with a `Declined`. */
+  | { readonly reject: string }
+  /** Gives the whole hours since the run's creation. */
+  | { readonly now: string }
   /** Sets this text as the status, or with `bytes`, a text of that length. */
   | { readonly status: string; readonly bytes?: number }
   /** Must be the last operation. The new arguments have this code. */
@@ -89,6 +95,10 @@ export type Operation =
   /** Begins an operation, and keeps its promise for `join`. */
   | { readonly keep: string; readonly promise: Operation }
   | { readonly join: string }
+  /** Cancels the promise of a `keep`. */
+  | { readonly stop: string; readonly kept: string }
+  /** Races the promise of a `keep` against a wait for the signal `collect`, until it wins. Gives the values. `each` is a step's name. */
+  | { readonly collect: string; readonly until: string; readonly each?: string }
   /** Races the code against a timer of the language, which is due only after the execution has ended. */
   | { readonly timeLimit: Code };
 
@@ -103,6 +113,7 @@ type Moment =
 export interface Signal {
   readonly signal: string;
   readonly value?: unknown;
+  readonly about?: string;
   readonly idempotencyKey?: string;
   /** The sender waits for a reply. */
   readonly asks?: true;
@@ -142,7 +153,7 @@ export interface Effects {
   readonly status?: unknown;
   readonly unreadSignals?: number;
   readonly restarts?: number;
-  /** What each signal with `asks` has got, in their order. null: it was told that no reply comes. */
+  /** What each signal with `asks` has got, in their order. null: it was told that no reply comes. A rejection is 'rejected'. */
   readonly replies?: readonly unknown[];
   /** How many different idempotency keys each of these steps had. */
   readonly keys?: Readonly<Record<string, number>>;

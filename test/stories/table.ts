@@ -2,6 +2,7 @@ import type { Story } from './story.js';
 import { branches } from './table/branches.js';
 import { cancels } from './table/cancels.js';
 import { children } from './table/children.js';
+import { conversations } from './table/conversations.js';
 import { deploys } from './table/deploys.js';
 import { mailbox } from './table/mailbox.js';
 import { output } from './table/output.js';
@@ -17,6 +18,7 @@ export const stories: readonly Story[] = [
   mailbox,
   children,
   branches,
+  conversations,
   deploys,
   cancels,
   undo,

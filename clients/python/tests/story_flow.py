@@ -131,14 +131,18 @@ class Flow:
                 return ctx.sleep(name, hours * HOUR)
             case {"waitFor": name}:
                 # Only a wait with a list gives a message.
-                has_replies = '"reply":' in json.dumps(self._script["code"])
-                return ctx.wait_for([name] if has_replies else name, **self._limit_of(op))
+                has_replies = any(f'"{each}":' in json.dumps(self._script["code"]) for each in ("reply", "reject"))
+                return ctx.wait_for([name] if has_replies else name, about=op.get("about"), **self._limit_of(op))
             case {"oldest": _, "among": names}:
                 return ctx.wait_for(names, **self._limit_of(op))
             case {"reply": text, "isAwaited": False}:
                 self._message.reply(text).close()
             case {"reply": text}:
                 return self._message.reply(text)
+            case {"reject": _}:
+                return self._message.reject(Declined("no"))
+            case {"now": _}:
+                return self._hours()
             case {"status": text}:
                 return ctx.set_status("x" * op["bytes"] if "bytes" in op else text)
             case {"restart": code}:
@@ -171,9 +175,31 @@ class Flow:
                 self._kept[name] = asyncio.ensure_future(self._branch(kept))
             case {"join": name}:
                 return self._kept[name]
+            case {"stop": _, "kept": name}:
+                return ctx.cancel(self._kept[name])
+            case {"collect": _}:
+                return self._collect(op)
             case _:
                 return asyncio.wait_for(self._run(op["timeLimit"]), HOUR)
         return None
+
+    @property
+    def _created(self) -> datetime:
+        return datetime.fromisoformat(self._ctx.raw["created"].replace("Z", "+00:00"))
+
+    async def _hours(self) -> int:
+        now: datetime = await _outcome(self._ctx.now())
+        return round((now - self._created) / timedelta(hours=1))
+
+    async def _collect(self, op: Json) -> list[Any]:
+        values: list[Any] = []
+        while True:
+            wait = asyncio.ensure_future(self._ctx.wait_for(op["collect"]))
+            await asyncio.wait([wait, self._kept[op["until"]]], return_when=asyncio.FIRST_COMPLETED)
+            if not wait.done():
+                await self._ctx.cancel(wait)
+                return values
+            values.append(wait.result())
 
     def _undo_of(self, name: str, op: Json) -> Json:
         if "undo" not in op:
@@ -209,6 +235,8 @@ class Flow:
                     return "half"
                 if "undo" in op and op.keys() & {"fails", "error"} == {"fails"}:
                     await self._until_stopped()
+        while "hangs" in op:
+            await self._pause(0.02)
         _fail_if_due(op, calls)
         return op.get("returns", op["step"])
 
@@ -232,8 +260,7 @@ class Flow:
 
     def _limit_of(self, op: Json) -> Json:
         if "untilHour" in op:
-            created = datetime.fromisoformat(self._ctx.raw["created"].replace("Z", "+00:00"))
-            return {"until": created + timedelta(hours=op["untilHour"])}
+            return {"until": self._created + timedelta(hours=op["untilHour"])}
         return {"timeout": op["hours"] * HOUR} if "hours" in op else {}
 
     def _plain(self, value: Any, op: Json) -> Any:

@@ -57,7 +57,10 @@ class KitPlay:
 
     def ending(self) -> Json:
         events = self._happen(lambda event: "signal" in event and "hour" in event)
-        signals = [Signal(each["signal"], each.get("value", each["signal"]), each["hour"] * HOUR) for each in events]
+        signals = [
+            Signal(each["signal"], each.get("value", each["signal"]), each["hour"] * HOUR, each.get("about"))
+            for each in events
+        ]
         lists: Json = {name: [] for name in ("output", "statuses", "replies", "unread_signals", "restarts")}
         log = logging.handlers.BufferingHandler(sys.maxsize)
         logging.getLogger("taskd.run").handlers = [log]
@@ -82,7 +85,7 @@ class KitPlay:
             outcome = {"state": _state_after(error), "error": repr(error)}
         finally:
             self._ended.set()
-        replies = {each["signal"]: each["value"] for each in lists["replies"]}
+        replies = {each["signal"]: each.get("value", "rejected") for each in lists["replies"]}
         return {
             "isUndoIncomplete": False,
             "attempt": 1,

@@ -28,7 +28,7 @@ import type {
   Step,
 } from '../../worker/steps/journal-link.js';
 import { isDueWithin } from '../../worker/steps/linger.js';
-import { patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
+import { isTimeName, patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
 import { HttpMarks, type OpenUndo, type TryEnd } from './http-marks.js';
 import { HttpPast, type StoredName } from './http-past.js';
 import { cancelName, followed, type JournalStep, trailOfJournal, trailOfReached } from './worker-trail.js';
@@ -641,7 +641,7 @@ export class HttpSteps {
 
   /** `ids` are those of the first `steps`, and `length` is that of the journal. Reads only what isn't known here. */
   #noteStored(steps: readonly Step[], ids: readonly number[], length: number): Promise<void> {
-    const isHeld = (step: Step): boolean => step.child == null && (step.value?.length ?? 0) <= this.heldBytesMax;
+    const isHeld = (step: Step): boolean => step.child == null && !isTimeName(step.name) && (step.value?.length ?? 0) <= this.heldBytesMax;
     if (!this.#isInherited && length === this.#length + ids.length && ids.every((_, i) => isHeld(steps[i]!))) {
       for (const [i, id] of ids.entries()) this.#note({ id, step: steps[i]! });
     }

@@ -167,7 +167,7 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
    * Rejects with TOO_LARGE above 64 KiB.
    */
   readonly setStatus: (status: unknown) => Promise<void>;
-  /** The time in milliseconds since 1970. It is stored as a step, so each execution gets the same. */
+  /** The time in milliseconds on the broker's clock, or on a test's. It is stored as a step, so each execution gets the same. */
   readonly now: () => Promise<number>;
   /**
    * Write `return restart(args)`. The run then begins again with these arguments, an empty journal, no attempts used, and

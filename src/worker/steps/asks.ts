@@ -102,7 +102,7 @@ export class Asks implements AskOwner {
 
   /** For a call of `now`. */
   addTime(): Promise<unknown> {
-    const { attempt, clock, core } = this.#shared;
+    const { attempt, core } = this.#shared;
     const ask = new Ask('step', timeName(1), this.#hands, this);
     try {
       this.#checkAllowed('now', ask.name);
@@ -111,10 +111,7 @@ export class Asks implements AskOwner {
       ask.isCancellable = false;
       ask.isTime = true;
       if (attempt.flow.defaults.catchUp) ask.isAside = true;
-      this.#tries.prepare(
-        ask,
-        stepWork(ask.name, () => Math.floor(clock.wallMs()), undefined, undefined),
-      );
+      ask.begin = () => ({ kind: StepKind.STEP_KIND_RESULT, name: ask.name });
       this.#accept(ask);
     } catch (error) {
       ask.reject(error);
@@ -249,7 +246,8 @@ export class Asks implements AskOwner {
     ask.begin = undefined;
     if (outcome.kind === StepKind.STEP_KIND_SIGNAL) return this.#handSignal(ask, outcome);
     try {
-      if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
+      if (ask.isTime && !slot.hasFailed) ask.resolve(slot.appendMs ?? this.#shared.clock.wallMs());
+      else if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
         ask.resolve(
           ask.isNote || ask.undoes !== undefined
             ? undefined

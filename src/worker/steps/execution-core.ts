@@ -45,6 +45,7 @@ import { type Due, DueHeap } from '../../runtime/due-heap.js';
 import type { JournalEntry, JournalStart, LeftOff, SignalsRead, Step } from './journal-link.js';
 import { isDueWithin, lingerLimitMs } from './linger.js';
 import { NumberedEntries } from './numbered-entries.js';
+import { isTimeName } from './step-keys.js';
 
 const { StepKind } = taskd;
 
@@ -110,6 +111,8 @@ export class Slot<A> implements Due {
   /** The id of the wait whose CANCEL is stored or on its way. */
   cancelledWait = 0;
   childRun = '';
+  /** Of its latest entry, if that was read. */
+  appendMs: number | undefined;
   /** Set from DONE until it is handed out. */
   outcome: Step | undefined;
   isUnstored = false;
@@ -543,7 +546,8 @@ export class ExecutionCore<A extends Manner> {
   /** The first steps of the outbox are on disk. */
   stored(indexes: readonly number[], ids: readonly number[], length: number): void {
     const steps = this.#outbox.splice(0, indexes.length);
-    for (const [i, step] of steps.entries()) this.#add(indexes[i]!, { id: ids[i]!, step });
+    // Only a read tells when an entry was appended.
+    for (const [i, step] of steps.entries()) if (!isTimeName(step.name)) this.#add(indexes[i]!, { id: ids[i]!, step });
     this.#length = Math.max(this.#length, length);
   }
 
@@ -857,6 +861,7 @@ export class ExecutionCore<A extends Manner> {
     slot.wait = undefined;
     if (slot.firstId === 0) slot.isAside = isAside(step);
     slot.firstId ||= id;
+    slot.appendMs = entry.appendMs;
     slot.firstIndex = Math.min(slot.firstIndex, this.known);
     slot.key ||= step.idempotencyKey ?? '';
     slot.childRun = entry.childRun || slot.childRun;

@@ -5,7 +5,7 @@
 import { addressOf } from '../../model/event-order.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Step } from './journal-link.js';
-import { listWaitName, statusName, timeName, timePrefix, waitName } from './step-keys.js';
+import { isTimeName, listWaitName, statusName, timeName, waitName } from './step-keys.js';
 
 interface StoredWait {
   readonly name: string;
@@ -39,7 +39,7 @@ export class NumberedEntries {
 
   static concerns({ kind, name, insteadOf, isStatus, isOwnCancel }: Step): boolean {
     return (
-      !!isStatus || (isOwnCancel ? insteadOf : kind) === taskd.StepKind.STEP_KIND_WAIT || name!.startsWith(timePrefix)
+      !!isStatus || (isOwnCancel ? insteadOf : kind) === taskd.StepKind.STEP_KIND_WAIT || isTimeName(name)
     );
   }
 
@@ -48,7 +48,7 @@ export class NumberedEntries {
     const name = step.name!;
     this.#taken.add(name);
     if (step.isStatus) this.#statuses.set(name, { index, value: step.value ?? new Uint8Array(0) });
-    else if (name.startsWith(timePrefix)) this.#times.set(name, index);
+    else if (isTimeName(name)) this.#times.set(name, index);
     else this.#readWait(step, name, index);
   }
 

@@ -33,9 +33,11 @@ export function statusName(number: number): string {
   return `taskd.status #${number}`;
 }
 
-export const timePrefix = 'taskd.now #';
+const timePrefix = 'taskd.now #';
 
-/** The name of the step that stores a call of `now`. `number` counts these from 1. */
+export const isTimeName = (name: string | null | undefined): boolean => name?.startsWith(timePrefix) === true;
+
+/** The name of the RESULT for a call of `now`, whose append time is the answer. `number` counts these from 1. */
 export function timeName(number: number): string {
   return timePrefix + number;
 }

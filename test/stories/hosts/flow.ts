@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { peekReason } from '../../../src/base/noticed-signal.js';
 import {
   AttemptStopped,
+  type Cancellable,
   NonRetryable,
   RetryAfter,
   type SignalMessage,
@@ -111,12 +112,14 @@ class Flow {
       const { sleep: name, hours } = op;
       return context.sleep(name, hours * hourMs);
     }
-    if ('waitFor' in op) return context.waitFor(op.waitFor, this.#limitOf(op));
+    if ('waitFor' in op) return context.waitFor(op.waitFor, { about: op.about, ...this.#limitOf(op) });
     if ('oldest' in op) return context.waitFor(op.among, this.#limitOf(op));
     if ('reply' in op) {
       const stored = this.#message!.reply(op.reply);
       return op.isAwaited === false ? null : stored;
     }
+    if ('reject' in op) return this.#message!.reject(declined());
+    if ('now' in op) return context.now().then((ms) => Math.round((ms - context.createdMs) / hourMs));
     if ('status' in op) return context.setStatus(op.bytes === undefined ? op.status : 'x'.repeat(op.bytes));
     if ('restart' in op) return context.restart({ ...this.#script, code: op.restart });
     if ('call' in op) {
@@ -137,7 +140,20 @@ class Flow {
     if ('race' in op) return Promise.race(op.of.map((branch) => this.#branch(branch)));
     if ('keep' in op) return void this.#kept.set(op.keep, this.#branch(op.promise));
     if ('join' in op) return this.#kept.get(op.join);
+    if ('stop' in op) return (this.#kept.get(op.kept) as Cancellable<unknown>).cancel();
+    if ('collect' in op) return this.#collect(op);
     return Promise.race([this.#run(op.timeLimit), this.#leftoverTimer()]);
+  }
+
+  async #collect({ collect, until, each }: Extract<Operation, { collect: string }>): Promise<unknown[]> {
+    const values: unknown[] = [];
+    for (;;) {
+      const wait = this.#context.waitFor(collect);
+      const message = (await Promise.race([wait, this.#kept.get(until)])) as SignalMessage | undefined;
+      if (message === undefined) return wait.cancel().then(() => values);
+      values.push(message.value);
+      if (each !== undefined) await this.#run([{ step: `${each} ${message.value}` }]);
+    }
   }
 
   #limitOf({ hours, untilHour }: { readonly hours?: number; readonly untilHour?: number }): WaitOptions {
@@ -176,6 +192,7 @@ class Flow {
       if (isReached && !this.#script.isSpared) await poll(() => peekReason(this.#context.signal) !== undefined);
       if (op.returnsEarly && info.signal.aborted) return 'half';
     }
+    if (op.hangs) await poll(() => info.signal.aborted);
     failIfDue(op, calls);
     return 'returns' in op ? op.returns : op.step;
   }
@@ -223,10 +240,10 @@ function failIfDue({ fails = 0, error }: Failing, calls: number): void {
   if (error === 'RetryAfter') throw new RetryAfter(3 * hourMs, 'no');
   if (error === 'TypeError') throw new TypeError('no');
   if (error === 'Throttled') throw new Throttled(hourMs);
-  throw error === undefined
-    ? Object.assign(new Error('no'), { name: 'Declined', code: 51 })
-    : new DOMException('no', error);
+  throw error === undefined ? declined() : new DOMException('no', error);
 }
+
+const declined = (): Error => Object.assign(new Error('no'), { name: 'Declined', code: 51 });
 
 /** Unwraps the value of a signal. `isNamed` puts the signal's name before it. */
 function plain(value: unknown, isNamed: boolean): unknown {

@@ -117,6 +117,16 @@ export const deploys: readonly Story[] = [
     expect: { state: 'SUCCEEDED', did: ['price'], got: { ask: 'first', 'ask #2': 'second' } },
   },
   {
+    name: 'a wait that no longer lists the signal that it has taken is held',
+    code: [{ oldest: 'one', among: ['paid', 'declined'] }, pause],
+    events: [
+      { hour: 1, signal: 'declined' },
+      { waitingAt: 'pause', deploy: [{ waitFor: 'paid' }, pause, pack] },
+      { ...cancelHeld, hour: 4 },
+    ],
+    expect: { state: 'CANCELLED', did: [] },
+  },
+  {
     name: 'a status is stored although an earlier one was removed',
     code: [{ status: 'new' }, price, pause],
     events: [{ waitingAt: 'pause', deploy: [price, pause, { status: 'done' }] }],

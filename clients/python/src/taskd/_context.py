@@ -7,7 +7,7 @@ import contextlib
 import inspect
 import logging
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property, partial
@@ -22,6 +22,7 @@ from ._lease import Lease, RunLogger
 from ._messages import AsyncMessage, Message, declared_value, signal_payload
 from ._model import Duration, Json, RunOptions, fields_of, run_fields_of
 from ._packing import pack
+from ._parts import OpenPart
 from ._payloads import Payload
 from ._payments import correct_batch
 from ._processor import Processor, checked_catch_up
@@ -32,7 +33,7 @@ from ._signal_types import check_signal_name
 from ._stopping import Stopping
 from ._suspension import calling_thread, is_unwinding
 from ._threads import await_on
-from ._time_limits import await_within, call_within, checked_timeout
+from ._time_limits import await_within, call_within, checked_timeout, thread_calls
 from ._times import time_of
 from ._turns import Ask
 from ._undo import Undo, UndoFunction, declared_undo
@@ -124,9 +125,11 @@ class _BaseContext:
         """Write `return ctx.restart(arguments)`. The run then begins again with these arguments, usually a dict.
 
         It has no steps and no attempts used, and its steps get new idempotency keys. It keeps its id, key, labels,
-        status and unread signals. Open calls are cancelled. Arguments that don't fit raise `InvalidRequest`. If the
-        processor returns anything else after this call, the run becomes a dead letter. After a cancel, it raises
-        `Cancelled`.
+        status and unread signals. Arguments that don't fit raise `InvalidRequest`. If the processor returns anything
+        else after this call, the run becomes a dead letter. After a cancel, it raises `Cancelled`.
+
+        The run first waits for the children whose tasks are not cancelled. It fails with the error of such a task if
+        no code has looked at that.
 
         Don't call it inside a step. For mypy, annotate a flow that restarts and has no result with `-> object`, not
         `-> None`.
@@ -151,15 +154,11 @@ class _BaseContext:
     def _received(self, signals: str | list[str], stored: Json, returns: Any) -> Any:
         """Returns the value of the signal that has closed a wait."""
         name, types = stored.get("signal", signals), self._processor._signals
-        try:
-            payload = signal_payload(stored, signals)
-            if types is not None:
-                value = declared_value(stored, name, payload, types, self._journal.acceptance)
-            else:
-                value = payload.json if self._processor.plain_json else payload.value(f"the value of signal {name!r}")
-        except InvalidRequest as refusal:
-            self._lease.warn(f"wait_for has failed: {refusal}")
-            raise
+        payload = signal_payload(stored, name)
+        if types is not None:
+            value = declared_value(stored, name, payload, types, self._journal.acceptance)
+        else:
+            value = payload.json if self._processor.plain_json else payload.value(f"the value of signal {name!r}")
         return value if returns is None else _typed(name, returns, payload)
 
     def _correction(self, totals: Mapping[str, int], step: str | None) -> Coroutine[Any, Any, None]:
@@ -400,6 +399,7 @@ class Context(_BaseContext):
         self,
         name: str,
         *,
+        about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
         catch_up: bool | None = None,
@@ -410,6 +410,7 @@ class Context(_BaseContext):
         self,
         name: Sequence[str],
         *,
+        about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
         catch_up: bool | None = None,
@@ -419,6 +420,7 @@ class Context(_BaseContext):
         self,
         name: str | Sequence[str],
         *,
+        about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
         catch_up: bool | None = None,
@@ -430,18 +432,29 @@ class Context(_BaseContext):
         may add names to a wait. With `until` instead of `timeout`, a wait still gets a signal that arrived before
         that time, even if the time has passed.
 
+        With `about`, it takes only signals that were sent with the same. Without it, only those that have none.
+
         To reply to a single name, wait for a list with that name. Don't wait for a list inside a step.
 
-        Raises `InvalidRequest` if the task's `signals` lack a name, or if the signal can't be decoded or doesn't fit.
+        Raises `InvalidRequest` if the task's `signals` lack a name. A signal that no worker can decode or convert is
+        set aside, and the wait goes on.
         """
         signals = self._signals_of(name)
         stored = self._on_loop(
-            self._journal.receive(signals, _wait(timeout, until), catch_up=self._catches_up(catch_up))
+            self._journal.receive(signals, _wait(about, timeout, until), catch_up=self._catches_up(catch_up))
         )
-        value = self._received(signals, stored, returns)
+        try:
+            value = self._received(signals, stored, returns)
+        except InvalidRequest as refusal:
+            self._on_loop(self._journal.refuse(stored, refusal))
+            raise
         if isinstance(signals, str):
             return value
-        return Message(stored["signal"], value, _sent(stored), partial(self._note, self._journal.reply, stored))
+        return Message(stored["signal"], value, _time(stored["sent"]), partial(self._note, self._journal.reply, stored))
+
+    def now(self) -> datetime:
+        """Returns the time on the server's clock, or on a test's. It is stored as a step, so each execution gets the same."""
+        return _time(self._on_loop(self._journal.now(catch_up=self._processor.catch_up)))
 
     def set_status(self, status: object) -> None:
         """Sets the run's `status`, which clients read without a worker. Returns when it is on disk.
@@ -552,22 +565,28 @@ class AsyncContext(_BaseContext):
     async def _execute(self, step: _Step) -> Payload:
         journal = self._journal
         try:
-            tried = await journal.begin(step.ask)
-            while isinstance(tried, Try):
-                if (error := await self._try(step, tried)) is not None:
-                    await journal.caught(step.ask, tried, error)
-                    raise error
-                tried = await journal.after(step.ask, tried)
+            claimed = await journal.claim_step(step.ask)
+            return Payload.of(await journal.as_part(step.ask, self._tries(step, claimed), {}), "value")
         finally:
             journal.turns.leave(step.ask)
-        return Payload.of(tried, "value")
+
+    async def _tries(self, step: _Step, claimed: Try) -> Json:
+        journal = self._journal
+        tried = await journal.after(step.ask, claimed)
+        while isinstance(tried, Try):
+            if (error := await self._try(step, tried)) is not None:
+                await journal.caught(step.ask, tried, error)
+                raise error
+            tried = await journal.after(step.ask, tried)
+        return tried
 
     async def _try(self, step: _Step, tried: Try) -> Exception | None:
         """Stores the outcome of one try, or returns the error that the processor gets itself."""
         journal, cancels, tried.task = self._journal, _cancel_requests(), asyncio.current_task()
+        part = None if step.ask.is_nested else journal.parts.of_caller()
         with journal.turns.working(), journal.in_step(tried):
             try:
-                with journal.spans.step(tried.name, tried.number):
+                with journal.spans.step(tried.name, tried.number), _cancellable(part):
                     work, limit = _outcome_of(step.work, tried.key), step.timeout
                     result = await (
                         work if limit is None else await_within(limit, work, partial(tried.time_out, limit))
@@ -601,6 +620,7 @@ class AsyncContext(_BaseContext):
         self,
         name: str,
         *,
+        about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
         catch_up: bool | None = None,
@@ -611,6 +631,7 @@ class AsyncContext(_BaseContext):
         self,
         name: Sequence[str],
         *,
+        about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
         catch_up: bool | None = None,
@@ -621,17 +642,37 @@ class AsyncContext(_BaseContext):
         self,
         name: str | Sequence[str],
         *,
+        about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
         signals = self._signals_of(name)
-        stored = await self._journal.receive(signals, _wait(timeout, until), catch_up=self._catches_up(catch_up))
-        value = self._received(signals, stored, returns)
+        stored = await self._journal.receive(signals, _wait(about, timeout, until), catch_up=self._catches_up(catch_up))
+        try:
+            value = self._received(signals, stored, returns)
+        except InvalidRequest as refusal:
+            await self._journal.refuse(stored, refusal)
+            raise
         if isinstance(signals, str):
             return value
-        return AsyncMessage(stored["signal"], value, _sent(stored), partial(self._journal.reply, stored))
+        return AsyncMessage(stored["signal"], value, _time(stored["sent"]), partial(self._journal.reply, stored))
+
+    async def now(self) -> datetime:
+        return _time(await self._journal.now(catch_up=self._processor.catch_up))
+
+    async def cancel(self, task: asyncio.Task[Any]) -> bool:
+        """Stops the step, call, sleep or wait in which the task is, or else its next one. Returns when the task has ended.
+
+        Returns True if that part was stopped, and has raised `StepCancelled`. Returns False if it has ended by itself:
+        await the task for its outcome. The answer is stored.
+
+        A step's function is cancelled, and gets no further try. What it has emitted stays. A child is cancelled, and
+        undoes its steps. A wait takes no signal.
+        """
+        self._journal.check_outside_steps("cancel")
+        return await self._journal.parts.cancel(task)
 
     def set_status(self, status: object) -> Coroutine[Any, Any, None]:
         """The status is stored even if this is not awaited."""
@@ -666,6 +707,25 @@ async def _outcome_of(work: Callable[..., object], *args: object) -> object:
     return await result if inspect.isawaitable(result) else result
 
 
+@contextlib.contextmanager
+def _cancellable(part: OpenPart | None) -> Iterator[None]:
+    """Surrounds a step's function. One that has got its cancel ends as cancelled, whatever it returns or raises."""
+    if part is None:
+        yield
+        return
+    part.has_tried = True
+    try:
+        with thread_calls(part.thread_calls):
+            yield
+    except Exception:
+        if not part.is_interrupted:
+            raise
+    finally:
+        part.has_tried = part.is_interrupted
+    if part.is_interrupted:
+        raise asyncio.CancelledError
+
+
 def _cancel_requests() -> int:
     """How often the current task was cancelled. Python 3.10 doesn't count that. `Followed` doesn't notice this."""
     return int(getattr(asyncio.Task, "cancelling", lambda _: 0)(asyncio.current_task()))
@@ -683,7 +743,13 @@ def _sleep(duration: Duration | datetime) -> Json:
     return fields_of({"until" if isinstance(duration, datetime) else "delay": duration})
 
 
-def _wait(timeout: Duration | None, until: datetime | None) -> Json:
+def _wait(about: str | None, timeout: Duration | None, until: datetime | None) -> Json:
+    if not isinstance(about, str | None):
+        raise InvalidRequest(f"about is {about!r}: give a string, such as an id")
+    return _limit(timeout, until) | ({} if about is None else {"about": about})
+
+
+def _limit(timeout: Duration | None, until: datetime | None) -> Json:
     if until is None:
         return {} if timeout is None else fields_of({"timeout": timeout})
     if timeout is not None:
@@ -693,10 +759,10 @@ def _wait(timeout: Duration | None, until: datetime | None) -> Json:
     return fields_of({"until": until})
 
 
-def _sent(stored: Json) -> datetime:
-    sent = time_of(stored["sent"])
-    assert sent
-    return sent
+def _time(text: str) -> datetime:
+    time = time_of(text)
+    assert time
+    return time
 
 
 def _call(

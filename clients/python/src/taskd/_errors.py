@@ -70,6 +70,17 @@ class RunFailed(TaskdError):
         return f"run {self.run.id} is {self.run.state}" + (f": {self.run.error}" if self.run.error else "")
 
 
+class StepCancelled(TaskdError):
+    """What a step, call, sleep or wait raises after `AsyncContext.cancel` has stopped it."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name)
+        self.name = name
+
+    def __str__(self) -> str:
+        return f"{self.name!r} was cancelled by the code"
+
+
 class StepFailed(TaskdError):
     """A step or a child has failed for good. If the processor doesn't catch this, the run becomes a dead letter."""
 

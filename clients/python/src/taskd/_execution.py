@@ -186,6 +186,8 @@ def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[J
             return await undo_async(cast(AsyncContext, call.contexts[0]), inner)
         try:
             result = await inner()
+            if isinstance(result, Restart):
+                await call.journals[0].await_children()
         except Exception as error:
             await call.journals[0].wind_up(error)
             raise

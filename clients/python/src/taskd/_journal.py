@@ -28,6 +28,7 @@ from ._errors import (
     NonRetryable,
     NotFound,
     OutcomeUnknown,
+    StepCancelled,
     StepFailed,
     Unavailable,
     WaitTimeout,
@@ -35,13 +36,14 @@ from ._errors import (
     mark_stored,
     throttled_in,
 )
-from ._late_tries import LateTries
+from ._late_tries import WAIT_SECONDS, LateTries
 from ._lease import Lease, logger
 from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
-from ._numbered import StoredWaits
+from ._numbered import StoredTimes, StoredWaits, time_entry
 from ._output import Emitted, Output
+from ._parts import OpenPart, Parts
 from ._past import Past
 from ._payloads import Payload
 from ._payments import Payment, Payments
@@ -53,7 +55,7 @@ from ._suspension import Suspension, calling_thread, is_unwinding
 from ._throttle import Throttle
 from ._time_limits import Part, end_of
 from ._tracing import spans_of
-from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, list_entry
+from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, is_run_cancel, list_entry
 from ._undo import LoopVariables, Undo
 from ._undoing import Undoing
 from ._wait_groups import WaitGroups
@@ -128,6 +130,8 @@ class Journal:
     _latest: float = -1
     """The highest place among the outcomes that the code has got, except those that are aside."""
     _has_branched = False
+    _mismatch: Json | None = None
+    """The run has taken a signal for which the code no longer waits."""
 
     def __init__(self, lease: Lease) -> None:
         self.run_id: str = lease.run["id"]
@@ -161,7 +165,7 @@ class Journal:
         """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
         self._committing = asyncio.Lock()
         self._owes_cancel: bool = lease.run.get("isCancelled", False)
-        earlier = itertools.takewhile(lambda each: each["state"] != "cancelled", steps)
+        earlier = itertools.takewhile(lambda each: not is_run_cancel(each), steps)
         self._before_cancel = {each["name"] for each in earlier}
         self._has_ended = self._is_finishing = False
         self._threads: set[threading.Thread | None] = set()
@@ -202,6 +206,14 @@ class Journal:
         return StoredWaits(self.turns.stored, self._used)
 
     @cached_property
+    def _stored_times(self) -> StoredTimes:
+        return StoredTimes(self.turns.stored)
+
+    @cached_property
+    def parts(self) -> Parts:
+        return Parts(self.branches, self.turns, self._store_cancel)
+
+    @cached_property
     def _past(self) -> Past | None:
         """A cancelled run is exempt."""
         run = self._lease.run
@@ -236,6 +248,10 @@ class Journal:
 
     async def begin(self, ask: Ask) -> Try | Json:
         """Returns the step's stored result, raises its stored error, or returns its next try."""
+        return await self.after(ask, await self.claim_step(ask))
+
+    async def claim_step(self, ask: Ask) -> Try:
+        """The first half of `begin`. Returns what to pass to `after`."""
         name = ask.name
         self._check(name)
         self._has_spared_work |= not (ask.is_cancellable or ask.is_nested)
@@ -244,10 +260,54 @@ class Journal:
             stored = await self._claim(ask)
             key = stored.get("idempotencyKey", key) if ask.entry == name else key
             # The server ends all waits at a cancel, but a step that undoes work must get its next try.
-            if ask.is_cancellable or stored.get("state") != "cancelled":
+            if ask.is_cancellable or not is_run_cancel(stored):
                 break
             self._free(ask)
-        return await self.after(ask, Try(name, key, 0))
+        return Try(name, key, 0)
+
+    def as_part(self, ask: Ask, work: Coroutine[Any, Any, Json], fields: Json) -> Coroutine[Any, Any, Json]:
+        """Lets `cancel` stop `work`, unless no other branch could call that."""
+        if self.branches.root is None or ask.is_nested or asyncio.current_task() is self.branches.root:
+            return work
+        return self.parts.run(ask, work, fields)
+
+    async def _store_cancel(self, part: OpenPart) -> Json:
+        ask = part.ask
+        with self.turns.working():
+            await self.turns.requests_ended()
+            if part.thread_calls:
+                await asyncio.wait([end_of(list(part.thread_calls))], timeout=WAIT_SECONDS)
+        if self._past and self._past.may_hold(ask):
+            await self._past.passed(ask)
+        tried = Try(ask.name, "", 0, late_parts=list(part.thread_calls))
+        with self.turns.working(), self._ending(ask, tried) as is_late:
+            await self._commit()
+            body = {"kind": ask.kind, **(part.fields or {"name": ask.entry}), "isUnknown": part.has_tried}
+            await self._store("cancels", ask.entry, body | {"isLate": True} if is_late else body)
+        stored = await self._outcome(ask)
+        return self._handed(ask, stored) if ask.kind == "step" else stored
+
+    async def await_children(self) -> None:
+        """Call this when the processor has returned a restart."""
+        if self._lease.run.get("isHalfway") or self._lease.run.get("isCancelled") or self._lease.batch:
+            return
+        await self.parts.calls_ended()
+        await self.turns.requests_ended()
+        for ask in self.parts.left_calls:
+            await self._store("cancels", ask.entry, {"kind": "call", "name": ask.entry})
+
+    async def now(self, *, catch_up: bool) -> str:
+        """Returns the time that the server has stored."""
+        self.check_outside_steps("now")
+        number = self._stored_times.find(-1 if self._may_be_overtaken else self._latest)
+        ask = self.ask("step", time_entry(number), False, {}, catch_up=catch_up)
+        try:
+            if not await self._claim(ask):
+                await self._announce(ask, needs_permit=False)
+                await self._store("times", ask.entry, {"number": number})
+            return str(self._handed(ask, await self._outcome(ask))["ended"])
+        finally:
+            self.turns.leave(ask)
 
     def failed(self, ask: Ask, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
@@ -351,7 +411,8 @@ class Journal:
         if not (cancellable or isinstance(fields, Exception)):
             fields = fields | {"cancellable": False}
         try:
-            stored = await self._wait(ask, await self._claim(ask), fields)
+            stored = await self._claim(ask)
+            stored = await self.as_part(ask, self._wait(ask, stored, fields), {})
         finally:
             self.turns.leave(ask)
         return Payload.of(self._handed(ask, stored), "value")
@@ -360,18 +421,19 @@ class Journal:
         """Waits for a signal with this name, or for the oldest with one of these. Returns the stored wait."""
         if not isinstance(signals, str):
             self.check_outside_steps("wait_for with a list")
-        wait = await self._signal_waits.begin(signals)
+        wait = await self._signal_waits.begin(signals, about := fields.get("about"))
         if isinstance(signals, str) and self._is_in_step():  # Each try of that step must come to the same entries.
             wait.found = signals, self._numbers.get(("waitFor", signals), 1)
-        signal, number = wait.found = wait.found or self._stored_waits.find(signals)
+        signal, number = wait.found = wait.found or self._stored_waits.find(signals, about)
         ask = self.ask("waitFor", list_entry(number) if signal is None else signal, True, {}, catch_up=catch_up)
         if signal is not None:
             self._numbers[ask.kind, signal] = number
         try:
             stored = await self._claim(ask)
             self._signal_waits.asked(ask.entry)
-            named = {"names": list(signals)} if wait.is_list else {"name": signals}
-            stored = await self._wait(ask, stored, {**named, **fields, "number": number})
+            named: Json = {"names": list(signals)} if wait.is_list else {"name": signals}
+            named |= {"number": number} | ({} if about is None else {"about": about})
+            stored = await self.as_part(ask, self._wait(ask, stored, named | fields), named)
         except asyncio.CancelledError:
             wait.is_given_up = True
             self._used.discard(ask.entry)
@@ -385,7 +447,23 @@ class Journal:
         self._signal_waits.handed(ask.entry)
         if signal is not None:
             self._free(ask)
-        return self._handed(ask, stored)
+        awaited = sorted(wait.signals)
+        if (taken := self._handed(ask, stored).get("signal", awaited[0])) not in awaited:
+            if stored.get("mustFit"):
+                self._mismatch = {"step": f"waitFor {', '.join(awaited)}"[:NAME_LENGTH_MAX], "missing": f"waitFor {taken}"[:NAME_LENGTH_MAX]}
+                await self.turns.leave_run(ask)
+            cause = f"this run has taken the signal {taken!r} where the code now waits for {', '.join(awaited)}"
+            raise InvalidRequest(f"{cause}: keep the name in the list")
+        return stored
+
+    async def refuse(self, wait: Json, refusal: InvalidRequest) -> None:
+        """Lets the run go on without the wait's signal, or elsewhere. Returns only if the code must get the error."""
+        body = {"wait": wait["name"], "error": str(refusal), "trail": self._told_trail()}
+        with self.turns.paused():
+            must_leave = (await self._post("signal-refusals", body))["mustLeave"]
+        if must_leave:
+            await self.turns.leave_run(Ask("waitFor", wait["name"], True, self._is_in_step(), {}, entry=wait["name"]))
+        self._lease.warn(f"wait_for has failed: {refusal}")
 
     def status(self, value: object) -> Coroutine[Any, Any, None]:
         """Begins to store the status at once, so the result need not be awaited."""
@@ -397,10 +475,10 @@ class Journal:
     def _may_be_overtaken(self) -> bool:
         return self._has_branched or len(self._threads) > 1 or len(self.branches.tasks) > 1
 
-    def reply(self, wait: Json, value: object) -> Coroutine[Any, Any, None]:
+    def reply(self, wait: Json, value: object, error: Exception | None) -> Coroutine[Any, Any, None]:
         """Like `status`. `wait` is the result of `receive`."""
         self._check("reply")
-        return self._noted(self._notes.reply(wait["name"], wait["signal"], value))
+        return self._noted(self._notes.reply(wait["name"], wait["signal"], value, _failure(error) if error else {}))
 
     def check_restart(self) -> None:
         self.check_outside_steps("restart")
@@ -452,7 +530,9 @@ class Journal:
 
     def suspension_fields(self) -> Json:
         known = {"knownEntries": self.turns.known} | self.acceptance.fields("suspensions")
-        return known | (self.throttle.fields() if self.throttle else self._past.fields() if self._past else {})
+        if self.throttle or self._mismatch:
+            return known | (self.throttle.fields() if self.throttle else {"mismatch": self._mismatch})
+        return known | (self._past.fields() if self._past else {})
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
@@ -645,8 +725,8 @@ class Journal:
         if self._owes_cancel and ask.is_cancellable and stored.get("name") not in self._before_cancel:
             await self.turns.cancel(ask)
             # Release 0.3.0 gave the cancel to one branch only, so another may have gone on.
-            if self._owes_cancel or stored.get("state", "cancelled") == "cancelled":
-                cancel = next((each for each in self.turns.stored.values() if each["state"] == "cancelled"), {})
+            if self._owes_cancel or not stored or is_run_cancel(stored):
+                cancel = next(filter(is_run_cancel, self.turns.stored.values()), {})
                 self._got(cancel.get("name", entry), cancel)
                 raise self._cancel()
         if entry in self._used:
@@ -724,7 +804,10 @@ class Journal:
             with self.spans.call(ask.name, fields["run"]):
                 return await self._store("calls", ask.entry, {"name": ask.name, **fields})
         operation, body = ("sleeps", {"name": ask.name, **fields}) if ask.kind == "sleep" else ("waits", fields)
-        self.turns.learn(ask.entry, await self._wait_groups.open(operation, body | self._aside_fields(ask.entry)))
+        body = body | self._aside_fields(ask.entry)
+        if ask.before_entry is not None:
+            body["beforeEntry"] = ask.before_entry
+        self.turns.learn(ask.entry, await self._wait_groups.open(operation, body))
 
     def _aside_fields(self, entry: str) -> Json:
         return {"catchUp": True} if entry in self._aside else {}
@@ -795,6 +878,11 @@ class Journal:
             case "timed-out":
                 names = " or ".join(map(repr, stored.get("signals") or [stored["signal"]]))
                 raise WaitTimeout(f"the signal {names} has not come in time")
+            case "cancelled" if stored.get("isOwnCancel"):
+                self.parts.stopped()
+                error = StepCancelled(ask.name)
+                self._failures[id(error)] = error, ask.entry
+                raise error
             case "cancelled":
                 raise self._cancel()
         return stored
@@ -828,7 +916,7 @@ class Journal:
         """Returns the server's name for an entry. The two differ if a name is too long for its number."""
         return str(self.turns.stored.get(entry, {}).get("name", entry))[:NAME_LENGTH_MAX] or "?"
 
-    async def _announce(self, ask: Ask, enclosing: tuple[Payment, ...] = ()) -> Payment | None:
+    async def _announce(self, ask: Ask, enclosing: tuple[Payment, ...] = (), *, needs_permit: bool = True) -> Payment | None:
         """Returns when the ask may begin, and has paid what it uses."""
         if self._past and self._past.may_hold(ask):
             await self.turns.beginning(ask)
@@ -843,7 +931,7 @@ class Journal:
         is_part = ask.is_nested and not ask.is_throttled
         with self.turns.working():
             await self._commit()
-            if ask.kind in ("sleep", "waitFor") or (is_part and not ask.uses):
+            if ask.kind in ("sleep", "waitFor") or not needs_permit or (is_part and not ask.uses):
                 return None
             # A call announces itself. If it may not begin, it stays waiting, and the run leaves.
             if not (ask.uses or self.throttle) and (ask.kind == "call" or await self._may_begin(ask)):
@@ -859,7 +947,7 @@ class Journal:
         starting = self._post("starts", self._marks.start_fields(ask))
         if ask.undo is None:
             return bool((await starting)["mayBegin"])
-        request = self.turns.start(starting)
+        request = self.turns.request(starting)
         try:
             answer = await asyncio.shield(request)
         except asyncio.CancelledError:
@@ -897,7 +985,7 @@ class Journal:
         self.turns.add_busy(1)
         try:
             # Nothing cancels the call of a thread.
-            stored: Json = await (asyncio.shield(self.turns.start(request)) if self.branches.root else request)
+            stored: Json = await (asyncio.shield(self.turns.request(request)) if self.branches.root else request)
         except (NotFound, OutcomeUnknown, Unavailable) as error:
             if not self._lease.stopping.is_set():
                 self._lease.give_up(error)

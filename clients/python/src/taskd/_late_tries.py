@@ -13,7 +13,7 @@ from ._lease import Lease
 from ._marks import Marks
 from ._turns import Ask, Turns
 
-_WAIT_SECONDS = 10
+WAIT_SECONDS = 10
 _TICK_SECONDS = 0.1
 
 
@@ -39,7 +39,7 @@ class LateTries:
         self._tries.append(late)
         self._lease.count_steps(1)
         self._turns.add_busy(1)
-        timer = self._lease.loop.call_later(_WAIT_SECONDS, self._release, late)
+        timer = self._lease.loop.call_later(WAIT_SECONDS, self._release, late)
         ended.add_done_callback(lambda _: timer.cancel())
         ended.add_done_callback(lambda _: self._ended(late))
         return late

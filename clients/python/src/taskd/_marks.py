@@ -6,8 +6,6 @@ The server marks each try of a step with an undo. Without further news, it assum
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
-from typing import Any
 
 from ._errors import TaskdError
 from ._lease import Lease
@@ -48,10 +46,10 @@ class Marks:
             ask.marked_key = None
             await self._post({"name": ask.entry, "isUnknown": is_unknown} | ({"isLate": True} if is_late else {}))
 
-        return self._start(send())
+        return self._turns.request(send())
 
     def end_late_try(self, entry: str) -> None:
-        self._start(self._post({"name": entry, "endsLateTry": True}))
+        self._turns.request(self._post({"name": entry, "endsLateTry": True}))
 
     async def _post(self, body: Json) -> None:
         try:
@@ -60,9 +58,3 @@ class Marks:
             return self._lease.give_up(error)
         if "index" in answer:
             self._turns.learn_index(answer["index"])
-
-    def _start(self, send: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        self._turns.add_busy(1)
-        sending = self._turns.start(send)
-        sending.add_done_callback(lambda _: self._turns.add_busy(-1))
-        return sending

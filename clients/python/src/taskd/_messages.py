@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -27,33 +27,42 @@ class _BaseMessage:
 class Message(_BaseMessage):
     """A signal, as `Context.wait_for` gives it for a list of names."""
 
-    _reply: Callable[[object], None] = field(repr=False, compare=False)
+    _reply: Callable[[object, Exception | None], None] = field(repr=False, compare=False)
 
     def reply(self, value: object = None) -> None:
         """Gives `ask` its answer, and returns when that is on disk. It counts as a step.
 
         It does no harm if the sender awaits no reply. A second reply to a message raises `InvalidRequest`.
         """
-        self._reply(value)
+        self._reply(value, None)
+
+    def reject(self, error: Exception) -> None:
+        """Instead of `reply`: makes `ask` fail with a copy of this error. The flow goes on."""
+        self._reply(None, _checked(error))
 
 
 @dataclass(frozen=True)
 class AsyncMessage(_BaseMessage):
     """Like `Message`, for an `AsyncContext`."""
 
-    _reply: Callable[[object], Coroutine[Any, Any, None]] = field(repr=False, compare=False)
+    _reply: Callable[[object, Exception | None], Coroutine[Any, Any, None]] = field(repr=False, compare=False)
 
     def reply(self, value: object = None) -> Coroutine[Any, Any, None]:
         """Like `Message.reply`. It is stored even if it is not awaited."""
-        return self._reply(value)
+        return self._reply(value, None)
+
+    def reject(self, error: Exception) -> Coroutine[Any, Any, None]:
+        return self._reply(None, _checked(error))
 
 
-def signal_payload(stored: Json, awaited: str | Sequence[str]) -> Payload:
-    """Raises `InvalidRequest` if the code must not get the signal."""
-    name, names = stored.get("signal", awaited), [awaited] if isinstance(awaited, str) else awaited
-    if name not in names:
-        cause = f"this run has stored signal {name!r} for this wait, but the code now waits for {', '.join(names)}"
-        raise InvalidRequest(f"{cause}: keep the name in the list, or put the change behind patched")
+def _checked(error: Exception) -> Exception:
+    if isinstance(error, Exception):
+        return error
+    raise InvalidRequest(f"reject got {type(error).__name__}: give it an exception, such as ValueError(text)")
+
+
+def signal_payload(stored: Json, name: str) -> Payload:
+    """Raises `InvalidRequest` if the signal can't be decoded."""
     if stored.get("form") == "undecodable":
         raise InvalidRequest(
             f"signal {name!r} can't be decoded (it is not JSON): send it from a client without a codec"
@@ -63,7 +72,4 @@ def signal_payload(stored: Json, awaited: str | Sequence[str]) -> Payload:
 
 def declared_value(stored: Json, name: str, payload: Payload, types: SignalTypes, acceptance: Acceptance) -> Any:
     """Converts a signal to its type in the option `signals`."""
-    try:
-        return acceptance.signal(stored, lambda: types.convert(name, payload))
-    except InvalidRequest as error:
-        raise InvalidRequest(f"{error}: send it with the task's signal, which checks it, or widen its type") from None
+    return acceptance.signal(stored, lambda: types.convert(name, payload))

@@ -53,21 +53,19 @@ class Notes:
         number = self._statuses.find(latest, payload.json, may_be_overtaken=may_be_overtaken)
         return self._add(status_entry(number), "statuses", {"number": number}, payload)
 
-    def reply(self, wait: str, signal: str, value: object) -> Note:
-        """`wait` is the entry of the wait that has got the signal."""
+    def reply(self, wait: str, signal: str, value: object, rejection: Json) -> Note:
+        """`wait` is the entry of the wait that has got the signal. `rejection` has the fields of an error, or none."""
         if wait in self._replied:
             raise InvalidRequest(f"reply was called twice for a message of signal {signal!r}: call it once")
         payload = pack(value, f"the reply to signal {signal!r}", "note")
-        note = self._add(f"taskd.reply {wait}", "replies", {"wait": wait}, payload)
+        note = self._add(f"taskd.reply {wait}", "replies", {"wait": wait, **rejection}, payload)
         self._replied.add(wait)
         return note
 
     def _add(self, entry: str, operation: str, fields: Json, payload: Payload) -> Note:
         note = Note(entry)
         if entry not in self._turns.stored:
-            self._turns.add_busy(1)
-            note.storing = self._turns.start(self._send(note, operation, fields | payload.copy().fields("value")))
-            note.storing.add_done_callback(lambda _: self._turns.add_busy(-1))
+            note.storing = self._turns.request(self._send(note, operation, fields | payload.copy().fields("value")))
         return note
 
     async def _send(self, note: Note, operation: str, body: Json) -> TaskdError | None:

@@ -1,4 +1,4 @@
-"""Finds the entries of waits for signals and of statuses. The code doesn't name these, and a deploy may widen a wait or
+"""Finds the entries of waits for signals, of statuses and of times. The code doesn't name these, and a deploy may widen a wait or
 remove a status, so their numbers alone don't tell which entry is meant.
 """
 
@@ -18,6 +18,10 @@ def status_entry(number: int) -> str:
     return f"{_STATUS}{number}"
 
 
+def time_entry(number: int) -> str:
+    return f"taskd.now #{number}"
+
+
 def _signals_of(wait: Json) -> Sequence[str]:
     return wait.get("signals") or [wait["signal"]]
 
@@ -26,16 +30,16 @@ class StoredWaits:
     def __init__(self, stored: Mapping[str, Json], used: Container[str]) -> None:
         """`used` has the entries that the code has claimed."""
         self._stored, self._used = stored, used
-        self._by_signal: dict[str, collections.deque[str]] = collections.defaultdict(collections.deque)
+        self._by_signal: dict[tuple[str, str | None], collections.deque[str]] = collections.defaultdict(collections.deque)
         waits = [entry for entry, each in stored.items() if "signals" in each or "signal" in each]
         for entry in sorted(waits, key=lambda each: stored[each].get("index", 0)):
             for signal in _signals_of(stored[entry]):
-                self._by_signal[signal].append(entry)
+                self._by_signal[signal, stored[entry].get("about")].append(entry)
         self._counts: collections.Counter[str | None] = collections.Counter()
         self._free: dict[str | None, int] = {}
 
-    def find(self, signals: str | Sequence[str]) -> tuple[str | None, int]:
-        """Returns the oldest unclaimed wait that shares a signal, or else a free one.
+    def find(self, signals: str | Sequence[str], about: str | None) -> tuple[str | None, int]:
+        """Returns the oldest unclaimed wait that has this `about` and shares a signal, or else a free one.
 
         It is given by its signal, or None for a list, and by its number.
         """
@@ -45,8 +49,8 @@ class StoredWaits:
         entry = _entry(key, self._counts[key])
         wait = None if entry in self._used else self._stored.get(entry)
         is_old = wait and "number" in wait and not (wait.get("isChecked") or wait.get("isAside"))
-        if not (wait and is_old and names.intersection(_signals_of(wait))):
-            oldest = filter(None, map(self._oldest, names))
+        if not (wait and is_old and about is None and names.intersection(_signals_of(wait))):
+            oldest = filter(None, (self._oldest(each, about) for each in names))
             wait = min(oldest, key=lambda each: each.get("index", 0), default=None)
         if wait:
             return None if "signals" in wait else wait["signal"], wait["number"]
@@ -54,8 +58,8 @@ class StoredWaits:
         self._free[key] = next(each for each in numbers if not self._is_taken(_entry(key, each)))
         return key, self._free[key]
 
-    def _oldest(self, signal: str) -> Json | None:
-        entries = self._by_signal[signal]
+    def _oldest(self, signal: str, about: str | None) -> Json | None:
+        entries = self._by_signal[signal, about]
         while entries and entries[0] in self._used:
             entries.popleft()
         return self._stored[entries[0]] if entries else None
@@ -91,6 +95,16 @@ class StoredStatuses:
             unclaimed = self._unclaimed.get(self._number)
             if self._number not in self._taken or (unclaimed and unclaimed.get("index", latest + 1) > latest):
                 return self._number
+
+
+class StoredTimes:
+    def __init__(self, stored: Mapping[str, Json]) -> None:
+        self._stored, self._numbers = stored, itertools.count(1)
+
+    def find(self, latest: float) -> int:
+        """Returns the number of the next time. Like a status, it skips those before the `latest` outcome."""
+        stored = self._stored
+        return next(each for each in self._numbers if stored.get(time_entry(each), {}).get("index", latest) >= latest)
 
 
 def _is_status(entry: str) -> bool:

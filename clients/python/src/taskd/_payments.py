@@ -110,14 +110,9 @@ class Payments:
                 self._marks.started(unbegun, started if isinstance(started, dict) else {})
                 await self._marks.end_try(unbegun)
 
-        def sent(_: object) -> None:
-            self._endings.pop(payment.entry, None)
-            self._turns.add_busy(-1)
-
         payment.has_ended = True
-        self._turns.add_busy(1)
-        ending = self._endings[payment.entry] = self._turns.start(send())
-        ending.add_done_callback(sent)
+        ending = self._endings[payment.entry] = self._turns.request(send())
+        ending.add_done_callback(lambda _: self._endings.pop(payment.entry, None))
 
     def _request(self, operation: str, body: Json, delay: float = 0) -> Request:
         """The task returns its error, because its caller may be cancelled."""

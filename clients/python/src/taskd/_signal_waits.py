@@ -16,6 +16,7 @@ from ._model import Json
 class SignalWait:
     signals: frozenset[str]
     is_list: bool
+    about: str | None
     found: tuple[str | None, int] | None = None
     """See `StoredWaits.find`."""
     is_given_up: bool = False
@@ -24,33 +25,35 @@ class SignalWait:
 
 class SignalWaits:
     def __init__(self) -> None:
-        self._open: dict[str, SignalWait] = {}
-        """By the names of their signals."""
+        self._open: dict[tuple[str, str | None], SignalWait] = {}
+        """By the names of their signals, and what these are about."""
         self._asked: set[str] = set()
         self._handed: dict[str, WatchedTask | None] = {}
         """The entries whose outcomes the code has got. With a task: only once the code has looked at that."""
 
-    async def begin(self, signals: str | Sequence[str]) -> SignalWait:
+    async def begin(self, signals: str | Sequence[str], about: str | None) -> SignalWait:
         """Raises `InvalidRequest` if an open wait takes one of the signals, unless this one can take it over."""
         is_list = not isinstance(signals, str)
         names = frozenset([signals] if isinstance(signals, str) else signals)
-        if any(each in self._open and not self._open[each].is_given_up for each in names):
+        keys = [(each, about) for each in sorted(names)]
+        if any(each in self._open and not self._open[each].is_given_up for each in keys):
             await asyncio.sleep(0)  # A loser that was just cancelled has yet to give up its names.
-        for name in sorted(filter(self._open.__contains__, names)):
-            rival = self._open[name]
+        for name, _ in filter(self._open.__contains__, keys):
+            rival = self._open[name, about]
             if rival.is_given_up and rival.signals == names and is_list == rival.is_list:
                 rival.is_given_up = False
                 return rival
             cause = f"wait_for {name!r} is used twice at the same time, because the earlier wait is still open"
-            raise InvalidRequest(f"{cause}: await that wait, or let it end with timeout or until instead of a race")
-        wait = SignalWait(names, is_list)
-        self._open.update(dict.fromkeys(names, wait))
+            remedy = "if it has lost a race, first give its task to ctx.cancel"
+            raise InvalidRequest(f"{cause}: {remedy}. To wait for several at once, give each its own about")
+        wait = SignalWait(names, is_list, about)
+        self._open.update(dict.fromkeys(keys, wait))
         return wait
 
     def end(self, wait: SignalWait) -> None:
         for name in wait.signals:
-            if self._open.get(name) is wait:
-                del self._open[name]
+            if self._open.get((name, wait.about)) is wait:
+                del self._open[name, wait.about]
 
     def asked(self, entry: str) -> None:
         self._asked.add(entry)

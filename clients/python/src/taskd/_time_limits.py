@@ -6,7 +6,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import threading
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextvars import ContextVar
 from typing import Any
 
@@ -20,7 +20,7 @@ Overdue = Callable[[Sequence[Part]], Exception]
 """Gets the parts that still execute, and returns the try's error."""
 
 _thread_calls: ContextVar[tuple[set[Part], ...]] = ContextVar("taskd thread calls", default=())
-"""For each `async` function with a time limit around the current code."""
+"""For each `async` function that may be stopped around the current code."""
 
 
 def checked_timeout(name: str, timeout: Duration | None) -> float | None:
@@ -41,11 +41,8 @@ def call_within(limit: float, call: Callable[[], object], overdue: Overdue) -> o
 
 async def await_within(limit: float, work: Coroutine[Any, Any, object], overdue: Overdue) -> object:
     """The function is cancelled at the limit. It may outlast that, and so do its calls of `asyncio.to_thread`."""
-    _follow_thread_calls(asyncio.get_running_loop())
-    calls: set[Part] = set()
-    token = _thread_calls.set((*_thread_calls.get(), calls))
-    task = asyncio.create_task(work)
-    _thread_calls.reset(token)
+    with thread_calls(calls := set[Part]()):
+        task = asyncio.create_task(work)
     task.add_done_callback(lambda _: task.cancelled() or task.exception())  # A late error is ignored.
     try:
         is_in_time, _ = await asyncio.wait([task], timeout=limit)
@@ -55,6 +52,17 @@ async def await_within(limit: float, work: Coroutine[Any, Any, object], overdue:
         return task.result()
     await asyncio.sleep(0)
     raise overdue([each for each in (task, *calls.copy()) if not each.done()])
+
+
+@contextlib.contextmanager
+def thread_calls(calls: set[Part]) -> Iterator[None]:
+    """`calls` has the unfinished calls that the block and its tasks have passed to other threads."""
+    _follow_thread_calls(asyncio.get_running_loop())
+    token = _thread_calls.set((*_thread_calls.get(), calls))
+    try:
+        yield
+    finally:
+        _thread_calls.reset(token)
 
 
 def end_of(parts: Sequence[Part]) -> asyncio.Future[None]:

@@ -2,7 +2,8 @@
 
 Each *turn* waits until the branches have reacted to the one before, and then does the first of these that applies:
 
-1. Hand out the outcome with the lowest `place`. If the journal has an unknown entry before it, fetch that first.
+1. Hand out the outcome with the lowest `place`. If the journal has an unknown entry before it, fetch that first. If it
+   is a timer, first open the new waits, because their signals may overtake it.
 2. Hand out the cancel, unless something that is not cancellable has yet to end.
 3. Let the new steps, waits and calls begin.
 4. If the function of a cancelled run has ended, and nothing that is not cancellable is left, let the execution end.
@@ -62,6 +63,10 @@ class Ask:
     """Its name in the journal, once it has claimed one."""
     turn: asyncio.Future[None] | None = None
     task: Task | None = None
+    hands_before: int = 0
+    """The number of outcomes that the code had got when it asked."""
+    before_entry: int | None = None
+    """For a wait that begins: the field "beforeEntry" of its request."""
 
 
 class Turns:
@@ -100,22 +105,31 @@ class Turns:
         self._fetching: Task | None = None
         self._lingering: Task | None = None
         """The fetch that asks when to leave, unless the code has gone on since."""
-        self._must_leave = False
+        self._must_leave = self._is_leaving = False
+        self._hands, self._highest_place = 0, -1.0
+        self._opening: set[Ask] = set()
+        """The waits with a `before_entry`, until their requests are answered."""
+        self._requests: set[asyncio.Task[Any]] = set()
         branches.on_end = lease.on_stop_waits = self._plan
 
     @property
     def is_suspended(self) -> bool:
         return self._suspension.has_begun
 
+    @property
+    def is_stopping(self) -> bool:
+        return self._lease.stopping.is_set()
+
     def enter(self, ask: Ask, entry: str) -> None:
         self._asks.pop(ask.entry, None)
-        ask.entry, self._asks[entry] = entry, ask
+        ask.entry, ask.hands_before, self._asks[entry] = entry, self._hands, ask
         self._progressed()
 
     def leave(self, ask: Ask) -> None:
         """A plain function needn't call this for its steps, which take no turns, unless its run is cancelled."""
         self._asks.pop(ask.entry, None)
         self._unanswered.discard(ask)
+        self._opening.discard(ask)
         self._plan()
 
     def learn(self, entry: str, stored: Json) -> None:
@@ -139,6 +153,7 @@ class Turns:
     async def outcome(self, ask: Ask) -> Json:
         """Returns the stored step when it has ended or its next try is due, and it is its turn."""
         self._unanswered.discard(ask)
+        self._opening.discard(ask)
         if not can_go_on(stored := self.stored[ask.entry]):
             await self.park(ask)
         elif self._takes_turns(ask) and not self._has_returned:
@@ -146,6 +161,7 @@ class Turns:
             await self._turn_of(ask)
         stored = self.stored[ask.entry]
         self._handed_entries = max(self._handed_entries, stored.get("index", -1) + 1)
+        self._handed(stored["place"])
         self._progressed()
         return stored
 
@@ -155,7 +171,11 @@ class Turns:
         if self._takes_turns(ask):
             self._queue(ask, {"place": entries - 0.5})
             await self._turn_of(ask)
+        self._handed(entries - 0.5)
         return entries
+
+    def _handed(self, place: float) -> None:
+        self._hands, self._highest_place = self._hands + 1, max(self._highest_place, place)
 
     async def cancel(self, ask: Ask) -> None:
         if self._takes_turns(ask) or self._undoing:
@@ -164,6 +184,7 @@ class Turns:
 
     async def beginning(self, ask: Ask) -> None:
         if self._takes_turns(ask):
+            self._opening.discard(ask)
             self._beginners.append(ask)
             await self._turn_of(ask)
 
@@ -195,6 +216,7 @@ class Turns:
     async def park(self, ask: Ask, *, is_held: bool = False) -> None:
         """Waits until the ask's wait ends. `is_held`: it has none, and can go on only in another execution."""
         self._is_held |= is_held
+        self._opening.discard(ask)
         self._suspension.waiting_threads.add(thread := calling_thread.get())
         if ask.is_nested:
             self._suspension.begin()
@@ -203,6 +225,11 @@ class Turns:
         await self._turn_of(ask)
         if thread:
             self._suspension.waiting_threads.discard(thread)
+
+    async def leave_run(self, ask: Ask) -> None:
+        """The code can't get the ask's outcome. It gets no other either, and the run leaves once no step executes."""
+        self._is_leaving, self._asks[ask.entry] = True, ask
+        await self.park(ask, is_held=True)
 
     async def park_until(self, ask: Ask, request: asyncio.Future[Any]) -> None:
         """Like `park`, for an ask that waits for budgets or for other asks. Returns when the request is done."""
@@ -214,6 +241,22 @@ class Turns:
 
         request.add_done_callback(release)
         await self.park(ask)
+
+    def request(self, send: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Like `start`, for a request that changes a step. The run is busy until it has ended."""
+        self.add_busy(1)
+        self._requests.add(task := self.start(send))
+        task.add_done_callback(self._answered)
+        return task
+
+    def _answered(self, task: asyncio.Task[Any]) -> None:
+        self._requests.remove(task)
+        self.add_busy(-1)
+
+    async def requests_ended(self) -> None:
+        """Waits for those that have begun."""
+        if self._requests:
+            await asyncio.wait(self._requests.copy())
 
     def add_busy(self, change: int) -> None:
         """A busy run is not suspended or reported."""
@@ -303,11 +346,19 @@ class Turns:
     async def _take_turn(self) -> bool:
         """Returns False if nothing can be done until there is new input."""
         await self._branches.settled()
-        if self._pauses or self._unanswered:
+        if self._pauses or self._unanswered or self._opening:
             return False
         if (self._has_ended or self._branches.has_ended) and not self.busy:
             self._end_asks(None)
             return False
+        if self._is_leaving:
+            if not (self.busy or self._lease.steps_executing):
+                self._suspension.begin()
+            if self._lease.stopping.is_set() and self._branches.root is None:
+                self._end_asks(None)
+            return False
+        if self._outcomes and self._beginners and self._open_before_timer():
+            return True
         self._overtaken = len(self._beginners)
         if self._outcomes:
             return self._hand_out()
@@ -315,7 +366,7 @@ class Turns:
             return _release(self._cancels)
         self._overtaken = 0
         if self._beginners and not self._branches.has_ended:
-            return _release(self._beginners)
+            return self._begin(self._beginners, max(self.known, self._handed_entries))
         if self._finishers and not self.busy and self._are_all_cancellable() and self._has_code_ended():
             return _release(self._finishers)
         if not self._parked:
@@ -333,6 +384,29 @@ class Turns:
         if self._lease.stopping.is_set() and self._branches.root is None:
             self._end_asks(None)
         return False
+
+    def _open_before_timer(self) -> bool:
+        """If the next outcome is a timer, lets the new waits and sleeps begin. Returns False if no wait does."""
+        place, _, _, index, timer = self._outcomes[0]
+        stored = self.stored.get(timer.entry, {})
+        is_due = stored.get("state") == ("succeeded" if timer.kind == "sleep" else "timed-out")
+        if not (is_due and _waits(timer)) or self._lease.run.get("isCancelled") or self._branches.has_ended:
+            return False
+        # A later execution would hand out the wait's signal before the outcomes that have come since its request.
+        asked_after = 0 if self._highest_place < place else self._hands
+        asks = [each for each in self._beginners if _waits(each) and each.hands_before >= asked_after]
+        if not any(each.kind == "waitFor" and each.turn for each in asks):
+            return False
+        self._overtaken = sum(each not in asks for each in self._beginners[: self._overtaken])
+        self._beginners = [each for each in self._beginners if each not in asks]
+        return self._begin(asks, index)
+
+    def _begin(self, asks: list[Ask], before_entry: int) -> bool:
+        for each in asks:
+            if each.kind == "waitFor" and each.turn and not each.turn.done():
+                each.before_entry = before_entry
+                self._opening.add(each)
+        return _release(asks)
 
     def _are_all_cancellable(self) -> bool:
         return all(each.is_cancellable for each in self._asks.values())
@@ -416,6 +490,15 @@ def _release(asks: list[Ask]) -> bool:
             each.turn.set_result(None)
     asks.clear()
     return True
+
+
+def _waits(ask: Ask) -> bool:
+    return ask.kind in ("sleep", "waitFor")
+
+
+def is_run_cancel(stored: Json) -> bool:
+    """False for what the code itself has cancelled."""
+    return stored.get("state") == "cancelled" and not stored.get("isOwnCancel")
 
 
 def can_go_on(stored: Json) -> bool:

@@ -33,8 +33,7 @@ class WaitGroups:
         if self._branches.root is not None and not self._branches.is_alone:
             if self._sending is None or len(self._gathered) == _GROUP_MAX:
                 self._gathered = []
-                self._turns.add_busy(1)
-                self._sending = self._turns.start(self._send_together(self._gathered))
+                self._sending = self._turns.request(self._send_together(self._gathered))
                 self._sending.add_done_callback(self._sent)
             self._gathered.append(member := _Member(operation, body))
             if stored := (await asyncio.shield(self._sending)).get(member):
@@ -52,7 +51,6 @@ class WaitGroups:
             return {}
 
     def _sent(self, sending: asyncio.Task[dict[_Member, Json]]) -> None:
-        self._turns.add_busy(-1)
         if not sending.cancelled():
             sending.exception()  # All its members may have been cancelled.
 

@@ -17,7 +17,7 @@ import { payloadFields } from '../../../text/payload-fields.js';
 import { RawJson } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
-import { listWaitName, replyName, statusName, waitName } from '../../../worker/steps/step-keys.js';
+import { isTimeName, listWaitName, replyName, statusName, timeName, waitName } from '../../../worker/steps/step-keys.js';
 import { checkStatusSize } from '../../../worker/steps/step-requests.js';
 import { valueForm } from '../../operations/steps.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
@@ -220,7 +220,7 @@ export function storedStepJson({
     ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, fields.value)),
     ...(outcome?.isAccepted && { isAccepted: true }),
     ...retry,
-    ...((kind === 'sleep' || kind === 'waitFor') && state !== 'waiting' && spanJson({ step, outcome })),
+    ...((kind === 'sleep' || kind === 'waitFor' || isTimeName(name)) && state !== 'waiting' && spanJson({ step, outcome })),
     isSeen,
     ...order,
     ...checks,
@@ -602,6 +602,16 @@ export const workerStepRoutes: readonly Route[] = [
         isStatus: true,
       });
     },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/times',
+    id: 'storeTime',
+    summary: `Store the server's time as the step "taskd.now #NUMBER". Its "ended" is that time.`,
+    body: namedObject('TimeRequest', { ...unnamed, number: counter.describe("Counts the run's times"), catchUp }),
+    status: 200,
+    answer: storedStep,
+    handle: (call) => add(call, 'step', { kind: StepKind.STEP_KIND_RESULT, name: timeName(call.body.number) }),
   }),
   route({
     method: 'POST',

@@ -16,6 +16,7 @@ class Signal:
     name: str
     value: Any = None
     after: Duration = 0
+    about: str | None = None
 
 
 @dataclass(frozen=True, order=True)
@@ -30,22 +31,36 @@ class MemoryMailbox:
         self.signals = signals
         self.statuses: list[Any] = []
         self.replies: list[Json] = []
+        self.refused: list[Json] = []
         self._free = sorted(Arrival(milliseconds(each.after), index) for index, each in enumerate(signals))
         self._taken: dict[str, Arrival] = {}
         """By the entries of their waits. A wait that is still open has the signal that will end it."""
 
-    def take(self, wait: str, names: Collection[str], before_ms: float) -> Arrival | None:
+    def take(self, wait: str, names: Collection[str], about: str | None, before_ms: float) -> Arrival | None:
         """Gives the wait the oldest signal that has one of the names."""
         for each in self._free:
-            if self.signals[each.index].name in names and each.at_ms < before_ms:
+            signal = self.signals[each.index]
+            if signal.name in names and signal.about == about and each.at_ms < before_ms:
                 self._free.remove(each)
                 self._taken[wait] = each
                 return each
         return None
 
-    def reply(self, wait: str, value: Any) -> None:
+    def give_back(self, wait: str) -> None:
+        """The wait was cancelled before its signal arrived."""
+        if wait in self._taken:
+            self._free = sorted([*self._free, self._taken.pop(wait)])
+
+    def set_aside(self, wait: str, error: str) -> None:
+        self.refused.append({**self._signal_of(wait), "error": error})
+        del self._taken[wait]
+
+    def reply(self, wait: str, answer: Json) -> None:
+        self.replies.append(self._signal_of(wait) | answer)
+
+    def _signal_of(self, wait: str) -> Json:
         index = self._taken[wait].index
-        self.replies.append({"signal": index, "name": self.signals[index].name, "value": value})
+        return {"signal": index, "name": self.signals[index].name}
 
     def end(self, unread_waits: Collection[str]) -> None:
         """The run succeeds or restarts. The signals of these waits return to the inbox."""

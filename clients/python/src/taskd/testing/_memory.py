@@ -19,6 +19,7 @@ from .._error_fields import error_fields
 from .._errors import AttemptStopped, Cancelled
 from .._lease import Lease
 from .._model import Json
+from .._numbered import time_entry
 from .._packing import json_text, pack
 from .._payloads import Payload
 from .._turns import entry_name, list_entry
@@ -80,6 +81,9 @@ class MemoryRun:
         self._marks = MemoryMarks()
         self._steps: dict[str, Json] = {}
         self._waits: dict[str, _End] = {}
+        self._limits: dict[str, _End] = {}
+        """How each wait for signals ends without one."""
+        self._refusal: Json | None = None
         self._entries = self._taken_entries = self._seen_entries = 0
         self._late_failures = 0
 
@@ -169,20 +173,49 @@ class MemoryRun:
             self.mailbox.statuses.append(Payload.of(body, "value").value())
             return self.answer("steps", {"name": f"taskd.status #{body['number']}"})
         if operation == "replies":
-            self.mailbox.reply(body["wait"], Payload.of(body, "value").value())
+            answer = {"error": body["error"]} if "error" in body else {"value": Payload.of(body, "value").value()}
+            self.mailbox.reply(body["wait"], answer)
             return self.answer("steps", {"name": f"taskd.reply {body['wait']}"})
+        if operation == "times":
+            return self.answer("steps", {"name": time_entry(body["number"]), "ended": self._time_at(self._now_ms)})
+        if operation == "cancels":
+            return self._cancel_part(body)
+        if operation == "signal-refusals":
+            self._refusal = None if self.is_cancelled else body
+            return {"mustLeave": not self.is_cancelled}
         return self._add(operation, body)
 
+    def _time_at(self, at_ms: float) -> str:
+        return datetime.fromtimestamp((self._start_ms + at_ms) / 1000, timezone.utc).isoformat()
+
+    def _cancel_part(self, body: Json) -> Json:
+        name = entry_in(body)
+        # A signal that has arrived has ended its wait.
+        while name in self._waits and "sent" in self._waits[name].change and self._waits[name].due_ms <= self._now_ms:
+            self._end_next_wait()
+        step = self._steps.get(name, {**body, **_signal_fields(body), "state": "waiting"})
+        if step["state"] != "waiting":
+            return step
+        self._waits.pop(name, None)
+        self.mailbox.give_back(name)
+        self._marks.ended(name, {**body, "error": "cancelled"})
+        return self._store(name, {**step, "state": "cancelled", "isOwnCancel": True})
+
+    def _set_aside(self, refusal: Json) -> None:
+        name = refusal["wait"]
+        self.mailbox.set_aside(name, refusal["error"])
+        step = self._store(name, {**self._steps[name], "state": "waiting"})
+        self._waits[name] = self._end_of_wait(name, step.get("signals") or [step["signal"]], step.get("about"))
+
     def _add(self, operation: str, body: Json) -> Json:
-        name = list_entry(body["number"]) if "names" in body else entry_name(body["name"], body.get("number", 1))
+        name = entry_in(body)
         if operation == "waits" and name in self._steps:
             return self._steps[name]
         tries = self._steps.get(name, {}).get("tries", 0) + 1
         value = Payload.of(body, "result").fields("value")
         step = self._store(name, {**body, "kind": _KINDS[operation], "state": "waiting", **value})
         if operation == "waits":
-            step["isChecked"] = True
-            step |= {"signals": body["names"]} if "names" in body else {"signal": body["name"]}
+            step |= _signal_fields({**body, "kind": "waitFor"})
         if "hasUndo" in body:
             self._marks.names.add(name)
         self._marks.ended(name, body)
@@ -200,7 +233,8 @@ class MemoryRun:
         elif self.is_cancelled:
             step["state"] = "cancelled"
         elif operation == "waits":
-            self._waits[name] = self._end_of_wait(name, body)
+            self._limits[name] = self._timer(body.get("until"), body.get("timeoutMs", math.inf), {"state": "timed-out"})
+            self._waits[name] = self._end_of_wait(name, body.get("names") or [body["name"]], body.get("about"))
         else:
             self._waits[name] = self._timer(body.get("until"), body.get("delayMs", 0), {"state": "succeeded"})
         return step
@@ -229,6 +263,9 @@ class MemoryRun:
 
     def resume(self) -> None:
         """Applies the cancel, or else ends the wait that is due first, unless a branch has woken the run."""
+        if refusal := self._refusal:
+            self._refusal = None
+            return self._set_aside(refusal)
         self._seen_entries = self._entries
         for each in self._steps.values():
             each["isSeen"] = True
@@ -273,7 +310,8 @@ class MemoryRun:
         due_ms, change, _ = self._waits.pop(name := self._next_wait())
         if due_ms == math.inf:
             awaited = self._steps[name].get("signals", name)
-            raise AssertionError(f"the run would wait for {awaited!r} forever: add a Signal to `signals`")
+            refused = "".join(f". One was set aside: {each['error']}" for each in self.mailbox.refused[-1:])
+            raise AssertionError(f"the run would wait for {awaited!r} forever: add a Signal to `signals`{refused}")
         self._now_ms = max(self._now_ms, due_ms)
         step = self._steps[name]
         self._store(name, step | (change or self._call(name, step)))
@@ -312,14 +350,13 @@ class MemoryRun:
             self._end_next_wait()
         return [self._steps[each] for each in names]
 
-    def _end_of_wait(self, name: str, body: Json) -> _End:
-        end = self._timer(body.get("until"), body.get("timeoutMs", math.inf), {"state": "timed-out"})
-        before_ms = end.due_ms if "until" in body else end.due_ms + 1
-        if (arrival := self.mailbox.take(name, body.get("names") or [body["name"]], before_ms)) is None:
+    def _end_of_wait(self, name: str, signals: Sequence[str], about: str | None) -> _End:
+        end = self._limits[name]
+        before_ms = end.due_ms if "until" in self._steps[name] else end.due_ms + 1
+        if (arrival := self.mailbox.take(name, signals, about, before_ms)) is None:
             return end
         signal = self.mailbox.signals[arrival.index]
-        sent = datetime.fromtimestamp((self._start_ms + arrival.at_ms) / 1000, timezone.utc).isoformat()
-        change = {"state": "succeeded", "signal": signal.name, "sent": sent}
+        change = {"state": "succeeded", "signal": signal.name, "sent": self._time_at(arrival.at_ms)}
         change |= self._sent_value(signal).copy().fields("value")
         return _End(arrival.at_ms, change, arrival.index)
 
@@ -348,6 +385,17 @@ class MemoryRun:
             name, is_incomplete=is_incomplete, has_undos=has_undos, has_succeeded="error" not in end
         )
         return end
+
+
+def entry_in(body: Json) -> str:
+    """The name of the entry that a request is about."""
+    return list_entry(body["number"]) if "names" in body else entry_name(body.get("name", ""), body.get("number", 1))
+
+
+def _signal_fields(body: Json) -> Json:
+    if body["kind"] != "waitFor":
+        return {}
+    return {"isChecked": True} | ({"signals": body["names"]} if "names" in body else {"signal": body["name"]})
 
 
 def _sent(body: Json) -> Any:

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from datetime import datetime, timezone
 from typing import Any, cast
 from urllib.parse import quote
 
@@ -21,7 +22,7 @@ from .._middleware import Middleware
 from .._model import Json
 from .._processor import Processor
 from .._threads import Threads
-from .._turns import entry_name, list_entry
+from ._memory import entry_in
 
 _SAMPLES_MAX = 20
 _TRIES_MAX = 16
@@ -137,13 +138,15 @@ class _DryLease(Lease):
             return {"steps": [self._stored(kind, each) for kind in ("waits", "sleeps") for each in body[kind]]}
         if operation in ("steps", "sleeps", "waits", "calls", "statuses", "replies"):
             return self._stored(operation, body)
-        return {"mayBegin": False, "roomBytes": sys.maxsize}
+        if operation == "times":
+            return self._stored(operation, body) | {"ended": datetime.now(timezone.utc).isoformat()}
+        if operation == "cancels":
+            return self._stored(operation, body) | {"kind": body["kind"], "state": "cancelled", "isOwnCancel": True}
+        return {"mayBegin": False, "mustLeave": True, "roomBytes": sys.maxsize}
 
     def _stored(self, operation: str, body: Json) -> Json:
         index, self._entries = self._entries, self._entries + 1
-        name = (
-            list_entry(body["number"]) if "names" in body else entry_name(body.get("name", ""), body.get("number", 1))
-        )
+        name = entry_in(body)
         kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")
         state = "waiting" if kind != "step" else "failed" if "error" in body else "succeeded"
         return {**body, "name": name, "kind": kind, "state": state, "value": None, "index": index, "place": index}

@@ -61,7 +61,12 @@ class Options(TypedDict, total=False):
     statuses: list[Any]
     """Gets each value of `set_status`, as it arrives."""
     replies: list[Any]
-    """Gets each reply: `{"signal": index, "name": name, "value": …}`, with the signal's index in `signals`."""
+    """Gets each reply: `{"signal": index, "name": name, "value": …}`, with the signal's index in `signals`.
+
+    One of `reject` has `"error"` instead of `"value"`.
+    """
+    refused_signals: list[Any]
+    """Gets each signal that was set aside: `{"signal": index, "name": name, "error": text}`."""
     unread_signals: list[Signal]
     """Gets the signals that had arrived when the run succeeded, and were not read."""
     restarts: list[Any]
@@ -147,6 +152,7 @@ async def _run(
         options.get("output", []).extend(memory.output.values)
         options.get("statuses", []).extend(memory.mailbox.statuses)
         options.get("replies", []).extend(memory.mailbox.replies)
+        options.get("refused_signals", []).extend(memory.mailbox.refused)
     raise AssertionError(
         f"the run has restarted {_RESTARTS_MAX} times: give it arguments or a signal with which it ends"
     )
