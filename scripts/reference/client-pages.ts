@@ -20,7 +20,8 @@ export const clientSubjects: readonly Subject[] = [
     file: 'client-run-fields.md',
     title: 'Client: the fields of a run',
     introduction: 'Begin with [`Run`](#run). The other types of runs add fields to it, or narrow its state.',
-    names: /^((Ended|Succeeded|Unsuccessful)?Run$|Run(State|WithValue)$|FinalState|Past|Reason|Part(Of|Counts))/,
+    names:
+      /^((Ended|Succeeded|Unsuccessful)?Run$|Run(State|WithValue)$|AwaitedSignal|FinalState|Past|Reason|Part(Of|Counts))/,
   },
   {
     file: 'client-search.md',
@@ -32,7 +33,7 @@ export const clientSubjects: readonly Subject[] = [
     file: 'client-errors.md',
     title: 'Client: errors',
     introduction: 'Begin with [`TaskdError`](#taskderror). A run that did not succeed is a [`RunFailed`](#runfailed).',
-    names: /Error|^Retry$|^RunFailed$/,
+    names: /Error|^Retry$|^RunFailed$|^AskRejected$/,
   },
   {
     file: 'client-runs.md',

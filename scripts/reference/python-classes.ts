@@ -4,7 +4,7 @@ import type { Answer, Fields } from '../../src/model/answers/field.js';
 import { job, recentRun, skip } from '../../src/model/answers/jobs.js';
 import { logLine, output } from '../../src/model/answers/logs.js';
 import { erased, retention, runCount, sentSignal, synced } from '../../src/model/answers/outcomes.js';
-import { partCounts, partOf, run } from '../../src/model/answers/runs.js';
+import { awaitedSignal, partCounts, partOf, run } from '../../src/model/answers/runs.js';
 import { taskInfo, taskWorker } from '../../src/model/answers/tasks.js';
 import { endedStates } from '../../src/model/run.js';
 
@@ -59,10 +59,12 @@ const runEvent: Answer = {
 export const pythonClasses: readonly PythonClass[] = [
   { answer: partOf, required: 'parent index total' },
   { answer: partCounts, required: 'total succeeded failed' },
+  { answer: awaitedSignal, required: 'name due', optional: 'about' },
   {
     answer: run,
     required: 'id app processor job state attempt arguments result error waits_for created ended raw',
-    optional: 'labels is_erased cursor progress status unread_signals restarts has_undo is_undo_incomplete',
+    optional:
+      'labels is_erased cursor progress status unread_signals restarts has_undo is_undo_incomplete refused_signals awaited_signals',
     own: {
       raw,
       cursor: {

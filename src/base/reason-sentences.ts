@@ -38,7 +38,7 @@ const ofRunsAndJobs = {
   mismatch:
     'a worker whose code fits its steps. The code has come to the new step {"step"}, but not to the stored step {"missing"}. Start a worker of the release that has stored it, put the change behind patched, give the new step catchUp, or use "taskctl runs catch-up" to go on anyway. Code that depends on something outside steps looks the same: move that into a step',
   steps: '{waits|, }[, and {more} more]',
-  signal: 'the signal {"name"}[ until {time}]',
+  signal: 'the signal {"name"}[ about {"about"}][ until {time}]',
   child: 'the child of its call {"name"}',
   sleep: 'the end of its sleep {"name"}[ at {time}]',
   stepRetry: 'the next try of its step {"name"}[ at {time}]',

@@ -68,6 +68,7 @@ export type {
   TaskSubmitOptions,
   TaskValue,
 } from '../model/declared-task.js';
+export type { AwaitedSignal } from '../model/generated/answers/runs.js';
 export type { Job, JobDialect, RecentRun, Skip, SkipReason } from '../model/job.js';
 export type { JobAbout } from '../model/job-about.js';
 export type { Dialect, JobDefinition, Submission, Work } from '../model/job-definition.js';
@@ -136,6 +137,7 @@ export type {
   Retention,
   Wiped,
 } from './jobs/apps.js';
+export { AskRejected } from './jobs/ask-rejected.js';
 export type { Budget, BudgetValueOptions, BudgetValuePage, BudgetValuePageOptions } from './jobs/budgets.js';
 export type {
   ApplyOptions,

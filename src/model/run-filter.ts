@@ -51,8 +51,14 @@ export function labelChoicesOf({ labels, labelChoices }: Filter): { name: string
 }
 
 /** False if only shards can have matching runs. @internal */
-export function needsHistory({ states, onlyDeadLetters, failure }: Filter): boolean {
-  return !onlyDeadLetters && !failure && (!states?.length || states.some(isFinal));
+export function needsHistory(filter: Filter): boolean {
+  const { states, onlyDeadLetters, failure } = filter;
+  return !onlyDeadLetters && !failure && !selectsByWait(filter) && (!states?.length || states.some(isFinal));
+}
+
+/** True if the filter has a condition on what a run waits for. @internal */
+export function selectsByWait({ waitsForSignal, waitsAbout, onlyMismatched }: Filter): boolean {
+  return Boolean(waitsForSignal || waitsAbout || onlyMismatched);
 }
 
 /** True if the filter's conditions on the time of the end hold. `endedMs` is undefined for an unfinished run. @internal */

@@ -128,6 +128,14 @@ export function runOf(view: taskd.RunView): Run {
   if (view.progress != null) run.progress = view.progress;
   if (view.status != null) run.encodedStatus = new Uint8Array(view.status);
   if (view.unreadSignals) run.unreadSignals = view.unreadSignals;
+  if (view.refusedSignals) run.refusedSignals = view.refusedSignals;
+  if (view.awaitedSignals.length > 0) {
+    run.awaitedSignals = view.awaitedSignals.map(({ name, about, dueMs }) => ({
+      name: name!,
+      ...(about && { about }),
+      ...(dueMs != null && { dueMs }),
+    }));
+  }
   if (view.restarts) run.restarts = view.restarts;
   if (view.hasMarks) run.hasUndo = true;
   if (view.mayUndo) run.mayUndo = true;

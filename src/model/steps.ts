@@ -67,7 +67,7 @@ export interface RunTimeline {
   /** In the order in which they were stored. */
   readonly steps: readonly RunStep[];
   /** The signals that no `waitFor` has taken yet, oldest first. */
-  readonly inbox: readonly { readonly name: string; readonly sentMs: number }[];
+  readonly inbox: readonly { readonly name: string; readonly about?: string; readonly sentMs: number }[];
   /** The latest attempts that have failed or were lost, oldest first. */
   readonly attempts: readonly PastAttempt[];
   /** Absent if the run was never throttled. */

@@ -8,6 +8,7 @@ export const computableNames: readonly string[] = ['debounce', 'idempotencyKey',
 /** @internal */
 export const declarationBytesMax: number = 64 * 1024;
 const schemaBytesMax = declarationBytesMax / 2;
+const signalNamesBytesMax = declarationBytesMax / 4;
 /** All declarations of a worker are in one message, which may have 1 MiB. */
 const allSchemasBytesMax = 512 * 1024;
 
@@ -40,9 +41,17 @@ export function withFittingSchemas(
   });
 }
 
+/** Null if there are too many to declare. The server then accepts any name. @internal */
+export function declaredSignals(names: readonly string[] | null | undefined): taskd.SignalNames.$Properties | null {
+  if (names == null) return null;
+  const signals = { names: [...new Set(names.map((name) => Buffer.from(name).toString()))].sort() };
+  return taskd.SignalNames.encode(signals).len > signalNamesBytesMax ? null : signals;
+}
+
 /** @internal */
 export function declarationOf(task: DeclaredTask): taskd.TaskDeclaration.$Properties {
   const { submission } = partsOf(task);
+  const signals = partsOf(task).processor['signals'] as object | undefined;
   const computed = computedNames(submission);
   const record = runSubmit(0, withSamples(submission));
   const { timeoutMs, priority, policy, debounce, idempotencyKey, delayMs } = record;
@@ -58,5 +67,6 @@ export function declarationOf(task: DeclaredTask): taskd.TaskDeclaration.$Proper
     idempotencyMs: idempotencyKey ? record.idempotencyMs! : null,
     debounce: debounce ? { ...debounce, ...(computed.includes('debounce') && { key: '' }) } : null,
     delayMs: delayMs ?? 0,
+    signals: declaredSignals(signals && Object.keys(signals)),
   });
 }

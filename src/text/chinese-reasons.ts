@@ -29,7 +29,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   mismatch:
     '代码与其步骤相符的执行器。代码执行到了新步骤 {"step"}，却没有执行到已保存的步骤 {"missing"}。请启动保存该步骤的版本的执行器，用 patched 包住改动，给新步骤加上 catchUp，或用“taskctl runs catch-up”强制继续。依赖步骤之外内容的代码也会如此：请把这部分移入步骤',
   steps: '{waits|、}[，以及另外 {more} 项]',
-  signal: '信号 {"name"}[（截至 {time}）]',
+  signal: '信号 {"name"}[，关于 {"about"}][（截至 {time}）]',
   child: '调用 {"name"} 的子运行',
   sleep: '休眠 {"name"} 结束[（{time}）]',
   stepRetry: '步骤 {"name"} 的下一次尝试[（{time}）]',

@@ -123,6 +123,8 @@ function Conditions({ of: body, labels }: { of: BulkRunsRequest; labels: readonl
     ['textCondition', body.text],
     ['worker', body.worker],
     ['parent', body.parent],
+    ['waitsForSignal', body.waitsForSignal],
+    ['waitsAbout', body.waitsAbout],
     ['state', body.onlyDeadLetters ? text('deadRecords') : body.states?.map((state) => text(state)).join(', ')],
     ['createdSince', since && timeText(since)],
     ['createdUntil', until && timeText(until)],

@@ -19,6 +19,7 @@ export type RunFilter = Readonly<Record<TextFilter, string>> & {
 // biome-ignore format: a kind of filter in each line
 const textFilters = [
   'app', 'job', 'processor', 'key', 'text', 'worker', 'parent',
+  'waitsForSignal', 'waitsAbout',
   // A state or the name of a group of states, and the id of a group of failures.
   'state', 'failure',
   // A key of `periodsMs`, or 'between' for `since` and `until` in the browser's time zone.
@@ -91,7 +92,7 @@ export function labelValues({ label }: RunFilter): Map<string, string[]> {
 
 /** The conditions that have the same form in a query and in the body of a bulk action. Empty ones are left out. */
 function textConditions(filter: RunFilter, nowMs: number): Record<string, string> {
-  const { job, processor, key, text, worker, parent, failure } = filter;
+  const { job, processor, key, text, worker, parent, failure, waitsForSignal, waitsAbout } = filter;
   const { since, until } = timesOf(filter, nowMs);
   // Without any time, a period of the end still selects the runs that have ended.
   const ends = { endedSince: since || (until ? '' : new Date(0).toJSON()), endedUntil: until };
@@ -103,6 +104,8 @@ function textConditions(filter: RunFilter, nowMs: number): Record<string, string
     worker,
     parent,
     failure,
+    waitsForSignal,
+    waitsAbout,
     ...(filter.by === 'end' ? ends : { since, until }),
   };
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== ''));

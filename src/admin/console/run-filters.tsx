@@ -108,7 +108,13 @@ export function RunFilters({ filter, fixed, runs, onChange }: FiltersProps): VNo
   );
 }
 
-const moreFields = { job: 'job', key: 'key', worker: 'worker' } as const;
+const moreFields = {
+  job: 'job',
+  key: 'key',
+  worker: 'worker',
+  waitsForSignal: 'waitsForSignal',
+  waitsAbout: 'waitsAbout',
+} as const;
 
 /** The latest distinct values of all renderings, so that a narrow filter keeps the suggestions of a wider one. */
 function useSeen(values: readonly string[]): string[] {

@@ -157,6 +157,7 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
       {run.progress !== undefined && <Pair title={text('progress')}>{Math.floor(run.progress * 100)} %</Pair>}
       {run.restarts !== undefined && <Pair title={text('restarts')}>{count(run.restarts)}</Pair>}
       {run.unreadSignals !== undefined && <Pair title={text('unreadSignals')}>{count(run.unreadSignals)}</Pair>}
+      {run.refusedSignals !== undefined && <Pair title={text('refusedSignals')}>{count(run.refusedSignals)}</Pair>}
       {throttles && (
         <Pair title={text('throttled')}>
           <span title={shortError(throttles.error)}>{text('throttledTimes', count(throttles.count))}</span>{' '}

@@ -7,7 +7,7 @@ export type Row = { readonly id: string; readonly startMs: number; readonly endM
   | { readonly kind: 'scheduled' | 'queued' | 'backOff'; readonly dueMs?: number }
   | { readonly kind: 'attempt'; readonly attempt: number; readonly past?: Timeline['attempts'][number] }
   | { readonly kind: 'step'; readonly step: TimelineStep }
-  | { readonly kind: 'inbox'; readonly name: string }
+  | { readonly kind: 'inbox'; readonly name: string; readonly about: string | undefined }
 );
 
 const msOf = (at: string | null): number | undefined => (at === null ? undefined : Date.parse(at));
@@ -20,8 +20,8 @@ export function timelineRows(run: Run, { steps, inbox, attempts }: Timeline): Ro
     const endMs = msOf(step.ended ?? run.ended);
     return { id: `step ${index}`, kind: 'step', step, startMs: Date.parse(step.started!), endMs };
   });
-  const signals = inbox.map(({ name, sent }, i): Row => {
-    return { id: `inbox ${i}`, kind: 'inbox', name, startMs: Date.parse(sent!), endMs: Date.parse(sent!) };
+  const signals = inbox.map(({ name, about, sent }, i): Row => {
+    return { id: `inbox ${i}`, kind: 'inbox', name, about, startMs: Date.parse(sent!), endMs: Date.parse(sent!) };
   });
   return [...attemptRows(run, attempts.filter(isOwn), stepRows), ...stepRows, ...signals].sort(
     (a, b) => a.startMs - b.startMs,

@@ -17,7 +17,7 @@ import { changes, EventStreams } from './event-stream.js';
 import { checkSite, tokenAdvice, tokenIn } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
 import { openApi } from './openapi.js';
-import { checked, draining, HttpProblem, problemOf } from './problems.js';
+import { checked, draining, HttpProblem, problemOf, RejectionProblem } from './problems.js';
 import { readBody } from './request-body.js';
 import { type HttpPools, RequestMemory } from './request-memory.js';
 import type { RequestSource } from './request-source.js';
@@ -92,7 +92,7 @@ export class HttpApi {
       if (!response.headersSent) for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
       if (status === 401 && !response.headersSent) response.setHeader('www-authenticate', 'Bearer');
       await send(response, writer, status === 401 && hasProxyPassword(request) ? 403 : status, {
-        error: { code, message },
+        error: { code, message, ...(error instanceof RejectionProblem && error.details) },
       });
     } finally {
       memory.release();

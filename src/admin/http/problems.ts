@@ -18,6 +18,17 @@ export class HttpProblem extends Error {
   }
 }
 
+/** The flow has rejected an ask. */
+export class RejectionProblem extends HttpProblem {
+  /** Further fields of the answer's `error`. */
+  readonly details: object;
+
+  constructor(message: string, runId: string, errorFields: object) {
+    super(422, 'REJECTED', message);
+    this.details = { runId, errorFields };
+  }
+}
+
 export function draining(): HttpProblem {
   return new HttpProblem(503, 'DRAINING', 'this server is shutting down: use another one, or try again');
 }

@@ -35,7 +35,15 @@ export const runState: z.ZodType<RunState> = schemaOf(runStateChoice);
 export const stepKind: z.ZodType<RunStep['kind']> = schemaOf(stepKindChoice);
 export const stepState: z.ZodType<RunStep['state']> = schemaOf(stepStateChoice);
 export const cronDialect: z.ZodType<Dialect> = namedEnum('CronDialect', ['cron', 'quartz', 'spring']);
-export const errorDetail: z.ZodType = namedObject('ErrorDetail', { code: text, message: text });
+export const errorDetail: z.ZodType = namedObject('ErrorDetail', {
+  code: text,
+  message: text,
+  runId: text.optional().describe('With the code REJECTED: the run that has rejected the ask'),
+  errorFields: z
+    .record(text, z.unknown())
+    .optional()
+    .describe('With the code REJECTED: the "name", the "message" and the other fields of the flow\'s error'),
+});
 
 /** The key, the value or a header of a record. */
 export const bytes: z.ZodType<string | { base64: string }> = z

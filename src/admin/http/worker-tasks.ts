@@ -1,9 +1,11 @@
 /** Converts what an HTTP worker's login says about its tasks, with the same checks and defaults as `task()` has. */
+
 import { z } from 'zod';
 import { invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { settingParts, type TaskSettings } from '../../model/declared-task.js';
-import { computableNames, declarationOf } from '../../model/task-declaration.js';
+import { stepNameLengthMax } from '../../model/steps.js';
+import { computableNames, declarationOf, declaredSignals } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { jsonText } from '../../text/json.js';
 import { namedEnum, namedObject } from './named-shapes.js';
@@ -19,12 +21,17 @@ export const taskDeclaration: z.ZodType<object> = namedObject('TaskDeclaration',
     .describe(
       'The settings that are functions of a run\'s arguments. For "debounce", that is its key. With "key", "labels" or "uses", the worker must keep a request to /workers/{worker}/preparations open',
     ),
+  signals: z
+    .array(z.string().min(1).max(stepNameLengthMax))
+    .nullish()
+    .describe('The names of the signals that the task takes. The server then refuses other names. Default: any name'),
   schema: z.unknown().optional().describe('The JSON Schema of the arguments, for people. It is left out above 32 KiB'),
 });
 
 interface DeclarationBody {
   readonly computed?: readonly string[] | null;
   readonly schema?: unknown;
+  readonly signals?: readonly string[] | null;
   readonly debounce?: object;
   readonly timeoutMs?: number | null;
 }
@@ -41,7 +48,7 @@ export function checkedDeclarations(
   return Object.entries(tasks).map(([name, body]) => {
     const what = `task ${shown(name)}`;
     if (!processors.includes(name)) throw invalid(`"tasks" names the ${what}: add it to "processors"`);
-    const { computed, schema, ...constant }: DeclarationBody = checked(taskDeclaration, body, what);
+    const { computed, schema, signals, ...constant }: DeclarationBody = checked(taskDeclaration, body, what);
     try {
       const settings: Record<string, unknown> = workOf(constant);
       for (const each of new Set(computed ?? [])) {
@@ -53,6 +60,7 @@ export function checkedDeclarations(
       return {
         ...declarationOf({ app, name, '~task': parts as object }),
         schema: schema == null ? '' : jsonText(schema),
+        signals: declaredSignals(signals),
       };
     } catch (error) {
       throw isTaskdError(error) ? new TaskdError(error.code, `${what}: ${error.message}`) : error;

@@ -198,7 +198,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   readonly #controls: Controls;
   readonly #pauses: AppPauses;
   readonly #runs: Pick<Runs, 'erasing'>;
-  #isUpgraded = false;
 
   /** @internal */
   constructor(
@@ -218,11 +217,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
 
   /** The release whose replay rules all shards have. Once that is this one, no scheduler is asked again. @internal */
   async clusterRelease(): Promise<Release> {
-    if (!this.#isUpgraded) {
-      const { rules } = await this.#schedulers.ask(anyShard, listApps, { mayBeStale: true, needsRules: true });
-      this.#isUpgraded ||= rules >= ownRelease.rules;
-    }
-    return this.#isUpgraded ? ownRelease : floorRelease;
+    return (await this.#schedulers.isUpgraded()) ? ownRelease : floorRelease;
   }
 
   /** Returns the apps, each with its shards and with what is paused in it. */

@@ -102,7 +102,7 @@ export class Replies {
     limitMs: number,
     signal: AbortSignal,
   ): Promise<taskd.AwaitSignalResponse> {
-    const reply = { shard, jobsTopicId, atLeast: at, wait: true };
+    const reply = { shard, jobsTopicId, atLeast: at, wait: true, takesRejection: true };
     const ask = (pollMs: number): Promise<taskd.AwaitSignalResponse> => {
       const tryMs = pollMs + answerMs;
       const request = { ...reply, waitMs: Math.ceil(pollMs) };

@@ -44,7 +44,7 @@ export function runFilterOf(conditions: RunConditions): taskd.RunFilter.$Propert
   for (const name of Object.keys(conditionNames) as (keyof RunConditions)[]) {
     if (name in conditions && conditions[name] == null) throw refusal(name, shown(conditions[name]));
   }
-  const { labels, states, parent, failure, onlyDeadLetters, withErased } = conditions;
+  const { labels, states, parent, failure, onlyDeadLetters, onlyMismatched, withErased } = conditions;
   const filter: taskd.RunFilter.$Properties = labels === undefined ? {} : labelFilterOf(labels);
   for (const name of texts) if (name in conditions) filter[name] = checkedText(conditions[name], name);
   for (const name of times) if (name in conditions) filter[name] = Math.ceil(instantMs(conditions[name]!, name));
@@ -56,8 +56,10 @@ export function runFilterOf(conditions: RunConditions): taskd.RunFilter.$Propert
   if (parent !== undefined) filter.parents = [parseRunId(parent)];
   if (failure !== undefined) filter.failure = parseFailureId(failure);
   checkBoolean(onlyDeadLetters, 'onlyDeadLetters');
+  checkBoolean(onlyMismatched, 'onlyMismatched');
   checkBoolean(withErased, 'withErased');
   if (onlyDeadLetters) filter.onlyDeadLetters = true;
+  if (onlyMismatched) filter.onlyMismatched = true;
   if (withErased === false) filter.withoutErased = true;
   return filter;
 }

@@ -71,7 +71,11 @@ export class RunSteps {
     const throttled = past.find(({ throttles }) => throttles > 0);
     return {
       steps: stepList(entries, isOver, isIdle).map((listed) => this.#stored(app, listed)),
-      inbox: inbox.map(({ step, appendMs }) => ({ name: step!.name!, sentMs: appendMs! })),
+      inbox: inbox.map(({ step, appendMs }) => ({
+        name: step!.name!,
+        ...(step!.about && { about: step!.about }),
+        sentMs: appendMs!,
+      })),
       attempts: past.filter((each) => each !== throttled).map(pastAttemptOf),
       ...(throttled && { throttles: pastThrottlesOf(throttled) }),
     };

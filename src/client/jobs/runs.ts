@@ -701,7 +701,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * signal while no scheduler is up. If none returns in time, the call rejects with OUTCOME_UNKNOWN, and says that the
    * signal is stored.
    *
-   * Rejects with NOT_FOUND if the run is unknown, with CONFLICT if it has ended, and with QUOTA if its inbox is full.
+   * Rejects with NOT_FOUND if the run is unknown, with CONFLICT if it has ended, and with QUOTA if its inbox is full. It
+   * rejects with INVALID if the run's task has `signals`, and no worker's declaration lists `name`. With `submit`, it
+   * rejects with CONFLICT if the key is free, but its last run is a dead letter that has taken signals.
    */
   async signal(
     run: string | KeyedRun,
@@ -718,7 +720,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * the signal through restarts and to the next run, and waits through outages of the servers. A repeated call with the
    * same `idempotencyKey` gets the same reply, for a day.
    *
-   * Rejects like `signal`, with CONFLICT if the run ends without a reply, and with DEADLINE after `timeoutMs`.
+   * Rejects with `AskRejected` if the flow calls the message's `reject`. Otherwise it rejects like `signal`, with INVALID
+   * if no worker's schema accepts the value, with CONFLICT if the run ends without a reply, and with DEADLINE after
+   * `timeoutMs`.
    */
   async ask<R = unknown>(
     run: string | KeyedRun,

@@ -1,7 +1,7 @@
 import type { Deadline } from '../../link/deadline.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import { type Run, runOf } from '../../model/run.js';
-import { needsHistory } from '../../model/run-filter.js';
+import { needsHistory, selectsByWait } from '../../model/run-filter.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { searchEndedRuns, searchRuns } from '../../net/wire/methods.js';
 import type { RunSources } from './run-lookup.js';
@@ -42,6 +42,7 @@ export async function* searchPages(
   { filter, before: start, countMax = historyPageMax, withPayloads = false, signal }: SearchQuery,
   deadline: Deadline = schedulers.queryDeadline(),
 ): AsyncGenerator<MergedPage, void, undefined> {
+  if (selectsByWait(filter)) await schedulers.checkUpgraded('a condition on what runs wait for', deadline);
   const merge = new SearchMerge(positionOf, start);
   let jobsTopicId = 0;
   let hasHidden = false;

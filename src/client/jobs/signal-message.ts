@@ -1,10 +1,12 @@
 /** Checks and encodes a signal, before anything is sent. */
+
 import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { runSubmit, type Submission, submissionNames } from '../../model/job-definition.js';
 import { encodePayload, isRawBytes, type Payload, ways } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
+import { signalAboutProblem } from '../../model/policy-rules.js';
 import { stepNameLengthMax } from '../../model/steps.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -20,6 +22,11 @@ export interface KeyedRun {
 
 /** The options of `client.signal`. */
 export interface TaskSignalOptions {
+  /**
+   * Ties the signal to one wait, such as the approval of one payment. Only a `waitFor` with the same `about` takes it, and
+   * one with an `about` takes no signal without. It has the limits of a label's value.
+   */
+  readonly about?: string | undefined;
   /**
    * Of all signals to a run with this key, only the first is delivered. The others resolve and change nothing, even
    * shortly after the run has ended. The key also holds for a day across restarts and next runs. At most 256 bytes.
@@ -57,7 +64,7 @@ export interface SignalMessage {
 }
 
 /** @internal */
-export const taskSignalNames: OptionNames<TaskSignalOptions> = { idempotencyKey: true, traceparent: true };
+export const taskSignalNames: OptionNames<TaskSignalOptions> = { about: true, idempotencyKey: true, traceparent: true };
 /** @internal */
 export const signalNames: OptionNames<SignalOptions> = { ...taskSignalNames, submit: true };
 /** @internal */
@@ -77,12 +84,13 @@ export function signalMessage(
   if (typeof name !== 'string' || name === '' || name.length > stepNameLengthMax) {
     throw invalid(`the signal's name is ${shown(name)}: give a text of 1 to ${stepNameLengthMax} characters`);
   }
-  const { idempotencyKey = '', submit } = options;
+  const { about, idempotencyKey = '', submit } = options;
+  if (about !== undefined) checkAbout(about);
   if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
   const value = encodePayload(given, `the contents of signal ${shown(name)}`, codec, ways.signal);
   const form = isRawBytes(given, codec) ? { isBytes: true } : value.length > 0 && { isEncoded: true };
   const traceparent = checkedTraceparent(options.traceparent);
-  const fields = { name, value, idempotencyKey, traceparent: traceparent || null, ...form };
+  const fields = { name, about: about ?? null, value, idempotencyKey, traceparent: traceparent || null, ...form };
   if (typeof target !== 'object' || target === null) {
     if (submit === undefined) return { target, fields, start: undefined };
     throw invalid('submit needs the key of the run: give { app, idempotencyKey } instead of its id');
@@ -92,6 +100,11 @@ export function signalMessage(
   const start =
     submit === undefined ? undefined : runSubmit(0, { traceparent, ...keyedSubmission(target, submit) }, clock, codec);
   return { target: { app: target.app, idempotencyKey: target.idempotencyKey }, fields, start };
+}
+
+function checkAbout(about: unknown): void {
+  const problem = typeof about === 'string' ? signalAboutProblem(about) : `about is ${shown(about)}: give a text`;
+  if (problem !== '') throw invalid(problem);
 }
 
 function keyedSubmission(target: KeyedRun, submission: Submission): Submission {

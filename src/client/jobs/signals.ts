@@ -7,6 +7,7 @@ import { type DeclaredTask, formatOf } from '../../model/declared-task.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, type Payload } from '../../model/payload.js';
 import { failAfter } from '../../runtime/waiting.js';
+import { AskRejected, rejectionOf } from './ask-rejected.js';
 import { Replies } from './replies.js';
 import type { RunSources } from './run-lookup.js';
 import { formatOfId } from './run-lookup.js';
@@ -60,6 +61,7 @@ export class Signals {
       if (reply.step.isBytes) return Buffer.from(bytes);
       const format =
         task === undefined ? await formatOfId(this.#sources, reply.id) : formatOf(task, this.#sources.codec);
+      if (reply.step.isRejection) throw new AskRejected(reply.id, rejectionOf(reply.step, format));
       return decodePayload(bytes, `the contents of the reply of run ${reply.id}`, format);
     };
     const late = (): TaskdError => {

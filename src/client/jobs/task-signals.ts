@@ -77,7 +77,7 @@ export class TaskSignals {
     args: unknown,
     name: string,
     value: unknown,
-    { idempotencyKey, traceparent }: TaskSignalOptions,
+    { about, idempotencyKey, traceparent }: TaskSignalOptions,
   ): Promise<SignalMessage> {
     const noKey = (problem: string, remedy: string): Error =>
       invalid(`task "${task.name}" ${problem}, so a signal can't find its run: ${remedy}`);
@@ -96,7 +96,7 @@ export class TaskSignals {
       throw noKey('has no idempotencyKey for these arguments', 'let its function return a key for them');
     }
     const target = { app: task.app, idempotencyKey: submit.idempotencyKey };
-    return this.#signals.message(target, name, payload, { idempotencyKey, traceparent, submit });
+    return this.#signals.message(target, name, payload, { about, idempotencyKey, traceparent, submit });
   }
 }
 

@@ -35,6 +35,16 @@ export const partCounts: Answer = {
   },
 };
 
+export const awaitedSignal: Answer = {
+  name: 'AwaitedSignal',
+  help: 'A signal that a run waits for',
+  fields: {
+    name: { kind: 'text', help: 'The name of the signal' },
+    about: { kind: 'text', unset: 'absent', help: 'The "about" that the signal must have' },
+    dueMs: { kind: 'time', unset: 'null', help: 'When the wait times out' },
+  },
+};
+
 const link = { of: 'RunLinks', unset: 'undefined' } as const;
 const internal = { only: 'internal', unset: 'absent' } as const;
 
@@ -91,6 +101,10 @@ export const run: Answer = {
       inLibrary: 'It is the value of `setStatus`, decoded like a result. Use `runs.get` or `runs.result`.' },
     unreadSignals: { kind: 'tally', unset: 'absent',
       help: 'The number of signals that the run has ended without reading, if any. Its log names them' },
+    refusedSignals: { kind: 'tally', unset: 'absent',
+      help: "The number of signals that were set aside because no worker's schema accepted their value, if any. The run's log says why" },
+    awaitedSignals: { kind: awaitedSignal, isList: true, unset: 'absent',
+      help: 'Only in a search with "waitsForSignal" or "waitsAbout": the open waits that match, oldest first. At most 100' },
     restarts: { kind: 'tally', unset: 'absent', help: 'How often the flow has restarted, if it has' },
     hasUndo: { kind: 'flag', unset: 'absent',
       help: 'Set while an unfinished run has begun a step or a call with an undo. Only a cancel with "force" skips its undoing' },

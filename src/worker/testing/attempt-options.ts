@@ -80,6 +80,8 @@ export interface TestSignal {
   readonly name: string;
   /** What `waitFor` gives the processor as `value`. */
   readonly value?: unknown;
+  /** Only a `waitFor` with the same `about` takes the signal. */
+  readonly about?: string | undefined;
   /** When the signal is sent, in virtual milliseconds after the run's start. Default: 0. */
   readonly afterMs?: number;
 }
@@ -112,7 +114,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   ...{ key: true, labels: true, fireMs: true, part: true, parts: true, caller: true, after: true },
 };
 
-const signalNames: OptionNames<TestSignal> = { name: true, value: true, afterMs: true };
+const signalNames: OptionNames<TestSignal> = { name: true, value: true, about: true, afterMs: true };
 
 /** False if the first failure ends a run. @internal */
 export const hasRetries = ({ retries, drive }: AttemptOptions): boolean => retries ?? drive !== undefined;

@@ -9,11 +9,18 @@ export interface MailboxOutcome {
   readonly status?: unknown;
   /**
    * The replies in their order. `signal` is an index in the option `signals`, and `name` is that signal's name. The signals
-   * that `drive` sends get the next indexes.
+   * that `drive` sends get the next indexes. After `reject`, `error` is a copy of the error, and `value` is undefined.
    */
-  readonly replies?: readonly { readonly signal: number; readonly name: string; readonly value: unknown }[];
+  readonly replies?: readonly {
+    readonly signal: number;
+    readonly name: string;
+    readonly value: unknown;
+    readonly error?: Error;
+  }[];
   /** How many signals had been sent when the run ended, and were not read. */
   readonly unreadSignals?: number;
+  /** How many signals were set aside, because the task's schema has refused their values. */
+  readonly refusedSignals?: number;
   /** How often the run has restarted. `steps` has only the steps since then. */
   readonly restarts?: number;
 }

@@ -1,5 +1,7 @@
 /** Describes the end of a unit test's run, from the shard's state and from what the run's attempts have thrown. */
+
 import { inEnglish } from '../../base/reason-sentences.js';
+import { rejectionOf } from '../../client/jobs/ask-rejected.js';
 import { stepList } from '../../client/jobs/step-list.js';
 import { isMarking } from '../../model/marks.js';
 import { type PayloadFormat, resultValue } from '../../model/payload.js';
@@ -96,13 +98,17 @@ function mailboxOf({ shard, runs, signals }: Parts, run: RunSnapshot): MailboxOu
   const { status } = shard.detailsOf(run);
   const replies = stored.map(({ signal, reply }) => {
     const { index, fields } = signals.sent.get(signal)!;
-    return { signal: index, name: fields.name!, value: decoded(reply, format) };
+    const outcome = reply.isRejection
+      ? { value: undefined, error: rejectionOf(reply, format) }
+      : { value: decoded(reply, format) };
+    return { signal: index, name: fields.name!, ...outcome };
   });
   const unreadSignals = halt === undefined ? run.unreadSignals : shard.core.views.journal(run.run, 0, 0)!.inbox.length;
   return {
     ...(status && { status: decoded(status, format) }),
     ...(replies.length > 0 && { replies }),
     ...(unreadSignals && { unreadSignals }),
+    ...(run.refusedSignals && { refusedSignals: run.refusedSignals }),
     ...(run.restarts && { restarts: run.restarts }),
   };
 }

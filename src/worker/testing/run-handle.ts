@@ -39,12 +39,12 @@ export function testRunOf(cluster: TestCluster, first: number): TestRun {
       await cluster.advance(ms);
     },
     async signal(name, value, options = {}) {
-      checkOptions(options, 'run.signal', { idempotencyKey: true, submit: true });
-      const { idempotencyKey, submit } = options;
+      checkOptions(options, 'run.signal', { about: true, idempotencyKey: true, submit: true });
+      const { about, idempotencyKey, submit } = options;
       if (submit !== undefined) checkOptions(submit, 'submit', { arguments: true });
       const start = submit && runs.of(first).submission(submit.arguments);
       if (start?.idempotencyKey === '') throw invalid('a child has no next run: leave out submit');
-      cluster.signals.sendNow(first, { name, value }, idempotencyKey, start);
+      cluster.signals.sendNow(first, { name, value, about }, idempotencyKey, start);
       cluster.decide();
     },
     async cancel(options = {}) {

@@ -22,6 +22,7 @@ export interface TestRun {
     name: string,
     value?: unknown,
     options?: {
+      readonly about?: string | undefined;
       readonly idempotencyKey?: string | undefined;
       readonly submit?: { readonly arguments?: unknown } | undefined;
     },

@@ -53,10 +53,10 @@ export class TestSignals {
     this.#send(this.#numbered(signal, idempotencyKey), byKey ?? { run });
   }
 
-  #numbered({ name, value }: TestSignal, idempotencyKey?: string): Numbered {
+  #numbered({ name, value, about }: TestSignal, idempotencyKey?: string): Numbered {
     const index = this.#count++;
     const sources = { clock: this.#clock, codec: this.#runs.codec };
-    return { index, fields: signalMessage(sources, '', name, value, { idempotencyKey }).fields };
+    return { index, fields: signalMessage(sources, '', name, value, { about, idempotencyKey }).fields };
   }
 
   #send(signal: Numbered, target: taskd.RunSignal.$Properties): void {

@@ -1,6 +1,7 @@
 """Client and worker for the task scheduler taskd, over its HTTP API."""
 
 from ._answers import (
+    AwaitedSignal,
     Budget,
     BudgetLimits,
     Erased,
@@ -22,6 +23,7 @@ from ._batch import Batch
 from ._client import AsyncClient, Client
 from ._context import AsyncContext, Context
 from ._errors import (
+    AskRejected,
     AttemptStopped,
     Cancelled,
     CertificateError,
@@ -55,11 +57,13 @@ from ._task import Task, declare_task
 from ._worker import Worker
 
 __all__ = [
+    "AskRejected",
     "AsyncClient",
     "AsyncContext",
     "AsyncMessage",
     "Attempt",
     "AttemptStopped",
+    "AwaitedSignal",
     "Batch",
     "Budget",
     "BudgetLimits",

@@ -93,6 +93,26 @@ def part_counts_of(raw: dict[str, Any]) -> PartCounts:
 
 
 @dataclass(frozen=True)
+class AwaitedSignal:
+    """A signal that a run waits for."""
+
+    name: str
+    """The name of the signal."""
+    due: datetime | None
+    """When the wait times out."""
+    about: str | None = None
+    """The `about` that the signal must have."""
+
+
+def awaited_signal_of(raw: dict[str, Any]) -> AwaitedSignal:
+    return AwaitedSignal(
+        name=raw["name"],
+        due=time_of(raw["due"]),
+        about=raw.get("about"),
+    )
+
+
+@dataclass(frozen=True)
 class Run:
     """A run, as it was when the server answered."""
 
@@ -150,6 +170,12 @@ class Run:
     """
     is_undo_incomplete: bool = False
     """Set if the run has ended without success, and some of its work may not be undone. `error` says which."""
+    refused_signals: int = 0
+    """The number of signals that were set aside because no worker's schema accepted their value, if any. The run's
+    log says why.
+    """
+    awaited_signals: list[AwaitedSignal] = field(default_factory=list)
+    """Only in a search with `waitsForSignal` or `waitsAbout`: the open waits that match, oldest first. At most 100."""
     _: KW_ONLY
     attempts_max: int = field(default=0, repr=False)
     """How many attempts the run may use."""
@@ -240,6 +266,8 @@ def run_of(raw: dict[str, Any]) -> Run:
         restarts=raw.get("restarts", 0),
         has_undo=raw.get("hasUndo", False),
         is_undo_incomplete=raw.get("isUndoIncomplete", False),
+        refused_signals=raw.get("refusedSignals", 0),
+        awaited_signals=[awaited_signal_of(each) for each in raw.get("awaitedSignals", ())],
         attempts_max=raw.get("attemptsMax", 0),
         priority=raw.get("priority", 0),
         delays=[duration_of(each) for each in raw.get("delaysMs", ())],
@@ -871,6 +899,16 @@ class RunSelector(TypedDict, total=False):
     """Only runs that the worker with this id has, or had last."""
     failure: str
     """Only the runs of the group of failures with this id: dead letters, and runs that wait for a retry."""
+    waits_for_signal: str
+    """Only unfinished runs with an open `waitFor` that takes a signal with this name. A search shows these waits in
+    `awaitedSignals`.
+    """
+    waits_about: str
+    """Only unfinished runs with an open `waitFor` that has this `about`. With `waits_for_signal`, it must be the
+    same wait.
+    """
+    only_mismatched: bool
+    """True: only runs that are held because their worker's code doesn't fit their stored steps."""
     since: datetime
     """Only runs that were created at this time or later."""
     until: datetime

@@ -219,6 +219,7 @@ class Client:
         name: str,
         value: Any = None,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
     ) -> None: ...
@@ -231,6 +232,7 @@ class Client:
         value: Any = None,
         /,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
     ) -> SentSignal: ...
     def signal(
@@ -239,17 +241,21 @@ class Client:
         name: Any,
         value: Any = None,
         *rest: Any,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
     ) -> SentSignal | None:
         """Sends a value to the run's `wait_for`. It is kept if the run doesn't wait yet.
 
-        If `run` is a `RunKey` that no run has, `submit` is submitted with that key first.
+        `about` ties the signal to one wait: only a `wait_for` with the same `about` takes it.
+
+        If `run` is a `RunKey` that no run has, `submit` is submitted with that key first. That raises `Conflict` if
+        the key's last run is a dead letter that has taken signals.
 
         With a task and its arguments, the signal goes to the run that has their `idempotency_key`, and starts one if
         the key is free. A signal that doesn't fit the task's `signals` raises `InvalidRequest`, and nothing is stored.
         """
-        signal = self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        signal = self._perform(outgoing(run, (name, value, *rest), about, idempotency_key, submit))
         return signal.sent(self._send(signal.request()))
 
     @overload
@@ -259,6 +265,7 @@ class Client:
         name: str,
         value: Any = None,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
         timeout: Duration | None = None,
@@ -273,6 +280,7 @@ class Client:
         value: Any = None,
         /,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         timeout: Duration | None = None,
         returns: Any = None,
@@ -283,6 +291,7 @@ class Client:
         name: Any,
         value: Any = None,
         *rest: Any,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
         timeout: Duration | None = None,
@@ -293,8 +302,11 @@ class Client:
         It follows the signal to the run that reads it, and raises `Conflict` if that ends without replying. After
         `timeout`, it raises `ResultTimeout`, and the signal stays. With the same `idempotency_key`, another call
         sends no second signal, and gets the first one's reply for a day.
+
+        It raises `AskRejected` if the flow calls the message's `reject`, and `InvalidRequest` if no worker accepts
+        the value.
         """
-        signal = self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        signal = self._perform(outgoing(run, (name, value, *rest), about, idempotency_key, submit))
         with ReplyWait(signal, timeout) as wait:
             while not wait.is_over(answer := self._send(wait.request())):
                 pass
@@ -617,6 +629,7 @@ class AsyncClient:
         name: str,
         value: Any = None,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
     ) -> None: ...
@@ -629,6 +642,7 @@ class AsyncClient:
         value: Any = None,
         /,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
     ) -> SentSignal: ...
     async def signal(
@@ -637,10 +651,11 @@ class AsyncClient:
         name: Any,
         value: Any = None,
         *rest: Any,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
     ) -> SentSignal | None:
-        signal = await self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        signal = await self._perform(outgoing(run, (name, value, *rest), about, idempotency_key, submit))
         return signal.sent(await self._send(signal.request()))
 
     @overload
@@ -650,6 +665,7 @@ class AsyncClient:
         name: str,
         value: Any = None,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
         timeout: Duration | None = None,
@@ -664,6 +680,7 @@ class AsyncClient:
         value: Any = None,
         /,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         timeout: Duration | None = None,
         returns: Any = None,
@@ -674,12 +691,13 @@ class AsyncClient:
         name: Any,
         value: Any = None,
         *rest: Any,
+        about: str | None = None,
         idempotency_key: str | None = None,
         submit: Submission | None = None,
         timeout: Duration | None = None,
         returns: Any = None,
     ) -> Any:
-        signal = await self._perform(outgoing(run, (name, value, *rest), idempotency_key, submit))
+        signal = await self._perform(outgoing(run, (name, value, *rest), about, idempotency_key, submit))
         with ReplyWait(signal, timeout) as wait:
             while not wait.is_over(answer := await self._poll_reply(wait)):
                 pass

@@ -81,6 +81,22 @@ class StepCancelled(TaskdError):
         return f"{self.name!r} was cancelled by the code"
 
 
+class AskRejected(TaskdError):
+    """The flow has answered an `ask` with the message's `reject`. `run_id` is its run. taskd has not failed."""
+
+    def __init__(self, message: str, run_id: str) -> None:
+        super().__init__(message, run_id)
+        self.message, self.run_id, self.code = message, run_id, "REJECTED"
+
+    @property
+    def cause(self) -> BaseException | None:
+        """A copy of the flow's error, with its class, its fields and its own `__cause__`."""
+        return self.__cause__
+
+    def __str__(self) -> str:
+        return self.message
+
+
 class StepFailed(TaskdError):
     """A step or a child has failed for good. If the processor doesn't catch this, the run becomes a dead letter."""
 

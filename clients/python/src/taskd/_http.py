@@ -15,7 +15,9 @@ from urllib.parse import quote
 
 from ._connection import Response
 from ._endpoint import Endpoint, endpoints_of
+from ._error_fields import error_from
 from ._errors import (
+    AskRejected,
     Conflict,
     InvalidRequest,
     NotAllowed,
@@ -149,10 +151,14 @@ class _Tries:
         except (ValueError, KeyError, TypeError):
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
+        if code == "REJECTED":
+            raise AskRejected(message, value["error"]["runId"]) from error_from(value["error"]["errorFields"])
         raise error_of(response.status, code, message)
 
     def pause_after(self, error: TaskdError) -> float:
         """Returns the seconds before the next try, or raises `error` if there is none."""
+        if isinstance(error, AskRejected):
+            raise error
         response = self._response
         if response is None or response.status in (502, 503, 504):
             self._server.leave(self._endpoint)

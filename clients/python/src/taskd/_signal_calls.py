@@ -50,9 +50,15 @@ class Outgoing:
 
 
 def outgoing(
-    target: str | RunKey | Submittable[Any], given: tuple[Any, ...], key: str | None, submit: Submission | None
+    target: str | RunKey | Submittable[Any],
+    given: tuple[Any, ...],
+    about: str | None,
+    key: str | None,
+    submit: Submission | None,
 ) -> Generator[Request, Any, Outgoing]:
     """`given` has the parameters after the target: the name and the value, and for a task, first its arguments."""
+    if not isinstance(about, str | None):
+        raise InvalidRequest(f"about is {about!r}: give a text")
     if isinstance(target, Submittable):
         if submit is not None or len(given) > 3 or not isinstance(given[1], str):
             raise TypeError(f"after the task {target.name!r}, give its arguments, the signal's name, and its value")
@@ -69,6 +75,8 @@ def outgoing(
     is_for_task = isinstance(target, Submittable)
     app = target._app if isinstance(target, Submittable) else target.app if isinstance(target, RunKey) else None
     body = {"name": name, **payload.fields("value")} | ({} if submit is None else {"submit": body_of(submit, app)})
+    if about is not None:
+        body["about"] = about
     return Outgoing(path, body if key is None else {**body, "idempotencyKey": key}, is_for_task, app)
 
 

@@ -48,6 +48,10 @@ class SignalTypes:
         self._converter = Converter(self._names, checks_plain=True)
         self._types: dict[str, Any] = {}
 
+    @property
+    def names(self) -> list[str]:
+        return sorted(self._written)
+
     def check_name(self, name: str) -> None:
         if name not in self._written:
             similar = [f"did you mean {each!r}?" for each in difflib.get_close_matches(name, self._written, 1)]

@@ -121,16 +121,30 @@ class Task(Processor[P, R]):
     async def asubmit_many(self, arguments: Iterable[Any]) -> list[str]:
         return await self._destination.async_client.submit_many(self, arguments)
 
-    def signal(self, arguments: Any, name: str, value: Any = None, *, idempotency_key: str | None = None) -> SentSignal:
+    def signal(
+        self,
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        *,
+        about: str | None = None,
+        idempotency_key: str | None = None,
+    ) -> SentSignal:
         """Sends a signal to the run that has the key of these arguments, and starts that run if the key is free."""
         client = self._destination.client
-        return client.signal(self, arguments, name, value, idempotency_key=idempotency_key)
+        return client.signal(self, arguments, name, value, about=about, idempotency_key=idempotency_key)
 
     async def asignal(
-        self, arguments: Any, name: str, value: Any = None, *, idempotency_key: str | None = None
+        self,
+        arguments: Any,
+        name: str,
+        value: Any = None,
+        *,
+        about: str | None = None,
+        idempotency_key: str | None = None,
     ) -> SentSignal:
         client = self._destination.async_client
-        return await client.signal(self, arguments, name, value, idempotency_key=idempotency_key)
+        return await client.signal(self, arguments, name, value, about=about, idempotency_key=idempotency_key)
 
     def ask(
         self,
@@ -138,13 +152,16 @@ class Task(Processor[P, R]):
         name: str,
         value: Any = None,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         timeout: Duration | None = None,
         returns: Any = None,
     ) -> Any:
         """Like `signal`, but waits for the flow's reply, and returns it. See `Client.ask`."""
         client, key = self._destination.client, idempotency_key
-        return client.ask(self, arguments, name, value, idempotency_key=key, timeout=timeout, returns=returns)
+        return client.ask(
+            self, arguments, name, value, about=about, idempotency_key=key, timeout=timeout, returns=returns
+        )
 
     async def aask(
         self,
@@ -152,12 +169,15 @@ class Task(Processor[P, R]):
         name: str,
         value: Any = None,
         *,
+        about: str | None = None,
         idempotency_key: str | None = None,
         timeout: Duration | None = None,
         returns: Any = None,
     ) -> Any:
         client, key = self._destination.async_client, idempotency_key
-        return await client.ask(self, arguments, name, value, idempotency_key=key, timeout=timeout, returns=returns)
+        return await client.ask(
+            self, arguments, name, value, about=about, idempotency_key=key, timeout=timeout, returns=returns
+        )
 
     def _bind(self, arguments: Payload) -> Bound:
         try:
@@ -238,7 +258,8 @@ class Task(Processor[P, R]):
 
     def _declared(self) -> Json:
         """Returns the declaration for the worker's login."""
-        return declaration_of(self._app, self.name, self._of_run, self._signature.schema())
+        declaration = declaration_of(self._app, self.name, self._of_run, self._signature.schema())
+        return declaration if self._signals is None else {**declaration, "signals": self._signals.names}
 
     def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
         arguments, bound = self._carried(arguments)

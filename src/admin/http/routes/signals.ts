@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
+import { AskRejected, rejectionOf } from '../../../client/jobs/ask-rejected.js';
 import { formatTicket, parseTicket, type ReplyTicket } from '../../../client/jobs/replies.js';
 import type { KeyedRun, SignalOptions } from '../../../client/jobs/signal-message.js';
 import type { AcceptedSignal } from '../../../client/jobs/signal-sender.js';
@@ -8,9 +9,11 @@ import { attached } from '../../../model/values/detached.js';
 import { payloadFields } from '../../../text/payload-fields.js';
 import { valueForm } from '../../operations/steps.js';
 import { schemaOf, shapeOf } from '../answer-shapes.js';
+import { errorFieldsOf } from '../error-fields.js';
 import { flaggedValueIn } from '../given-payload.js';
 import { namedObject } from '../named-shapes.js';
 import { answered, payload, requested } from '../payload-shapes.js';
+import { RejectionProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { signalSubmission, waitMs } from '../shapes.js';
 import { standIn } from '../stand-ins.js';
@@ -20,6 +23,7 @@ const text = z.string();
 
 const signalFields = {
   name: text.describe("The name of the signal, as in the processor's waitFor"),
+  about: text.optional().describe('Ties the signal to one wait: only a waitFor with the same "about" takes it'),
   ...requested({ value: z.unknown().optional().describe('Any JSON value') }),
   idempotencyKey: text.optional().describe('Of several signals to a run with this key, only the first takes effect'),
   submit: signalSubmission
@@ -53,11 +57,11 @@ const byKey = ({ path }: ApiCall): KeyedRun => ({ app: path['app']!, idempotency
 
 /** The arguments of `runs.signal` that follow the run. */
 function signalOf({ body, traceparent }: SignalCall): [string, Uint8Array | undefined, SignalOptions] {
-  const { name, value, idempotencyKey } = body;
+  const { name, about, value, idempotencyKey } = body;
   const submit = body.submit && submissionOf(body.submit, traceparent);
   // Bytes that are not marked as encoded are sent as bytes.
   const given = value === undefined ? undefined : flaggedValueIn('value', value).value;
-  return [name, given, definedFields({ idempotencyKey, submit, traceparent })];
+  return [name, given, definedFields({ about, idempotencyKey, submit, traceparent })];
 }
 
 function deliver(call: SignalCall, run: string | KeyedRun, wantsReply: boolean): Promise<AcceptedSignal> {
@@ -82,6 +86,10 @@ async function replyJson(
   const { replies } = client.runs.signals;
   const reply = await replies.wait(ticket, ms, gone, isFresh);
   if (reply === undefined) return { isReplied: false };
+  if (reply.step.isRejection) {
+    const { message } = new AskRejected(reply.id, rejectionOf(reply.step, undefined));
+    throw new RejectionProblem(message, reply.id, errorFieldsOf(reply.step));
+  }
   const { bytes, fullBytes } = await replies.load(reply);
   const whole =
     fullBytes === undefined
@@ -150,7 +158,7 @@ export const signalRoutes: readonly Route[] = [
     path: '/replies/{ticket}',
     id: 'getReply',
     summary:
-      'Wait for the reply to an ask. Repeat this until "isReplied" is true. The status 409 says that none will come.',
+      'Wait for the reply to an ask. Repeat this until "isReplied" is true. The status 409 says that none will come, and 422 that the flow has rejected the signal.',
     query: replyQuery,
     status: 200,
     answer: namedObject('Reply', replyFields),

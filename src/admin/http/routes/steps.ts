@@ -68,7 +68,7 @@ export const stepRoutes: readonly Route[] = [
         }),
       ),
       inbox: z
-        .array(namedObject('PendingSignal', { name: text, sent: time }))
+        .array(namedObject('PendingSignal', { name: text, about: text.optional(), sent: time }))
         .describe('The signals that no waitFor has taken'),
       attempts: z
         .array(
@@ -87,7 +87,7 @@ export const stepRoutes: readonly Route[] = [
       const { steps, inbox, attempts, throttles } = await client.runs.storedTimeline(path['id']!);
       return {
         steps: steps.map((each) => ({ ...stepHeadJson(each), outcome: stepOutcome(each) })),
-        inbox: inbox.map(({ name, sentMs }) => ({ name, sent: isoInstant(sentMs) })),
+        inbox: inbox.map(({ name, about, sentMs }) => ({ name, about, sent: isoInstant(sentMs) })),
         attempts: attempts.map(({ attempt, startedMs, endedMs, retryMs, isLost, error, errorClass }) => ({
           ...{ attempt, isLost, error, ...(errorClass && { errorClass }) },
           ...{ started: isoInstant(startedMs), ended: isoInstant(endedMs), retry: isoInstant(retryMs) },

@@ -23,6 +23,9 @@ export interface RunFilterFlags {
   readonly parent?: string;
   readonly worker?: string;
   readonly failure?: string;
+  readonly waitsForSignal?: string;
+  readonly waitsAbout?: string;
+  readonly onlyMismatched?: true;
   readonly since?: number;
   readonly until?: number;
   readonly endedSince?: number;
@@ -71,6 +74,12 @@ export function addRunFilter(command: Command, states: readonly RunState[], flag
     .option('--parent <id>', `${only} that are children or parts of this run`, parseRunId)
     .option('--worker <id>', `${only} that this worker has, or had last`)
     .option('--failure <id>', `${only} of this group from "dlq failures"`);
+  if (states.includes('SCHEDULED')) {
+    command
+      .option('--waits-for-signal <name>', `${only} that wait for a signal with this name`)
+      .option('--waits-about <id>', `${only} that wait for a signal about this`)
+      .option('--only-mismatched', `${only} that are held because their worker's code doesn't fit their steps`);
+  }
   if (states.length > 1)
     command.option('--state <list>', `${only} in these states: ${states.join(', ')}`, parseStates(states));
   if (!command.options.some(({ long }) => long === '--since')) {
@@ -94,7 +103,7 @@ export async function conditionsOf(
   flags: RunFilterFlags,
 ): Promise<RunConditions> {
   const { state, job, processor, key, label, text, parent, worker, failure, onlyDeadLetters, withoutErased } = flags;
-  const { since, until, endedSince, endedUntil } = flags;
+  const { since, until, endedSince, endedUntil, waitsForSignal, waitsAbout, onlyMismatched } = flags;
   const times = {
     'created since': since,
     'created before': until,
@@ -107,6 +116,7 @@ export async function conditionsOf(
   return definedFields({
     job: job === undefined || app === undefined ? job : (await jobNames(client, app, job))[1],
     ...{ states: state, processor, key, labels: label, text, parent, worker, failure, onlyDeadLetters },
+    ...{ waitsForSignal, waitsAbout, onlyMismatched },
     ...{ sinceMs: since, untilMs: until, endedSinceMs: endedSince, endedUntilMs: endedUntil },
     withErased: withoutErased && false,
   });

@@ -95,6 +95,7 @@ export function addRunSearch(runs: Command, withSession: WithSession): void {
 Examples:
   taskctl runs search --label tenant=acme
   taskctl runs search --app shop --label tenant=acme --label document=d7 --state dead
+  taskctl runs search --app shop --waits-for-signal approval
   taskctl runs search --key customer-7 --since "1d ago" --json | jq '.[].result'
 
 With --json, each run has its arguments, its result and its cursor.`,

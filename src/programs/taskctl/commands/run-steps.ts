@@ -11,11 +11,12 @@ import { type Column, cut } from '../../../text/output.js';
 import { counted, duration, parseRunId } from '../../../text/quantities.js';
 import { distance, pastDistance } from '../../../text/shown-instants.js';
 import { appName, processorName } from '../new-names.js';
-import { runIdArgument } from './runs.js';
+import { runIdArgument, signalText } from './runs.js';
 import type { WithSession } from './session.js';
 import { labelOption, type StartFlags, startOptions } from './setting-flags.js';
 
 interface SignalFlags extends StartFlags {
+  readonly about?: string;
   readonly app?: string;
   readonly idempotencyKey?: string;
   readonly signalKey?: string;
@@ -44,7 +45,7 @@ Examples:
         if (output.isJson) for (const step of steps) json.set(step, await stepJson(step));
         output.list(steps, stepColumns(nowMs), (step) => json.get(step), `run ${id} has no stored steps`);
         if (inbox.length > 0) {
-          const names = [...new Set(inbox.map(({ name }) => name))];
+          const names = [...new Set(inbox.map(signalText))];
           const shown = [...names.slice(0, namesMax), ...(names.length > namesMax ? ['…'] : [])].join(', ');
           output.note(`the inbox has ${counted(inbox.length, 'signal')} that no wait has taken: ${shown}`);
         }
@@ -63,6 +64,7 @@ Examples:
     .argument('[name]', "the name of the signal, as in the processor's waitFor")
     .argument('[value]', 'JSON, @FILE with JSON in it, or - for standard input')
     .description('send a signal to a run; returns once it is on disk')
+    .option('--about <id>', 'only a waitFor with the same about takes the signal')
     .option('--app <name>', 'with --idempotency-key: the app of the run')
     .option('--idempotency-key <key>', 'the run that has this key, instead of an id', parseKey)
     .option('--signal-key <key>', 'of several signals to a run with this key, only the first takes effect', parseKey)
@@ -74,6 +76,7 @@ Examples:
       `
 Examples:
   taskctl runs signal 3:1742 approved
+  taskctl runs signal 3:1742 approval true --about call-7
   taskctl runs signal 3:1742 packed '{"box":7}'
   taskctl runs signal --app shop --idempotency-key order-17 packed @box.json --signal-key event-5
   taskctl runs signal --app shop --idempotency-key order-18 paid --submit order --args '{"id":18}'
@@ -101,6 +104,7 @@ If the run doesn't wait for the signal yet, it is kept in the run's inbox.`,
         const target = id ?? { app: await appName(client, app!), idempotencyKey: idempotencyKey! };
         const processor = submit === undefined ? undefined : await processorName(client, app!, submit);
         await client.runs.signal(target, name, value, {
+          about: flags.about,
           idempotencyKey: signalKey,
           submit: processor === undefined ? undefined : { processor, ...startOptions(flags) },
         });

@@ -371,6 +371,7 @@ export function runIdArgument(name = '<id>'): Argument {
 /** The column LABELS is there only if one of the `runs` has labels, or was erased. */
 export function runColumns(nowMs: number, runs: readonly Run[]): Column<Run>[] {
   const labelsCell = ({ labels, isErased }: Run): string => (isErased ? '(erased)' : labels ? labelsText(labels) : '-');
+  const awaitedCell = ({ awaitedSignals = [] }: Run): string => awaitedSignals.map(signalText).join(', ');
   return [
     ['ID', (run) => run.id],
     ['STATE', (run) => run.state],
@@ -381,9 +382,13 @@ export function runColumns(nowMs: number, runs: readonly Run[]): Column<Run>[] {
     ['TOOK', (run) => (run.endedMs === 0 || run.startedMs === 0 ? '-' : duration(run.endedMs - run.startedMs))],
     ['WORKER', (run) => run.workerId || '-'],
     ...(runs.some((run) => run.labels ?? run.isErased) ? [['LABELS', labelsCell, 'prose'] as const] : []),
+    ...(runs.some((run) => run.awaitedSignals) ? [['WAITS FOR', awaitedCell, 'prose'] as const] : []),
     ['ERROR', (run) => shortError(run.error), 'prose'],
   ];
 }
+
+export const signalText = ({ name, about }: { readonly name: string; readonly about?: string }): string =>
+  about === undefined ? name : `${name} about ${about}`;
 
 /** A run in text output. */
 export function runFields(run: Run, nowMs: number): Record<string, unknown> {

@@ -6,6 +6,7 @@ import {
   replayRulesBudgets,
   replayRulesCentre,
   replayRulesCheckpoints,
+  replayRulesConversations,
   replayRulesDecisions,
   replayRulesDeclarations,
   replayRulesDeploys,
@@ -337,7 +338,9 @@ export class Replayer {
       case RecordType.RUN_SIGNAL: {
         const signal = this.#command(taskd.RunSignal, value, offset);
         const outcome = signal !== undefined && this.#signals.apply(signal, offset, appendMs);
-        return typeof outcome === 'boolean' ? outcome : state.refuse(offset, outcome.code, outcome.message);
+        if (typeof outcome === 'boolean') return outcome;
+        state.verdicts.set(offset, { accepted: false, ...outcome });
+        return false;
       }
       // Runs.
       case RecordType.RUN_CANCEL: {
@@ -495,6 +498,8 @@ export class Replayer {
       case RecordType.TASK_DECLARED: {
         const message = this.#decision(taskd.TaskDeclared, value);
         if (message !== undefined) state.observer?.declarations.settled(message);
+        if (message?.ofWorkers != null && state.rules >= replayRulesConversations)
+          return state.tasks.regrouped(message);
         if (message === undefined || !state.limitChanges.declared(message, offset, appendMs)) return false;
         state.observer?.preparations.declared(state.tasks.find(message.appId, message.name)!);
         return true;

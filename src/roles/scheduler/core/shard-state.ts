@@ -59,6 +59,7 @@ import { Throttles } from './runs/throttles.js';
 import { Traces } from './runs/traces.js';
 import { Calls } from './steps/calls.js';
 import { Compensations } from './steps/compensations.js';
+import { mayBeDeadConversation } from './steps/dead-conversations.js';
 import { Journals } from './steps/journals.js';
 import { Receipts } from './steps/receipts.js';
 import { timelineOf } from './steps/timeline.js';
@@ -151,8 +152,9 @@ class Verdicts {
     for (const [offset, verdict] of this.#verdicts) yield { offset, ...verdict };
   }
 
-  restore({ offset, accepted, code, message, hint }: taskd.SavedVerdict): void {
-    this.set(offset, { accepted, code, message, ...(hint !== '' && { hint: hint as ReasonCode }) });
+  restore({ offset, accepted, code, message, hint, deadLetter }: taskd.SavedVerdict): void {
+    const details = { ...(hint !== '' && { hint: hint as ReasonCode }), ...(deadLetter != null && { deadLetter }) };
+    this.set(offset, { accepted, code, message, ...details });
   }
 }
 
@@ -283,7 +285,9 @@ export class ShardState {
 
   /** Returns the app's idempotency keys, in order to add one. */
   idempotencyKeysOf(app: App): IdempotencyKeys {
-    return (app.idempotencyKeys ??= new IdempotencyKeys(this.runs, this.relations.keys, app.id));
+    return (app.idempotencyKeys ??= new IdempotencyKeys(this.runs, this.relations.keys, app.id, (row) =>
+      mayBeDeadConversation(this, row),
+    ));
   }
 
   /** How many idempotency keys an app may have under the replay rules in force. */

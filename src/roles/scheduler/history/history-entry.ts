@@ -81,11 +81,11 @@ function rareFields(
   trailers: RunDetails['trailers'],
 ): ReturnType<typeof encodeBriefly> | undefined {
   const { links, stops, isErased, outputLeases, policy, idempotencyKey, idempotencyMs, progress } = run;
-  const { unreadSignals = 0, restarts = 0 } = run;
+  const { unreadSignals = 0, refusedSignals = 0, restarts = 0 } = run;
   if (
     (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status ?? trailers ?? run.undoLeft) ===
       undefined &&
-    stops + unreadSignals + restarts === 0 &&
+    stops + unreadSignals + refusedSignals + restarts === 0 &&
     !isErased
   )
     return undefined;
@@ -102,6 +102,7 @@ function rareFields(
     unreadSignals: unreadSignals || null,
     restarts: restarts || null,
     isUndoIncomplete: run.undoLeft !== undefined || null,
+    refusedSignals: refusedSignals || null,
     outputCount: outputCount(outputLeases) || null,
     outputLeases: outputLeases === undefined ? null : [...outputLeases],
   });

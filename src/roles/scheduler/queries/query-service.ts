@@ -496,12 +496,19 @@ async function withOutcomes(
 }
 
 /** Throws the scheduler's reason if it has refused the command at `offset`. */
-export function checkAccepted({ core }: ShardDriver, offset: number): void {
+export function checkAccepted({ shard, core }: ShardDriver, offset: number): void {
   const verdict = core.views.verdict(offset);
+  if (verdict?.deadLetter !== undefined) throw deadConversation(formatRunId(shard, verdict.deadLetter));
   if (verdict?.accepted === false) throw refusalOf(verdict);
   if (verdict !== undefined || !core.views.mayLackVerdict(offset)) return;
   const text = 'the command is stored, but so many others have followed that the scheduler has forgotten its outcome';
   throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: check the result before you repeat the call`);
+}
+
+function deadConversation(id: string): TaskdError {
+  const problem = `the key's last run is the dead letter ${id}, which has taken signals, and a new run would begin without them`;
+  const remedy = `replay it to go on ("taskctl dlq replay ${id}"), or purge it to begin anew ("taskctl dlq purge ${id}")`;
+  return new TaskdError(ErrorCode.CONFLICT, `${problem}: ${remedy}`, { hint: id });
 }
 
 export function noRun({ shard, core }: ShardDriver, run: number): TaskdError {

@@ -47,6 +47,8 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     idempotencyMs: run.idempotencyMs ?? null,
     progress: run.progress ?? null,
     unreadSignals: run.unreadSignals || null,
+    refusedSignals: run.refusedSignals || null,
+    awaitedSignals: run.awaitedSignals ?? null,
     restarts: run.restarts || null,
     isUndoIncomplete: run.undoLeft !== undefined || null,
     hasMarks: run.hasMarks || null,

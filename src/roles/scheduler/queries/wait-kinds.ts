@@ -98,7 +98,12 @@ export function answerOf(
       : views.signal(reply.atLeast!)?.receipt?.appId;
   if (!mayView(services, peer, wait, appId)) return { id };
   if (reply != null) {
-    const request = new taskd.AwaitSignalRequest({ atLeast: reply.atLeast!, wait: true, waitMs: 0 });
+    const request = new taskd.AwaitSignalRequest({
+      atLeast: reply.atLeast!,
+      wait: true,
+      waitMs: 0,
+      takesRejection: reply.takesRejection!,
+    });
     return replyOf(id, peer, taskd.AwaitSignalResponse, (call) => answerAwaitSignal(services, driver, request, call));
   }
   if (ownRun != null) return ownRunOf(services, driver, id, ownRun);

@@ -1,6 +1,7 @@
 /** Serves AwaitSignal: says which run has got a signal, and waits for the reply. */
 
-import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { errorLine } from '../../../base/error-text.js';
+import { ErrorCode, invalid, TaskdError } from '../../../base/errors.js';
 import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -24,7 +25,7 @@ type Call = ServerCall<taskd.IAwaitSignalResponse>;
 export function answerAwaitSignal(
   parts: Parts,
   driver: ShardDriver,
-  { atLeast, wait, waitMs }: taskd.AwaitSignalRequest,
+  { atLeast, wait, waitMs, takesRejection }: taskd.AwaitSignalRequest,
   call: Call,
 ): void {
   const { apps, queries } = parts;
@@ -47,7 +48,10 @@ export function answerAwaitSignal(
     else {
       const head = { run: receipt.run, isDuplicate, app: apps.nameOf(receipt.appId) };
       readReply(driver, receipt.replyAt).then(
-        (reply) => call.reply({ ...head, reply }),
+        (reply) =>
+          reply.isRejection && !takesRejection
+            ? call.fail(rejected(formatRunId(driver.shard, head.run), reply))
+            : call.reply({ ...head, reply }),
         (error: unknown) => call.fail(error),
       );
     }
@@ -81,8 +85,17 @@ function awaitChange(
 async function readReply({ records, shard }: ShardDriver, at: number): Promise<taskd.Step.$Properties> {
   const record = await records.undamagedAt(at);
   if (record?.type === taskd.RecordType.RUN_STEP) return withValueDetached(taskd.RunStep.decode(record.value!).step!);
+  const report = record?.type === taskd.RecordType.RUN_REPORT ? taskd.RunReport.decode(record.value!) : undefined;
+  if (report?.leftOff?.refusedSignal != null) {
+    const problem = `run ${formatRunId(shard, report.run)} has set the signal aside, because no worker accepts its value`;
+    throw invalid(`${problem}: ${report.leftOff.refusedSignal.error}`);
+  }
   const remedy = 'check the log with "taskctl log" (see docs/reference/procedures/repair.md)';
   throw new TaskdError(ErrorCode.DATA_LOSS, `the reply can't be read from offset ${at} of shard ${shard}: ${remedy}`);
+}
+
+function rejected(id: string, { error }: taskd.Step.$Properties): TaskdError {
+  return new TaskdError(ErrorCode.CONFLICT, `run ${id} has rejected the signal: ${errorLine(error ?? '')}`);
 }
 
 function noReply({ shard, core: { views } }: ShardDriver, receipt: Readonly<Receipt> | undefined): TaskdError {

@@ -18,6 +18,8 @@ type ReadCall = ServerCall<taskd.IReadStepsResponse>;
 const pageEntriesMax = 4_096;
 /** Size limit of the inbox in an answer. A full inbox fits if its names have up to 24 bytes. */
 const inboxBytesMax = 400 * 1024;
+/** The size of an `about` without its text. */
+const aboutBytes = 4;
 /** The size of an inbox's entry without the name. */
 const signalBytes = 16;
 /** About the memory of a full page while it is read. */
@@ -132,5 +134,11 @@ export class StepReader {
 
 function listed(inbox: readonly Signal[]): taskd.StepEntry.$Properties[] {
   let bytes = 0;
-  return inbox.filter(({ name }) => (bytes += signalBytes + Buffer.byteLength(name)) <= inboxBytesMax).map(inboxEntry);
+  return inbox
+    .filter(
+      ({ name, about }) =>
+        (bytes += signalBytes + Buffer.byteLength(name) + (about ? aboutBytes + Buffer.byteLength(about) : 0)) <=
+        inboxBytesMax,
+    )
+    .map(inboxEntry);
 }

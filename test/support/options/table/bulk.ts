@@ -9,6 +9,7 @@ const dryRun: Row = { value: true, library: no('it changes nothing before apply'
 
 /** The action selects the same runs without it. */
 const unchanging = { testedIn: 'client/jobs/run-count' };
+const ended = no('a dead letter waits for nothing');
 const unfinished = no('the runs have not ended');
 
 /** Each call finds two runs. `field` names a run in the records that the action writes. */
@@ -51,6 +52,9 @@ function onRuns(action: string, command: string, field: string, rows: Rows = {})
       onlyDeadLetters: isForDead
         ? unchanging
         : { value: true, effect: changes(0), ...(action === 'cancel' && { taskctl: unfinished }) },
+      waitsForSignal: { value: 'approval', effect: changes(0), ...(isForDead && { taskctl: ended }) },
+      waitsAbout: { value: 'call-7', effect: changes(0), ...(isForDead && { taskctl: ended }) },
+      onlyMismatched: { value: true, effect: changes(0), ...(isForDead && { taskctl: ended }) },
       withErased: unchanging,
       newerThan: { testedIn: 'admin/http/failures' },
       ...pace,

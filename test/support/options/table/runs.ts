@@ -22,6 +22,7 @@ const onlyRelays = {
 const signal: Record<string, Row> = {
   name: { value: 'paid', at: 'RunSignal.name' },
   value: { ...payload, at: 'RunSignal.value' },
+  about: { value: 'call-7', at: 'RunSignal.about' },
   idempotencyKey: { value: 'once', at: 'RunSignal.idempotencyKey', taskctl: 'signalKey' },
   traceparent: { ...traceparent, at: 'RunSignal.traceparent' },
 };

@@ -26,6 +26,9 @@ const conditions: Rows = {
   endedSince: { value: earlier },
   endedUntil: { value: later },
   onlyDeadLetters: { value: true },
+  waitsForSignal: { value: 'approval' },
+  waitsAbout: { value: 'call-7' },
+  onlyMismatched: { value: true },
   withErased: { value: false, at: 'withoutErased', as: true, taskctl: ['--without-erased'] },
 };
 const position = { createdMs: 5_000, shard: 1, run: 9 };

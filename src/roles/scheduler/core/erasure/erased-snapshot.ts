@@ -37,6 +37,7 @@ export function erasedSnapshot(whole: RunSnapshot): RunSnapshot {
     progress: undefined,
     statusAt: undefined,
     unreadSignals: undefined,
+    refusedSignals: undefined,
     restarts: undefined,
     lacksItems: false,
   };

@@ -56,10 +56,10 @@ function stepsReason({ waits }: ReadonlyJournal): OwnReason {
   return { code: 'steps', waits: named, more: waits!.size - named.length || undefined };
 }
 
-function stepReason({ kind, name, dueMs }: Wait): OwnReason {
+function stepReason({ kind, name, about, dueMs }: Wait): OwnReason {
   if (kind === StepKind.STEP_KIND_CALL) return { code: 'child', name };
   const time = dueMs < 0 ? undefined : isoTime(dueMs);
-  if (kind === StepKind.STEP_KIND_WAIT) return { code: 'signal', name, time };
+  if (kind === StepKind.STEP_KIND_WAIT) return { code: 'signal', name, ...(about && { about }), time };
   return { code: kind === StepKind.STEP_KIND_SLEEP ? 'sleep' : 'stepRetry', name, time };
 }
 

@@ -2,12 +2,14 @@
  * Finds and counts the runs of a shard that match a `RunFilter` (proto/search.proto). Its text is left to the caller, which
  * reads the log.
  */
+
 import type { Sliced } from '../../../../base/sliced.js';
 import { endsInPeriod, labelChoicesOf } from '../../../../model/run-filter.js';
 import { type Grouping, RunTally, type TalliedGroup } from '../../../../model/run-tally.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { comparePositions, mergedRows, type Position, positionOf } from '../runs/run-order.js';
 import type { Tables } from '../shard-state.js';
+import { WantedSignal } from '../steps/wanted-signal.js';
 import { errorOffsetOf } from './failure-groups.js';
 import type { RunSnapshot } from './snapshots.js';
 import type { Views } from './views.js';
@@ -58,13 +60,14 @@ export class RunSearch {
 
   /** Returns up to `countMax` matching runs below `before`. */
   step({ shard, filter, appId, mayView }: SearchQuery, before: Position, countMax: number): SearchStep {
-    const { runs, queues } = this.#state;
+    const { runs, queues, journals } = this.#state;
     const found: RunSnapshot[] = [];
     let hasHidden = false;
     if (appId !== undefined && !queues.apps.has(appId)) return { runs: found, next: undefined, hasHidden };
     const until = { createdMs: filter.untilMs ?? Number.POSITIVE_INFINITY, run: 0 };
     const conditions = this.#conditions(filter, shard);
     const sinceMs = filter.sinceMs ?? 0;
+    const wanted = wantedSignal(filter);
     let checked = 0;
     let last = 0;
     for (const row of this.#candidates(conditions, comparePositions(before, until) < 0 ? before : until)) {
@@ -74,12 +77,12 @@ export class RunSearch {
       }
       last = row;
       const { id } = queues.of(row).app;
-      if ((appId ?? id) !== id || !this.#matches(row, filter, conditions)) continue;
+      if ((appId ?? id) !== id || !this.#matches(row, filter, conditions, wanted)) continue;
       const isShown = mayView(id);
       const run = isShown || !hasHidden ? this.#views.run(runs.id.get(row)) : undefined;
       if (run === undefined) continue;
-      if (isShown) found.push(run);
-      else hasHidden = true;
+      if (!isShown) hasHidden = true;
+      else found.push(wanted ? { ...run, awaitedSignals: wanted.awaitedIn(journals.of(row)!) } : run);
     }
     return { runs: found, next: undefined, hasHidden };
   }
@@ -92,6 +95,7 @@ export class RunSearch {
     const [sinceMs, untilMs] = [filter.sinceMs ?? 0, filter.untilMs ?? Number.POSITIVE_INFINITY];
     const apps = new Set([...queues.apps.keys()].filter((id) => (appId ?? id) === id && query.mayView(id)));
     const tally = new RunTally();
+    const wanted = wantedSignal(filter);
     let earliestEndMs: number | null = null;
     let conditions = this.#conditions(filter, shard);
     /** The group of each term that is a value of `label`, and null for other terms. */
@@ -123,7 +127,7 @@ export class RunSearch {
         groups.clear();
       }
       const createdMs = runs.created.get(row);
-      if (createdMs < sinceMs || createdMs >= untilMs || !this.#matches(row, filter, conditions)) return;
+      if (createdMs < sinceMs || createdMs >= untilMs || !this.#matches(row, filter, conditions, wanted)) return;
       if (runs.isLive(row) || runs.endedMs.get(row) >= endedSinceMs) {
         tally.total++;
         if (by !== '') groupOf(row).count++;
@@ -164,8 +168,8 @@ export class RunSearch {
     return mergedRows(runs, lists);
   }
 
-  #matches(row: number, filter: taskd.RunFilter, conditions: readonly Set<number>[]): boolean {
-    const { runs, queues, jobs, workers } = this.#state;
+  #matches(row: number, filter: taskd.RunFilter, conditions: readonly Set<number>[], wanted?: WantedSignal): boolean {
+    const { runs, queues, jobs, workers, journals } = this.#state;
     const { key, processor, job, worker, states, onlyDeadLetters, withoutErased, failure } = filter;
     if (processor !== '' && queues.of(row).processor !== processor) return false;
     if (job !== '' && jobs.nameAt(runs.job.get(row)) !== job) return false;
@@ -178,6 +182,13 @@ export class RunSearch {
     if (onlyDeadLetters && !runs.isDeadLetter(row)) return false;
     if (states.length > 0 && !states.includes(this.#views.stateOf(runs.id.get(row)))) return false;
     for (const terms of conditions) if (!runs.terms.hasAny(row, terms)) return false;
-    return true;
+    if (wanted === undefined && !filter.onlyMismatched) return true;
+    if (!runs.isLive(row) || runs.isErased(row)) return false;
+    if (filter.onlyMismatched && journals.mismatchOf(row) === undefined) return false;
+    return wanted === undefined || journals.awaits(row, wanted);
   }
+}
+
+function wantedSignal({ waitsForSignal, waitsAbout }: taskd.RunFilter): WantedSignal | undefined {
+  return waitsForSignal || waitsAbout ? new WantedSignal(waitsForSignal, waitsAbout) : undefined;
 }

@@ -66,6 +66,9 @@ export interface RunSnapshot {
   readonly statusAt?: number | undefined;
   /** The next two fields are as in `RunView`. */
   readonly unreadSignals?: number | undefined;
+  readonly refusedSignals?: number | undefined;
+  /** Only in a search for them. */
+  readonly awaitedSignals?: taskd.AwaitedSignal.$Properties[];
   readonly restarts?: number | undefined;
   /** True for a map that waits for items to be submitted. */
   readonly lacksItems: boolean;
@@ -110,6 +113,8 @@ export interface Verdict {
   readonly message: string;
   /** Set if `message` is the sentence of a reason. Checkpoints don't store it. */
   readonly hint?: ReasonCode;
+  /** The dead conversation because of which a signal was refused. The core doesn't know its shard, so `message` lacks the id. */
+  readonly deadLetter?: number;
 }
 
 export interface RunFilter {

@@ -750,6 +750,7 @@ export class Views {
       progress: this.#state.progress.of(row),
       statusAt: this.#state.journals.facts.statusAt(row),
       unreadSignals: this.#state.journals.facts.unreadSignals(row),
+      refusedSignals: this.#state.journals.facts.refusedSignals(row),
       restarts: this.#state.journals.facts.restarts(row),
       outputLeases: this.#state.outputs.leasesOf(row),
       lacksItems: isLive && (relations.groups.get(row)?.missing ?? 0) > 0,

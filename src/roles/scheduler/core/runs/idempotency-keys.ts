@@ -176,6 +176,7 @@ export class IdempotencyKeys {
   readonly #runs: RunTable;
   readonly #store: IdempotencyStore;
   readonly #scope: number;
+  readonly #staysListed: (row: number) => boolean;
   #head = 0;
   #tail = 0;
   #size = 0;
@@ -186,7 +187,9 @@ export class IdempotencyKeys {
   /** False if no key in the list is a hash, so that a search need not compute one. */
   #mayHaveHashes = false;
 
-  constructor(runs: RunTable, store: IdempotencyStore, appId: number) {
+  /** `staysListed` chooses the ended runs whose free keys `lastRun` must still find. It gets 0 for a forgotten run. */
+  constructor(runs: RunTable, store: IdempotencyStore, appId: number, staysListed = (_row: number): boolean => false) {
+    this.#staysListed = staysListed;
     this.#runs = runs;
     this.#store = store;
     this.#scope = store.scopeOf(appId);
@@ -200,6 +203,12 @@ export class IdempotencyKeys {
   find(key: string, atMs: number): number | undefined {
     const slot = this.#listed(key);
     return slot !== 0 && this.#isHeld(slot, atMs) ? this.#store.run.get(slot) : undefined;
+  }
+
+  /** Returns the id of the run that got the key last, also if the key is free. A free key is soon forgotten. */
+  lastRun(key: string): number | undefined {
+    const slot = this.#listed(key);
+    return slot === 0 ? undefined : this.#store.run.get(slot);
   }
 
   /** See `IdempotencyStore.state`. The key must be in the list. */
@@ -242,7 +251,7 @@ export class IdempotencyKeys {
     for (let i = 0; i < 4; i++) {
       const slot = this.#after(this.#cursor);
       if (slot === 0) this.#cursor = this.#passed = 0;
-      else if (this.#isHeld(slot, appendMs)) {
+      else if (this.#isHeld(slot, appendMs) || this.#isKept(slot)) {
         this.#cursor = slot;
         this.#passed++;
       } else this.#removeAfter(this.#cursor);
@@ -396,6 +405,11 @@ export class IdempotencyKeys {
     if (slot === 0) this.#head = next;
     else this.#store.next.set(slot, next);
     if (next === 0) this.#tail = slot;
+  }
+
+  #isKept(slot: number): boolean {
+    const state = this.#store.state.get(slot);
+    return state !== taskd.RunState.SUCCEEDED && this.#staysListed(this.#runs.find(this.#store.run.get(slot)));
   }
 
   #isHeld(slot: number, atMs: number): boolean {

@@ -13,10 +13,12 @@ import {
   decodeJournal,
   eachWaitIn,
   encodeJournal,
+  isAwaitedInPacked,
   outlineOf,
   Summary,
   summaryOf,
 } from './packed-journal.js';
+import type { WantedSignal } from './wanted-signal.js';
 
 /** How many entries and signals a shard keeps of runs that have ended for good. Each journal, and each KiB of values, counts as one more. */
 export const retiredSizeMax = 200_000;
@@ -113,6 +115,12 @@ export class Journals {
     const journal = this.of(row);
     for (const wait of journal?.waits?.values() ?? []) visit(wait);
     if (journal?.late?.delay !== undefined) visit(journal.late.delay);
+  }
+
+  /** True if the run has such an open wait. Decodes no journal. */
+  awaits(row: number, wanted: WantedSignal): boolean {
+    const bytes = this.#byRow.locatePacked(row, place);
+    return bytes === undefined ? wanted.isAwaitedIn(this.of(row)) : isAwaitedInPacked(bytes, place, wanted);
   }
 
   frozen(freeze: Freeze): FrozenRows<ReadonlyJournal> {

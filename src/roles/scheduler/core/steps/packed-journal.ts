@@ -1,4 +1,5 @@
 /** A journal as the bytes of a `SavedJournal`. What is needed of all journals at once is read without decoding them. */
+
 import { Marks } from '../../../../model/marks.js';
 import { FieldReader, type Range, range } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -14,6 +15,7 @@ import {
   type WaitTimes,
 } from './journal.js';
 import { SmallMap } from './small-map.js';
+import type { WantedSignal } from './wanted-signal.js';
 
 export const Summary = {
   ENTRIES: 1,
@@ -32,12 +34,14 @@ const Tag = {
   STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2, MARKS: 46 * 8 + 2,
   LIBRARY_RULES: 51 * 8, MISMATCH: 57 * 8 + 2, LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
   WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
+  WAIT_KIND: 2 * 8, WAIT_NAME: 3 * 8 + 2, WAIT_NAMES: 7 * 8 + 2, WAIT_ABOUT: 9 * 8 + 2,
   SIGNAL_AT: 1 * 8,
 } as const;
 
 const reader = new FieldReader();
 const inner = new FieldReader();
 const field = range();
+const noText = range();
 const times = { id: 0, dueMs: 0, sinceMs: 0 };
 
 /** Reused arrays by their length, because making a typed array takes longer than reading a short journal. */
@@ -151,6 +155,36 @@ function readWait(bytes: Uint8Array): WaitTimes {
     else inner.skip(tag);
   }
   return times;
+}
+
+/** `WantedSignal.isAwaitedIn` for a journal's message. */
+export function isAwaitedInPacked(bytes: Uint8Array, { start, end }: Range, wanted: WantedSignal): boolean {
+  for (reader.begin(bytes, start, end); reader.hasMore; ) {
+    const tag = reader.number();
+    if (tag > Tag.WAITS) return false;
+    if (tag !== Tag.WAITS) reader.skip(tag);
+    else if (isWanted(bytes, wanted)) return true;
+  }
+  return false;
+}
+
+function isWanted(bytes: Uint8Array, wanted: WantedSignal): boolean {
+  let isForSignal = false;
+  let hasName = false;
+  /** Undefined if the wait has no list. */
+  let listsName: boolean | undefined;
+  let isAbout = wanted.isAbout(bytes, noText);
+  for (enter(bytes); inner.hasMore; ) {
+    const tag = inner.number();
+    if (tag === Tag.WAIT_KIND) isForSignal = inner.number() === taskd.StepKind.STEP_KIND_WAIT;
+    else if (tag === Tag.WAIT_NAME || tag === Tag.WAIT_NAMES || tag === Tag.WAIT_ABOUT) {
+      inner.range(field);
+      if (tag === Tag.WAIT_NAME) hasName = wanted.isName(bytes, field);
+      else if (tag === Tag.WAIT_NAMES) listsName ||= wanted.isName(bytes, field);
+      else isAbout = wanted.isAbout(bytes, field);
+    } else inner.skip(tag);
+  }
+  return isForSignal && isAbout && (listsName ?? hasName);
 }
 
 /** Makes `inner` read the nested message at which `reader` stands. */

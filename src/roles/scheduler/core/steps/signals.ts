@@ -15,10 +15,13 @@ import { lacksBody } from '../../../../model/values/detached.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
 import type { Tables } from '../shard-state.js';
+import { unknownSignalRefusal } from '../tasks/signal-names.js';
+import { deadConversationRefusal, type SignalRefusal } from './dead-conversations.js';
 import type { ReadonlyJournal, Signal } from './journal.js';
 import type { Receipt } from './receipts.js';
 import type { StepMachine } from './step-machine.js';
 import type { Refusal } from './step-rules.js';
+import { WantedSignal } from './wanted-signal.js';
 
 const { RunState } = taskd;
 
@@ -77,6 +80,7 @@ type State = Tables<
   | 'repeatedSignals'
   | 'bad'
   | 'rules'
+  | 'tasks'
 >;
 
 export class SignalMachine {
@@ -91,7 +95,7 @@ export class SignalMachine {
   }
 
   /** Returns why the signal is refused. Otherwise returns true if it took effect, and false if it is a repetition. */
-  apply(signal: taskd.RunSignal, offset: number, appendMs: number): Refusal | boolean {
+  apply(signal: taskd.RunSignal, offset: number, appendMs: number): SignalRefusal | boolean {
     const { runs, journals, rules } = this.#state;
     const isByKey = signal.appId != null && rules >= replayRulesMailbox;
     const refusal = signalRefusal(signal, rules) ?? (isByKey ? keyRefusal(signal) : undefined);
@@ -131,6 +135,8 @@ export class SignalMachine {
       return { code: ErrorCode.CONFLICT, message };
     }
     if (signal.wantsReply && rules >= replayRulesMailbox && !runs.isLive(row)) return deadLetterAsked;
+    const unknown = holder === undefined ? undefined : this.#unknownTo(row, signal.name);
+    if (unknown !== undefined) return unknown;
     const about = (rules >= replayRulesConversations && signal.about) || undefined;
     return this.#accept(row, signal, { at: offset, name: signal.name, about, appendMs, start }, hash);
   }
@@ -160,13 +166,27 @@ export class SignalMachine {
     return true;
   }
 
+  /** An open wait has its name from code that may be older than all declarations. */
+  #unknownTo(row: number, name: string): Refusal | undefined {
+    const { runs, queues, journals } = this.#state;
+    const { app, processor } = queues.of(row);
+    const refusal = unknownSignalRefusal(this.#state, { appId: app.id, processor, policy: runs.policyOf(row) }, name);
+    return refusal && !journals.awaits(row, new WantedSignal(name, '')) ? refusal : undefined;
+  }
+
   /** Returns the row of the run that takes the signal. A submission with the overlap 'skip' leads to its rival. */
-  #start(signal: taskd.RunSignal, offset: number, appendMs: number): number | Refusal {
+  #start(signal: taskd.RunSignal, offset: number, appendMs: number): number | SignalRefusal {
     const { runs, journals, duplicates, bad } = this.#state;
+    const { processor, policy } = signal.start as taskd.RunSubmit;
+    const refusal =
+      unknownSignalRefusal(this.#state, { appId: signal.appId!, processor, policy }, signal.name) ??
+      deadConversationRefusal(this.#state, signal.appId!, signal.runKey);
+    if (refusal !== undefined) return refusal;
     this.#submit(offset, taskd.RunSubmit.encode(submissionOf(signal)).finish(), appendMs);
     const row = runs.find(duplicates.find(offset) ?? offset);
     if (runs.id.get(row) === offset && !bad.has(offset)) journals.ensure(row).beganWithSignal = true;
-    return (bad.get(offset) as Refusal | undefined) ?? row;
+    const problem = bad.get(offset);
+    return problem === undefined ? row : { code: problem.code as ErrorCode, message: problem.message };
   }
 
   /** A signal's key counts for all runs with the same idempotency key. For a run without one, it counts for that run. */

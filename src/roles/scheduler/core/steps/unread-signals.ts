@@ -2,9 +2,11 @@
  * Sees to the signals that a run has not read when it ends or restarts. Each stays in the inbox of a restart, starts the next
  * run, or is counted and named in the run's log.
  */
+
 import { replayRulesMailbox } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
+import { deadConversationRefusal } from './dead-conversations.js';
 import type { Journal, Signal } from './journal.js';
 import type { Submit } from './signals.js';
 
@@ -62,12 +64,13 @@ export class UnreadSignals {
     if (receipts.size > 0) for (const { at } of read) receipts.update(at, { isClosed: true });
   }
 
-  /** Returns false if no run was created, because the key is still held, or the settings are refused. */
+  /** Returns false if no run was created, because the key is still held or has a dead conversation, or the settings are refused. */
   #startNext(signals: readonly Signal[], id: number, appendMs: number): boolean {
     const { runs, queues, journals, receipts, bad } = this.#state;
     const { at, start } = signals[0]!;
     const { appId, idempotencyKey } = taskd.RunSubmit.decode(start!);
     if (queues.app(appId).idempotencyKeys?.find(idempotencyKey, appendMs) !== undefined) return false;
+    if (deadConversationRefusal(this.#state, appId, idempotencyKey) !== undefined) return false;
     this.#submit(id, start!, appendMs);
     const row = runs.find(id);
     if (row === 0) return false;
@@ -106,14 +109,19 @@ function fill(journal: Journal, signals: readonly Signal[]): void {
 
 function warningOf(signals: readonly Signal[], isDeadLetter: boolean): string {
   const counts = new Map<string, number>();
-  for (const { name } of signals) counts.set(name, (counts.get(name) ?? 0) + 1);
+  for (const { name, about } of signals) {
+    const shown = JSON.stringify(name) + (about ? ` about ${JSON.stringify(about)}` : '');
+    counts.set(shown, (counts.get(shown) ?? 0) + 1);
+  }
   const names = [...counts]
     .slice(0, namesShownMax)
-    .map(([name, count]) => JSON.stringify(name) + (count > 1 ? ` (${count} times)` : ''));
+    .map(([shown, count]) => shown + (count > 1 ? ` (${count} times)` : ''));
   const what = signals.length === 1 ? '1 signal' : `${signals.length} signals`;
   const list = names.join(', ') + (counts.size > namesShownMax ? ', …' : '');
   const remedy = isDeadLetter
     ? 'Its replay gets them'
-    : 'To read signals with several names in their order, give waitFor a list of the names';
+    : signals.some(({ about }) => about)
+      ? 'Only a waitFor with the same about takes a signal that has one'
+      : 'To read signals with several names in their order, give waitFor a list of the names';
   return `the run has ended without reading ${what}: ${list}. ${remedy}`;
 }

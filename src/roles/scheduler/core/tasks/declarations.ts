@@ -8,6 +8,7 @@ import { Elections } from './elections.js';
 import { SetOffice } from './set-office.js';
 import { type HomeTasks, TaskCopies } from './task-copies.js';
 import { TaskOffice } from './task-office.js';
+import { WorkerSignals } from './worker-signals.js';
 
 /** The owner's part in what workers declare. It passes each event to the elections, and to the copies of split apps. */
 export class Declarations {
@@ -15,6 +16,7 @@ export class Declarations {
   readonly #state: ShardState;
   readonly #tasks: Elections<taskd.TaskDeclaration>;
   readonly #copies: TaskCopies;
+  readonly #signals: WorkerSignals;
 
   constructor(state: ShardState, owner: Owner, homeTasks: HomeTasks, batches: BatchDecider) {
     this.#state = state;
@@ -22,10 +24,12 @@ export class Declarations {
     this.#tasks = new Elections(owner, office);
     this.sets = new SetOffice(state, owner, batches, (appId) => office.decidesFor(appId));
     this.#copies = new TaskCopies(state, owner, homeTasks);
+    this.#signals = new WorkerSignals(state, owner, this.#tasks);
   }
 
   activate(): void {
     this.sets.activate();
+    this.#signals.activate();
     for (const appId of this.#state.tasks.appIds()) this.#tasks.review(appId);
   }
 
@@ -36,12 +40,14 @@ export class Declarations {
     // It may have an ordinary processor in the place of a task.
     if (this.#state.tasks.ofApp(appId).size > 0) this.#tasks.review(appId);
     this.#copies.review(appId);
+    this.#signals.review(appId);
   }
 
   /** Call this when a worker drains, and when its session ends. */
   left(session: Session): void {
     this.#tasks.left(session);
     this.sets.left(session);
+    this.#signals.review(session.info.appId);
   }
 
   /** True if the session's claim must wait, because a declaration of its worker is about to become current. */
@@ -67,13 +73,17 @@ export class Declarations {
   }
 
   decide(): void {
+    this.#signals.decide();
     this.#tasks.decide();
     this.sets.decide();
     this.#copies.decide();
   }
 
   /** Call this when a TaskDeclared of this epoch is read back. */
-  settled({ appId, name, copyOf }: taskd.TaskDeclared): void {
+  settled(message: taskd.TaskDeclared): void {
+    const { appId, name, copyOf, ofWorkers } = message;
+    this.#signals.settled(message);
+    if (ofWorkers != null) return;
     if (copyOf == null) this.#tasks.settled(appId, name);
     else this.#copies.settled(appId);
   }

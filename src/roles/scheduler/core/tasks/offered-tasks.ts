@@ -38,12 +38,14 @@ export function offeredTasks({ appId, tasks, processors }: taskd.AttachRequest, 
 const sizeOf = (declaration: taskd.TaskDeclaration): number => taskd.TaskDeclaration.encode(declaration).len;
 
 function declarationProblem(declaration: taskd.TaskDeclaration): string {
-  const { retry, timeoutMs, priority, policy, computed, schema } = declaration;
+  const { retry, timeoutMs, priority, policy, computed, schema, signals } = declaration;
   const bytes = sizeOf(declaration);
   if (bytes > declarationBytesMax)
     return `its declaration has ${bytes} bytes; at most ${declarationBytesMax} are allowed: leave its schema out`;
   if (computed.some((name, i) => !computableNames.includes(name) || name <= (computed[i - 1] ?? '')))
     return `only ${computableNames.join(', ')} can be computed: list them in this order`;
+  if (signals?.isAny || signals?.names?.some((name, i, names) => name <= (names[i - 1] ?? '')))
+    return 'its signals must be a list of different names: sort them';
   if (priority > priorityMax) return `the priority is ${priority}; at most ${priorityMax} is allowed`;
   if (policy?.map) return "a task can't be a map: call runs.map with it";
   if (withoutVarying(schema) === undefined) return 'its schema is not JSON: send a JSON Schema, or none';

@@ -13,6 +13,8 @@ export class TaskEntry extends Ranks<taskd.TaskDeclaration> {
    * with it. Otherwise 0, or no entry.
    */
   removedAt: readonly number[] = [];
+  /** See worker-signals.ts. */
+  workerSignals: taskd.SignalNames.$Properties | undefined;
 
   /**
    * For a setting that `current` lacks: true if the run must drop the value that it has inherited. A client may be newer
@@ -70,6 +72,13 @@ export class TaskTable implements Section<taskd.SavedTask.$Properties> {
     return task;
   }
 
+  /** Applies a TaskDeclared with `ofWorkers`. Returns false if it is void. */
+  regrouped({ appId, name, ofWorkers }: taskd.TaskDeclared): boolean {
+    const task = this.find(appId, name);
+    if (task !== undefined) task.workerSignals = ofWorkers!.signals ?? undefined;
+    return task !== undefined;
+  }
+
   appDeleted(appId: number): void {
     if (this.#byApp.delete(appId)) this.changes++;
   }
@@ -77,14 +86,20 @@ export class TaskTable implements Section<taskd.SavedTask.$Properties> {
   *saved(): Generator<taskd.SavedTask.$Properties> {
     for (const tasks of this.#byApp.values())
       for (const task of tasks.values())
-        yield { ranks: task.saved(), current: task.current ?? null, removedAt: [...task.removedAt] };
+        yield {
+          ranks: task.saved(),
+          current: task.current ?? null,
+          removedAt: [...task.removedAt],
+          workerSignals: task.workerSignals ?? null,
+        };
   }
 
-  restore({ ranks, current, removedAt }: taskd.SavedTask): void {
+  restore({ ranks, current, removedAt, workerSignals }: taskd.SavedTask): void {
     const task = this.#ensure(ranks!.appId!, ranks!.name!);
     task.restore(ranks as taskd.SavedRanks, (current ?? undefined) as taskd.TaskDeclaration | undefined);
     task.bits = current == null ? 0 : declaredBits(current);
     task.removedAt = removedAt;
+    task.workerSignals = workerSignals ?? undefined;
   }
 
   #ensure(appId: number, name: string): TaskEntry {
