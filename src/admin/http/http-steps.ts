@@ -641,7 +641,8 @@ export class HttpSteps {
 
   /** `ids` are those of the first `steps`, and `length` is that of the journal. Reads only what isn't known here. */
   #noteStored(steps: readonly Step[], ids: readonly number[], length: number): Promise<void> {
-    const isHeld = (step: Step): boolean => step.child == null && !isTimeName(step.name) && (step.value?.length ?? 0) <= this.heldBytesMax;
+    const isHeld = (step: Step): boolean =>
+      step.child == null && !isTimeName(step.name) && (step.value?.length ?? 0) <= this.heldBytesMax;
     if (!this.#isInherited && length === this.#length + ids.length && ids.every((_, i) => isHeld(steps[i]!))) {
       for (const [i, id] of ids.entries()) this.#note({ id, step: steps[i]! });
     }

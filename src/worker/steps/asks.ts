@@ -270,7 +270,13 @@ export class Asks implements AskOwner {
   }
 
   #handSignal(ask: Ask, signal: Step): Promise<void> | undefined {
-    const refuse = (error: unknown): void => this.#refuse(ask, error, `waitFor "${ask.name}" has failed`);
+    const refuse = (error: unknown): void => {
+      if (error instanceof AttemptStopped) {
+        this.#shared.core.cancelInstead(ask.slot!);
+        this.verdict.handed(error, ask.slot!, undefined);
+        ask.reject(error);
+      } else this.#refuse(ask, error, `waitFor "${ask.name}" has failed`);
+    };
     const leave: BadSignal = (leftOff) => {
       this.#shared.unsettled.add(ask);
       this.#shared.core.leave(leftOff);

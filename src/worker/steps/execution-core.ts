@@ -324,6 +324,11 @@ export class ExecutionCore<A extends Manner> {
     this.isDraining = this.isHeld = true;
   }
 
+  /** The processor gets the run's cancel instead of the latest outcome. */
+  cancelInstead(slot: Slot<A>): void {
+    slot.isCancelled = slot.hasFailed = this.isCancelHanded = true;
+  }
+
   /** True if later code must be able to take the slot's outcome, or else the run waits for code that can. */
   mustFit({ firstId }: Slot<A>): boolean {
     return this.pastCheck !== undefined && firstId >= (this.#start.checkedFrom ?? 0);

@@ -5,6 +5,8 @@ import { decodePayload, type PayloadFormat, plainDecoder, resultValue } from '..
 import { replayRulesConversations } from '../../model/replay-rules.js';
 import { signalSchema } from '../../model/task-signals.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { neverUnhandled } from '../../runtime/node/unhandled.js';
+import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
 import type { LeftOff, Step } from './journal-link.js';
 import { withReparsed } from './reparse.js';
@@ -23,6 +25,7 @@ export function messageOf(shared: Shared, ask: Ask, signal: Step, leave: BadSign
   const name = signal.signalName || (ask.storedSignals ?? awaited)[0]!;
   if (!awaited.includes(name)) {
     if (core.mustFit(slot)) return void leave(waitMismatch(awaited, name));
+    if (shared.attempt.flow.start.isCancelled) throw neverUnhandled(new AttemptStopped('cancelled'));
     const problem = `this run has taken the signal "${name}" where the code now waits for ${awaited.join(', ')}`;
     throw invalid(`${problem}: keep the name in the list`);
   }

@@ -38,9 +38,7 @@ export class NumberedEntries {
   #timeNumber = 0;
 
   static concerns({ kind, name, insteadOf, isStatus, isOwnCancel }: Step): boolean {
-    return (
-      !!isStatus || (isOwnCancel ? insteadOf : kind) === taskd.StepKind.STEP_KIND_WAIT || isTimeName(name)
-    );
+    return !!isStatus || (isOwnCancel ? insteadOf : kind) === taskd.StepKind.STEP_KIND_WAIT || isTimeName(name);
   }
 
   /** Takes each entry that an earlier execution has stored and that this `concerns`, in order. */

@@ -71,7 +71,7 @@ export class TestJournal {
     const lease = taskd.LeaseSteps.decode(taskd.LeaseSteps.encode(request).finish());
     const checked = shard.core.checkSteps(testAppId, lease);
     shard.write(checked.records);
-    const { indexes, ids, code, message } = new taskd.StoredSteps(
+    const { indexes, ids, length, code, message } = new taskd.StoredSteps(
       shard.core.storedSteps(testAppId, lease, checked.refusal),
     );
     for (const [i, id] of ids.entries()) {
@@ -82,6 +82,7 @@ export class TestJournal {
     }
     this.#sequence += indexes.length;
     this.#told = Math.max(this.#told, (indexes.at(-1) ?? -1) + 1);
+    if (given.some(({ beforeEntry }) => beforeEntry != null)) this.#told = length;
     // A pending read has nothing new for the execution, unless the steps have left a gap.
     if (this.#read !== undefined && this.#read.from < (indexes[0] ?? 0)) this.#answerRead();
     this.#parts.decide();

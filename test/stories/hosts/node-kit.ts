@@ -42,7 +42,10 @@ class KitRun {
       onDiscard: (passage) => (this.#shown = this.#shown.filter((each) => each.passage !== passage)),
     }).catch((error: unknown) => ({ outcome: 'rejected' as const, error, attempt: 0, isUndoIncomplete: false }));
     const { status, unreadSignals = 0, restarts = 0, replies = [] } = ended as MailboxOutcome;
-    const replyTo = (index: number): unknown => replies.find(({ signal }) => signal === index)?.value ?? null;
+    const replyTo = (index: number): unknown => {
+      const reply = replies.find(({ signal }) => signal === index);
+      return reply?.error ? 'rejected' : (reply?.value ?? null);
+    };
     return {
       state: ended.outcome === 'failed' ? 'DEAD' : ended.outcome.toUpperCase().replace('-', '_'),
       ...(ended.outcome === 'succeeded' ? { result: ended.value } : { error: String(ended.error) }),
@@ -99,9 +102,13 @@ class KitRun {
   async #perform(run: TestRun, event: Event): Promise<void> {
     const { script } = this.#play;
     if ('signal' in event) {
-      const { signal, value = signal, idempotencyKey, starts } = event;
+      const { signal, value = signal, about, idempotencyKey, starts } = event;
       this.#signals.push(event);
-      await run.signal(signal, value, { idempotencyKey, submit: starts && { arguments: { ...script, code: starts } } });
+      await run.signal(signal, value, {
+        about,
+        idempotencyKey,
+        submit: starts && { arguments: { ...script, code: starts } },
+      });
     } else if ('replay' in event) {
       await run.replay({ fromStep: event.fromStep, ...(event.code && { arguments: { ...script, code: event.code } }) });
       // A story's log and output are those of the new run.

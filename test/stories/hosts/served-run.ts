@@ -1,5 +1,5 @@
 /** One story on a server: submits its run, performs its events, and reads its ending, all through the client. */
-import { type TaskdClient, TaskdError } from '../../../src/client/client.js';
+import { AskRejected, type TaskdClient, TaskdError } from '../../../src/client/client.js';
 import { poll } from '../../support/poll.js';
 import type { Ending, Play } from '../check.js';
 import { Notes } from '../notes.js';
@@ -148,7 +148,7 @@ export class ServedRun {
     });
   }
 
-  async #signal({ signal, value = signal, idempotencyKey, asks, starts }: Signal): Promise<void> {
+  async #signal({ signal, value = signal, about, idempotencyKey, asks, starts }: Signal): Promise<void> {
     const { runs } = this.#client;
     if (starts !== undefined) {
       const run = { app: 'stories', idempotencyKey: this.play.script.notes };
@@ -157,8 +157,11 @@ export class ServedRun {
     }
     // A repetition with the same key shows when the signal of an ask is stored.
     const key = asks ? `ask ${this.#replies.length}` : idempotencyKey;
-    const options = key === undefined ? {} : { idempotencyKey: key };
-    const refused = (error: TaskdError): unknown => (error.codeName === 'CONFLICT' ? null : String(error));
+    const options = { about, ...(key !== undefined && { idempotencyKey: key }) };
+    const refused = (error: TaskdError | AskRejected): unknown => {
+      if (error instanceof AskRejected) return 'rejected';
+      return error.codeName === 'CONFLICT' ? null : String(error);
+    };
     if (asks) this.#replies.push(runs.ask(this.#firstId, signal, value, options).catch(refused));
     await runs.signal(this.#firstId, signal, value, options);
   }

@@ -16,13 +16,6 @@ const loses = (promise: Operation, to: Operation = short): Code => [
 ];
 const wasStopped = { stopped: true, part: 'throws StepCancelled' };
 const bids = (...hours: number[]): Event[] => hours.map((hour, i) => ({ hour, signal: 'bid', value: i + 1 }));
-/** The auction closes after two hours. Its code comes to the bids only after four. */
-const lateAuction = (collect: Operation): Code => [
-  { keep: 'closing', promise: { sleep: 'closing', hours: 2 } },
-  { sleep: 'away', hours: 4 },
-  collect,
-  pause,
-];
 const slowChild: Code = [{ step: 'book', undo: {} }, { sleep: 'transit', hours: 5 }, { step: 'deliver' }];
 
 export const conversations: readonly Story[] = [
@@ -65,7 +58,7 @@ export const conversations: readonly Story[] = [
   },
   {
     name: 'a cancelled wait takes no signal, so the next one gets it',
-    code: [...loses({ waitFor: 'paid' }), { waitFor: 'paid' }, short],
+    code: [...loses({ waitFor: 'paid' }), { waitFor: 'paid' }, { sleep: 'last', hours: 1 }],
     events: [{ hour: 2, signal: 'paid' }],
     expect: { state: 'SUCCEEDED', got: { ...wasStopped, 'paid #2': 'paid' }, unreadSignals: 0 },
   },
@@ -113,15 +106,25 @@ export const conversations: readonly Story[] = [
   },
   {
     name: 'a loop of waits gets the signals that came before its timer was due',
-    code: lateAuction({ collect: 'bid', until: 'closing' }),
-    events: bids(1, 1, 1, 3),
-    expect: { state: 'SUCCEEDED', got: { bid: [[1, 2, 3]] } },
+    code: [
+      short,
+      { keep: 'closing', promise: { sleep: 'closing', hours: 0 } },
+      { collect: 'bid', until: 'closing' },
+      pause,
+    ],
+    events: bids(0, 0, 0, 2),
+    expect: { state: 'SUCCEEDED', got: { bid: [1, 2, 3] } },
   },
   {
-    name: 'so does a loop with a step after each signal',
-    code: lateAuction({ collect: 'bid', until: 'closing', each: 'note' }),
+    name: 'a loop with a step after each signal gets the timely ones, although its timer is due',
+    code: [
+      { keep: 'closing', promise: { sleep: 'closing', hours: 2 } },
+      { sleep: 'away', hours: 4 },
+      { collect: 'bid', until: 'closing', each: 'note' },
+      pause,
+    ],
     events: bids(1, 1, 3),
-    expect: { state: 'SUCCEEDED', did: ['note 1', 'note 2'], got: { bid: [[1, 2]] } },
+    expect: { state: 'SUCCEEDED', did: ['note 1', 'note 2'], got: { bid: [1, 2] } },
   },
   {
     name: 'a late answer does not reach the next wait',
@@ -187,8 +190,8 @@ export const conversations: readonly Story[] = [
   },
   {
     name: 'now still answers after a cancel',
-    code: [{ try: [pause], catch: [{ now: 'end' }], rethrow: true }],
-    events: [{ hour: 1, cancel: true }],
+    code: [short, { try: [pause], catch: [{ now: 'end' }], rethrow: true }],
+    events: [{ waitingAt: 'pause', cancel: true }],
     expect: { state: 'CANCELLED', got: { end: 1 } },
   },
   {

@@ -453,7 +453,7 @@ class Context(_BaseContext):
         return Message(stored["signal"], value, _time(stored["sent"]), partial(self._note, self._journal.reply, stored))
 
     def now(self) -> datetime:
-        """Returns the time on the server's clock, or on a test's. It is stored as a step, so each execution gets the same."""
+        """Returns the server's time, or a test's. It is stored as a step, so each execution gets the same."""
         return _time(self._on_loop(self._journal.now(catch_up=self._processor.catch_up)))
 
     def set_status(self, status: object) -> None:
@@ -663,7 +663,7 @@ class AsyncContext(_BaseContext):
         return _time(await self._journal.now(catch_up=self._processor.catch_up))
 
     async def cancel(self, task: asyncio.Task[Any]) -> bool:
-        """Stops the step, call, sleep or wait in which the task is, or else its next one. Returns when the task has ended.
+        """Stops the task's present step, call, sleep or wait, or else its next. Returns when the task has ended.
 
         Returns True if that part was stopped, and has raised `StepCancelled`. Returns False if it has ended by itself:
         await the task for its outcome. The answer is stored.

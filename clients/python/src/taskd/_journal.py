@@ -450,8 +450,13 @@ class Journal:
         awaited = sorted(wait.signals)
         if (taken := self._handed(ask, stored).get("signal", awaited[0])) not in awaited:
             if stored.get("mustFit"):
-                self._mismatch = {"step": f"waitFor {', '.join(awaited)}"[:NAME_LENGTH_MAX], "missing": f"waitFor {taken}"[:NAME_LENGTH_MAX]}
+                self._mismatch = {
+                    "step": f"waitFor {', '.join(awaited)}"[:NAME_LENGTH_MAX],
+                    "missing": f"waitFor {taken}"[:NAME_LENGTH_MAX],
+                }
                 await self.turns.leave_run(ask)
+            if self._lease.run.get("isCancelled"):
+                raise self._cancel()
             cause = f"this run has taken the signal {taken!r} where the code now waits for {', '.join(awaited)}"
             raise InvalidRequest(f"{cause}: keep the name in the list")
         return stored
@@ -916,7 +921,9 @@ class Journal:
         """Returns the server's name for an entry. The two differ if a name is too long for its number."""
         return str(self.turns.stored.get(entry, {}).get("name", entry))[:NAME_LENGTH_MAX] or "?"
 
-    async def _announce(self, ask: Ask, enclosing: tuple[Payment, ...] = (), *, needs_permit: bool = True) -> Payment | None:
+    async def _announce(
+        self, ask: Ask, enclosing: tuple[Payment, ...] = (), *, needs_permit: bool = True
+    ) -> Payment | None:
         """Returns when the ask may begin, and has paid what it uses."""
         if self._past and self._past.may_hold(ask):
             await self.turns.beginning(ask)

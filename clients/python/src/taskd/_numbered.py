@@ -1,5 +1,5 @@
-"""Finds the entries of waits for signals, of statuses and of times. The code doesn't name these, and a deploy may widen a wait or
-remove a status, so their numbers alone don't tell which entry is meant.
+"""Finds the entries of waits for signals, of statuses and of times. The code doesn't name these, and a deploy may
+widen a wait or remove a status, so their numbers alone don't tell which entry is meant.
 """
 
 from __future__ import annotations
@@ -30,7 +30,9 @@ class StoredWaits:
     def __init__(self, stored: Mapping[str, Json], used: Container[str]) -> None:
         """`used` has the entries that the code has claimed."""
         self._stored, self._used = stored, used
-        self._by_signal: dict[tuple[str, str | None], collections.deque[str]] = collections.defaultdict(collections.deque)
+        self._by_signal: dict[tuple[str, str | None], collections.deque[str]] = collections.defaultdict(
+            collections.deque
+        )
         waits = [entry for entry, each in stored.items() if "signals" in each or "signal" in each]
         for entry in sorted(waits, key=lambda each: stored[each].get("index", 0)):
             for signal in _signals_of(stored[entry]):

@@ -1,5 +1,5 @@
-"""Knows the step, call, sleep or wait in which each branch is, so that `cancel` can stop it, and `restart` can wait for the
-calls. Runs on the event loop.
+"""Knows the step, call, sleep or wait in which each branch is, so that `cancel` can stop it, and `restart` can wait
+for the calls. Runs on the event loop.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class Parts:
         self._stopped.add(cast(Task, asyncio.current_task()))
 
     def _may_stop(self, ask: Ask) -> bool:
-        return self._turns.stored.get(ask.entry, {}).get("state", "waiting") == "waiting"
+        return bool(self._turns.stored.get(ask.entry, {}).get("state", "waiting") == "waiting")
 
     async def cancel(self, task: Task) -> bool:
         if not isinstance(task, asyncio.Task) or task is asyncio.current_task() or task is self._branches.root:
@@ -96,7 +96,7 @@ class Parts:
             task.was_read = was_read
         error = None if task.cancelled() else asyncio.Task.exception(task)
         if isinstance(error, Cancelled) or not isinstance(error, Exception | None):
-            raise cast(BaseException, error)
+            raise error
         return task in self._stopped
 
     def _interrupt(self, task: Task) -> None:

@@ -17,7 +17,14 @@ import { payloadFields } from '../../../text/payload-fields.js';
 import { RawJson } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
-import { isTimeName, listWaitName, replyName, statusName, timeName, waitName } from '../../../worker/steps/step-keys.js';
+import {
+  isTimeName,
+  listWaitName,
+  replyName,
+  statusName,
+  timeName,
+  waitName,
+} from '../../../worker/steps/step-keys.js';
 import { checkStatusSize } from '../../../worker/steps/step-requests.js';
 import { valueForm } from '../../operations/steps.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
@@ -220,7 +227,9 @@ export function storedStepJson({
     ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, fields.value)),
     ...(outcome?.isAccepted && { isAccepted: true }),
     ...retry,
-    ...((kind === 'sleep' || kind === 'waitFor' || isTimeName(name)) && state !== 'waiting' && spanJson({ step, outcome })),
+    ...((kind === 'sleep' || kind === 'waitFor' || isTimeName(name)) &&
+      state !== 'waiting' &&
+      spanJson({ step, outcome })),
     isSeen,
     ...order,
     ...checks,

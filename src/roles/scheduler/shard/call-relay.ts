@@ -303,10 +303,16 @@ export class CallRelay {
     }
     if (own !== from || call === undefined || guest === undefined) return undefined;
     if (guest.state === 0 && guest.child === call.child) return undefined;
-    return this.#answer(epoch, link, from.core.calls.callerOf(call.run).appId, guest);
+    return this.#answer(epoch, link, from.core.calls.callerOf(call.run).appId, guest, call.cancelAt !== undefined);
   }
 
-  async #answer(epoch: number, { call, childShard }: Link, callerAppId: number, guest: Guest): Promise<NewRecord> {
+  async #answer(
+    epoch: number,
+    { call, childShard }: Link,
+    callerAppId: number,
+    guest: Guest,
+    isCancelled = false,
+  ): Promise<NewRecord> {
     const to = this.#drivers()[childShard]!;
     const { state, appId } = guest;
     const cause = guest.cause === 0 ? undefined : await to.records.undamagedAt(guest.cause);
@@ -318,6 +324,7 @@ export class CallRelay {
             ...(guest.cause === 0 ? erasedChild : childOutcome(state, cause)),
             app: appId === callerAppId ? '' : this.#apps.nameOf(appId),
             ...flags,
+            ...(isCancelled && state !== taskd.RunState.SUCCEEDED && { isOwnCancel: true }),
           };
     const windsDown = to.core.windDowns.byId.has(guest.child) || null;
     const answer = { epoch, call: call.id, childShard, child: guest.child, outcome, windsDown, appId, hasUndos };

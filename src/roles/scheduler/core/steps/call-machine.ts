@@ -167,9 +167,7 @@ export class CallMachine {
     if (windsDown) this.#runs.windDowns.leftBehind(call);
     if (outcome.app && outcome.valueArtifact) journals.addLoan(runs.find(call.run), { appId: call.appId, at });
     const hasFailed = outcome.kind === taskd.StepKind.STEP_KIND_FAILURE && outcome.errorName !== childCancelled;
-    const cancelAt = isResult ? undefined : call.cancelAt;
-    const entry = { at: cancelAt ?? at, closes: id, appendMs };
-    this.#runs.steps.closeCall(call.run, entry, hasFailed && cancelAt === undefined, end);
+    this.#runs.steps.closeCall(call.run, { at, closes: id, appendMs }, hasFailed && !outcome.isOwnCancel, end);
     return true;
   }
 

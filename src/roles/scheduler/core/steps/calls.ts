@@ -36,7 +36,7 @@ export interface Call {
   readonly shard: number;
   /** The child's id, or -1 while it is unknown. */
   child: number;
-  /** The offset of the CANCEL, if the code has cancelled the call. That record closes the call, unless the child succeeds. */
+  /** The offset of the CANCEL, if the code has cancelled the call. That record closes a local call, unless the child succeeds. */
   cancelAt?: number;
 }
 
