@@ -21,9 +21,9 @@ const slowChild: Code = [{ step: 'book', undo: {} }, { sleep: 'transit', hours: 
 export const conversations: readonly Story[] = [
   {
     name: 'a step is stopped in its function, and keeps its output',
-    code: loses({ step: 'answer', does: [{ emit: 'half an' }], hangs: true, tries: 3 }, { waitFor: 'stop' }),
+    code: loses({ step: 'answer', does: [{ emit: 'half' }], hangs: true, tries: 3 }, { waitFor: 'stop' }),
     events: [{ during: 'answer', signal: 'stop' }],
-    expect: { state: 'SUCCEEDED', did: ['answer'], got: wasStopped, output: 'half an' },
+    expect: { state: 'SUCCEEDED', did: ['answer'], got: wasStopped, output: 'half' },
   },
   {
     name: 'a cancelled step gets no further try',

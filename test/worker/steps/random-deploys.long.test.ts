@@ -83,7 +83,9 @@ class Round {
       if (this.#random.below(2) === 0) await Promise.race([worker.drain(), elapse(30_000)]);
       kill();
       // A replay keeps a failure after which other steps began.
-      const next = runs.filter(({ state }) => (state === 'DEAD' ? turn < 14 : !finalStates.has(state)));
+      const unfinished = runs.filter(({ state }) => (state === 'DEAD' ? turn < 14 : !finalStates.has(state)));
+      // Steps that were under way go on in code that doesn't fit, and may decide a race so that no release fits.
+      const next = unfinished.filter(({ waitReason }) => turn < 60 || waitReason?.code !== 'mismatch');
       open = await Promise.all(
         next.map(async ({ id, state }) => (state === 'DEAD' ? (await client.dead.replay(id)).id : id)),
       );

@@ -192,7 +192,7 @@ def _seconds_of_retry_after(text: str) -> float | None:
     return None
 
 
-FINAL = (NonRetryable, StepFailed, WaitTimeout, InvalidRequest)
+FINAL = (NonRetryable, StepCancelled, StepFailed, WaitTimeout, InvalidRequest)
 
 
 def mark_stored(error: Exception, step: str) -> Exception:
