@@ -200,7 +200,13 @@ export const outputMutants: MutantList = {
     { name: 'a checkpoint has the positions', edits: [[checkpoints, 'outputs: state.outputs,', '']] },
     {
       name: 'a watch yields all output before the end',
-      edits: [['client/jobs/run-watch.js', 'while (output.index !== (run.outputCount ?? 0))', 'while (false)']],
+      edits: [
+        [
+          'client/jobs/run-watch.js',
+          'finalStates.has(run.state) ? output.index !== count',
+          'finalStates.has(run.state) ? false',
+        ],
+      ],
     },
   ],
 };

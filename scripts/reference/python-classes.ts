@@ -49,8 +49,8 @@ const runEvent: Answer = {
   fields: {
     ...optional({ ...logLine.fields, ...output.fields }),
     type: {
-      kind: { choice: 'RunEventType', values: ['state', 'log', 'progress', 'output', 'discard', 'end'] },
-      help: `At a 'discard', drop the values that have the same "passage"`,
+      kind: { choice: 'RunEventType', values: ['state', 'log', 'progress', 'output', 'discard', 'expired', 'end'] },
+      help: `At a 'discard', drop the values that have the same "passage" and "runId". 'expired': older output is no longer stored`,
     },
   },
 };

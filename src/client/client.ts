@@ -161,7 +161,7 @@ export type { CountBy, CountGroup, CountOptions, RunCount } from './jobs/run-cou
 export type { Erased, EraseOptions } from './jobs/run-eraser.js';
 export type { HistoryFilter, HistoryPage, HistoryPageOptions } from './jobs/run-history.js';
 export type { RunLogLine, RunLogOptions, RunLogPage, RunLogPageOptions, RunLogSource } from './jobs/run-logs.js';
-export type { RunDiscard, RunOutput, WatchOptions } from './jobs/run-output.js';
+export type { RunDiscard, RunExpired, RunOutput, WatchOptions, WatchStart } from './jobs/run-output.js';
 export type { FoundRun, RunSearch, RunSearchPage, RunSearchPageOptions } from './jobs/run-search.js';
 export type { RunEvent } from './jobs/run-watch.js';
 export type {

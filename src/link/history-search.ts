@@ -1,6 +1,7 @@
 /** Searches the broker's history of ended runs. */
 
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
+import { copyOutline, type OutputOutline } from '../model/output-outline.js';
 import { type Run, runOf } from '../model/run.js';
 import { attached } from '../model/values/detached.js';
 import { shownPayload } from '../model/values/trailer.js';
@@ -51,12 +52,15 @@ export async function runFromHistory(brokers: Ask, id: string, deadline?: Deadli
 /** An ended run with the place of its output, for a scheduler. @internal */
 export interface PastRun extends Run {
   readonly outputLeases?: readonly taskd.OutputLease[];
+  readonly outputOutline?: OutputOutline | undefined;
 }
 
 /** Like `runFromHistory`, but doesn't load large arguments and results. @internal */
 export async function pastRun(brokers: Ask, id: string): Promise<PastRun | undefined> {
   const view = (await entryFromHistory(brokers, id))?.run as taskd.RunView | undefined;
-  return view && { ...runOf(view), outputLeases: view.outputLeases as taskd.OutputLease[] };
+  if (view === undefined) return undefined;
+  const outputOutline = view.outputOutline == null ? undefined : copyOutline(view.outputOutline);
+  return { ...runOf(view), outputLeases: view.outputLeases as taskd.OutputLease[], outputOutline };
 }
 
 /**

@@ -9,14 +9,25 @@
  * - A new lease discards all open passages, and a success discards those of steps.
  * - The skipped values are compared with the kept ones. The first difference causes a warning. It can't cause a discard:
  *   the skipped values are gone by then, and their replacements would come behind the values of later steps.
+ * - The limits count from the last restart. That keeps only the latest entries of `leases`, and the values before them expire.
  */
 import { crc32 } from '../base/crc32.js';
 import { ErrorCode } from '../base/errors.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { digestsDiffer, digestWith } from './output-digest.js';
 import {
+  copyOutline,
+  emptyOutline,
+  listChild,
+  noteRestart,
+  type OutputChild,
+  type OutputOutline,
+} from './output-outline.js';
+import {
   type OutputValue,
   outputBytes,
+  outputCountMax,
+  outputKeptMax,
   outputLeasesMax,
   outputPartBytes,
   outputRefusal,
@@ -32,6 +43,13 @@ export interface OutputLease {
   /** The passage that this entry discards, or 0 if it has values. */
   readonly discards: number;
 }
+
+/** True for the entry that stands for those which a restart has dropped. */
+export const isDropped = ({ token, discards }: OutputLease): boolean => token === 0 && discards === 0;
+
+/** The place in `leases` of the entry with the value at `index`. It searches from the end, where most readers are. */
+export const leaseAt = (leases: readonly OutputLease[], index: number): number =>
+  leases.findLastIndex(({ end }) => end <= index) + 1;
 
 export interface LedgerEvents {
   discarded(passage: number): void;
@@ -52,7 +70,12 @@ export interface LedgerPlan {
 
 const tooManyLeases: Refusal = {
   code: ErrorCode.QUOTA,
-  message: `the output of this run has ${outputLeasesMax} attempts, resumptions and discards, which is the limit: go on in a new run`,
+  message: `the output of this run has ${outputLeasesMax} attempts, resumptions and discards, which is the limit: go on with restart`,
+};
+
+const tooManyValues: Refusal = {
+  code: ErrorCode.QUOTA,
+  message: `the output of this run has ${outputCountMax} values, which is the limit for all restarts together: go on in a new run`,
 };
 
 const differenceWarning =
@@ -62,8 +85,10 @@ const differenceWarning =
 export class OutputLedger {
   /** Its `count` includes later discards. Its `outside` and `steps` are the open passages. It is replaced, never changed. */
   last: taskd.RunOutput;
-  /** An entry is replaced, never changed. */
-  readonly leases: OutputLease[];
+  /** An entry is replaced, never changed. It keeps its place, because a restart makes a new list. */
+  leases: OutputLease[];
+  /** Undefined until the run restarts or lists a child. */
+  outline: OutputOutline | undefined;
   /** The number and the digest of the values from outside steps that are not discarded, now and at the last suspension. */
   #outside: number;
   #digest: number;
@@ -82,6 +107,7 @@ export class OutputLedger {
       offset,
       discards,
     }));
+    this.outline = saved.outline == null ? undefined : copyOutline(saved.outline);
     this.#outside = saved.outside;
     this.#digest = saved.digest;
     this.#outsideAtSuspension = saved.outsideAtSuspension;
@@ -93,6 +119,7 @@ export class OutputLedger {
     return {
       last: this.last,
       leases: [...this.leases],
+      outline: this.outline === undefined ? null : copyOutline(this.outline),
       outside: this.#outside,
       digest: this.#digest || null,
       outsideAtSuspension: this.#outsideAtSuspension,
@@ -128,14 +155,16 @@ export class OutputLedger {
     }
     const open = new Map((last.steps as taskd.StepPassage[]).map(({ step, passage }) => [step, passage]));
     const added: OutputValue[] = [];
+    const entries = leases.length - this.#entriesBeforeRestart();
     let refusal: Refusal | undefined;
     for (const value of values.slice(taken - from)) {
       if (value.isNew) this.#passSuspension(record);
       if (!value.step && record.leaseOutside < this.#outside) this.#skip(value, record, hasCodec === true);
       else {
         // Each open passage may need an entry for its discard.
-        const isFull = leases.length + open.size >= outputLeasesMax;
+        const isFull = entries + open.size >= outputLeasesMax;
         refusal = isFull ? tooManyLeases : outputRefusal(value, outputRunBytesMax - record.bytes);
+        if (record.count >= outputCountMax) refusal = tooManyValues;
         if (refusal !== undefined) break;
         record.count++;
         record.bytes += outputBytes(value);
@@ -146,6 +175,10 @@ export class OutputLedger {
       if (record.bytes - last.bytes >= outputPartBytes) break;
     }
     return { record, added, refusal };
+  }
+
+  #entriesBeforeRestart(): number {
+    return this.outline === undefined ? 0 : leaseAt(this.leases, this.outline.restartIndex);
   }
 
   /** The lease is beyond the place of the last suspension, so it repeats no more of the values from before that. */
@@ -220,6 +253,20 @@ export class OutputLedger {
     this.#takeOutside();
     this.#resting = undefined;
     this.#outside = this.#digest = this.#outsideAtSuspension = this.#digestAtSuspension = 0;
+  }
+
+  /** Call this after `restarted`, under replay rules 34 or later. */
+  renewLimits(timeMs: number): void {
+    const { last, leases } = this;
+    this.last = new taskd.RunOutput({ ...last, bytes: 0 });
+    noteRestart((this.outline ??= emptyOutline()), last.count, timeMs);
+    if (leases.length <= outputKeptMax) return;
+    this.leases = leases.slice(-outputKeptMax - 1);
+    this.leases[0] = { token: 0, end: this.leases[0]!.end, offset: 0, discards: 0 };
+  }
+
+  listChild(child: Omit<OutputChild, 'index'>): void {
+    listChild((this.outline ??= emptyOutline()), { ...child, index: this.last.count });
   }
 
   /** Call this before the run ends, with the token of its last lease. */

@@ -9,10 +9,19 @@ import type { taskd } from '../net/wire/generated/messages.js';
 const KIB = 1024;
 
 export const outputValueBytesMax: number = 64 * KIB;
-/** The output of all attempts of a run, as `outputBytes` counts it. */
+/** The output of all attempts of a run since its last restart, as `outputBytes` counts it. */
 export const outputRunBytesMax: number = 16 * KIB * KIB;
-/** Maximum number of a run's discards, and attempts and resumptions that add output. The shard and the history list them. */
+/**
+ * Maximum number of a run's discards, and attempts and resumptions that add output, since its last restart. The shard and
+ * the history list them. They also list this many of its children with output, and drop the oldest.
+ */
 export const outputLeasesMax: number = 10_000;
+/** A restart keeps this many entries of each of these lists. Replay depends on both limits. */
+export const outputKeptMax: number = 1_000;
+/** Indexes have 32 bits, and count through all restarts. This leaves room for the discards. */
+export const outputCountMax: number = 4_000_000_000;
+/** Maximum number of children in one page. */
+export const outputPageChildren: number = 200;
 /** A part, which is one record of the topic, ends with the value that reaches this size. */
 export const outputPartBytes: number = 128 * KIB;
 /** Likewise for a page that a client reads, and for the values that a processor emits before `emit` makes it wait. */
@@ -40,5 +49,5 @@ export function outputRefusal(
   }
   if (outputBytes(given) <= roomBytes) return undefined;
   const problem = `the output of this run has reached its limit of ${outputRunBytesMax} bytes, for all attempts together`;
-  return { code: ErrorCode.QUOTA, message: `${problem}: store large data as an artifact, or go on in a new run` };
+  return { code: ErrorCode.QUOTA, message: `${problem}: store large data as an artifact, or go on with restart` };
 }

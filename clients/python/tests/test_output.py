@@ -317,3 +317,33 @@ def test_other_repeats_warn_on_a_server_and_in_a_unit_test(
         assert sum("has not repeated" in str(event) for event in client.watch(run)) == warnings
     run_processor(flow, signals=[Signal("go", after=5)])
     assert caplog.text.count("has not repeated") == warnings
+
+
+def test_a_watch_begins_at_the_restart_and_has_the_children(client: taskd.Client, worker: taskd.Worker) -> None:
+    @worker.task
+    def agent(ctx: taskd.Context, arguments: dict[str, int]) -> None:
+        ctx.emit(f"token {arguments['turn']}")
+
+    @worker.task
+    def chat(ctx: taskd.Context, arguments: dict[str, int]) -> None:
+        turn = arguments["turn"]
+        ctx.emit(f"ask {turn}")
+        ctx.call("agent", agent, arguments)
+        ctx.emit(f"answer {turn}")
+        if turn == 1:
+            ctx.restart({"turn": 2})
+
+    def watched(**options: Any) -> list[taskd.RunEvent]:
+        return [each for each in client.watch(run_id, **options) if each.type == "output"]
+
+    with worker:
+        run_id = chat.submit({"turn": 1})
+        events = watched(children=True)
+    values = [f"{word} {turn}" for turn in (1, 2) for word in ("ask", "token", "answer")]
+    assert [each.value for each in events] == values
+    assert [each.run_id == run_id for each in events] == [True, False, True] * 2
+    assert [each.value for each in watched(children=True, from_="restart")] == values[3:]
+    assert [each.value for each in watched(children=True, from_="latest", after=events[1].cursor)] == values[2:]
+    assert watched(from_="latest") == []
+    with pytest.raises(taskd.InvalidRequest, match="latest"):
+        watched(from_="now")

@@ -226,6 +226,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   output: '输出',
   outputOfStep: '步骤“{0}”',
   outputDiscarded: '已作废',
+  outputExpired: '较早的输出已过期。',
   outputCut: '只显示输出的末尾。查看全部请使用：{0}',
   progress: '进度',
   flowStatus: '流程状态',

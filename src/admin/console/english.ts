@@ -225,6 +225,7 @@ export const english = {
   output: 'Output',
   outputOfStep: 'step “{0}”',
   outputDiscarded: 'discarded',
+  outputExpired: 'Older output has expired.',
   outputCut: 'Only the end of the output is shown. For all of it, use: {0}',
   progress: 'Progress',
   flowStatus: 'Status',

@@ -23,13 +23,19 @@ export class OutputPassages {
   readonly passages: Passage[] = [];
   /** True if the beginning of the output was dropped. */
   isCut = false;
-  /** The cursor of the last value. */
+  /** True if the server no longer has the beginning. */
+  hasExpired = false;
+  /** Where the next page begins. */
   cursor: string | undefined;
   #characters = 0;
   #isInLine = false;
 
-  add({ type, value, cursor, attempt = 0, step, passage }: RunOutput): void {
+  add({ type, value, cursor, attempt = 0, step, passage = 0 }: RunOutput): void {
     const { passages } = this;
+    if (type === 'expired') {
+      this.hasExpired = true;
+      return;
+    }
     this.cursor = cursor;
     if (type === 'discard') {
       for (const earlier of passages) earlier.isDiscarded ||= earlier.passage === passage;

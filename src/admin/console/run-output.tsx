@@ -25,10 +25,11 @@ export function RunOutput({ id }: { id: string }): VNode {
   const load = async (signal: AbortSignal): Promise<boolean> => {
     const page = await get<OutputPage>(pathOf(['runs', id, 'output'], { after: output.cursor, waitMs }), signal);
     for (const value of page.values) output.add(value);
+    output.cursor = page.next;
     return page.isComplete;
   };
   const { error } = useLoaded(id, pauseMs, load, (isComplete) => isComplete);
-  const { passages, isCut } = output;
+  const { passages, isCut, hasExpired } = output;
   const box = useRef<HTMLPreElement>(null);
   const isAtEnd = useRef(true);
   useLayoutEffect(() => {
@@ -39,6 +40,7 @@ export function RunOutput({ id }: { id: string }): VNode {
     <section class="block" aria-label={text('output')}>
       <h2>{text('output')}</h2>
       {error && <p class="problem">{error.message}</p>}
+      {hasExpired && <p class="quiet">{text('outputExpired')}</p>}
       {isCut && <p class="quiet">{text('outputCut', `taskctl runs watch ${id}`)}</p>}
       {passages.length > 0 && (
         <pre

@@ -41,6 +41,6 @@ export const outputJson: JsonWriter<EncodedOutput> = jsonWriter(output);
 
 /** Converts an event of `runs.watch` for JSON output. */
 export function runEventJson(event: EncodedEvent): Record<string, unknown> {
-  if ('cursor' in event) return outputJson(event);
+  if ('cursor' in event || event.type === 'expired') return outputJson(event);
   return 'run' in event ? { ...event, run: runJson(event.run) } : { type: event.type, ...logLineJson(event) };
 }

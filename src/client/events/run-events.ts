@@ -6,9 +6,18 @@ import type { OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../mod
 import { noClasses } from '../../model/values/classes.js';
 import { type LossRules, toJson } from '../../model/values/to-json.js';
 import { StderrLogger } from '../../runtime/node/stderr-logger.js';
-import type { RunEvent } from '../jobs/run-watch.js';
+import { checkWatchValues, type WatchStart } from '../jobs/run-output.js';
+import { cursorOf, type RunEvent } from '../jobs/run-watch.js';
 import type { Runs } from '../jobs/runs.js';
-import { errorEvent, eventText, isTemporary, keepAlive, keptAlive, streamHeaders } from './server-sent-events.js';
+import {
+  errorEvent,
+  eventText,
+  idText,
+  isTemporary,
+  keepAlive,
+  keptAlive,
+  streamHeaders,
+} from './server-sent-events.js';
 import { hangUpAt, type RunEventsHttpResponse, type RunEventsReply, replyWith, writeTo } from './web-responses.js';
 
 /** Options of `sendRunEvents` and `runEventsResponse`. */
@@ -16,12 +25,17 @@ export interface RunEventsOptions<R = unknown, V = unknown> {
   /**
    * Returns what the browser gets of an event, which is sent as JSON. Return undefined to skip the event; `end` is then
    * sent with null. By default the browser gets no arguments, results, errors or log lines, but only:
-   * - `output`: `{ value, passage }`
-   * - `discard`: `{ passage }`
+   * - `output`: `{ value, passage }`, and with `children` also `runId`
+   * - `discard`: `{ passage }`, likewise
+   * - `expired`: `{}`, likewise
    * - `progress`: `{ progress }`
    * - `state` and `end`: `{ state }`
    */
   readonly data?: ((event: RunEvent<R, V>) => unknown) | undefined;
+  /** As in `runs.watch`. A browser that reconnects goes on where it was. */
+  readonly from?: WatchStart | undefined;
+  /** As in `runs.watch`. The browser gets the output of all descendants that your client may see. */
+  readonly children?: boolean | undefined;
   /**
    * Abort this when your web server shuts down, which would otherwise wait until the run has ended. The stream ends with
    * `interrupted`, so the browser connects again. `sendRunEvents` also closes the connection.
@@ -29,7 +43,7 @@ export interface RunEventsOptions<R = unknown, V = unknown> {
   readonly signal?: AbortSignal | undefined;
 }
 const forBrowsers: LossRules = { marksLost: true, marksPromises: false, omitsStacks: true };
-const optionNames: OptionNames<RunEventsOptions> = { data: true, signal: true };
+const optionNames: OptionNames<RunEventsOptions> = { data: true, from: true, children: true, signal: true };
 
 /**
  * Answers a request of `node:http`, Express or Fastify with a run's events, as server-sent events. First check that the
@@ -111,7 +125,8 @@ function open<T extends TaskMap<T>, P extends ProcessorName<T>>(
 ): AsyncGenerator<string, void> {
   if (typeof client?.runs?.watch !== 'function') throw invalid(`${what} has no client: give a TaskdClient first`);
   checkOptions(options, what, optionNames);
-  const { data = publicData, signal: shutdown } = options;
+  checkWatchValues(options, what);
+  const { data = publicData, from, children, signal: shutdown } = options;
   if (shutdown?.aborted !== true) checkSignal(shutdown);
   if (typeof data !== 'function') throw invalid(`${what}: data is no function: give one such as (event) => event.type`);
 
@@ -124,11 +139,15 @@ function open<T extends TaskMap<T>, P extends ProcessorName<T>>(
     try {
       if (gone.aborted || shutdown?.aborted) stop.abort();
       signal.throwIfAborted();
-      for await (const event of client.runs.watch(id, { after: after || undefined, signal })) {
+      for await (const event of client.runs.watch(id, { after: after || undefined, from, children, signal })) {
         const shown = await data(event);
-        if (shown === undefined && event.type !== 'end') continue;
+        if (shown === undefined && event.type !== 'end') {
+          // Without an id, a browser that reconnects would begin anew at `from`, and miss the values in between.
+          if (event.type === 'state' && event.after !== undefined) yield idText(event.after);
+          continue;
+        }
         const { json } = toJson(shown, 'the data of an event', noClasses, forBrowsers);
-        yield eventText(event.type, json, 'cursor' in event ? event.cursor : undefined);
+        yield eventText(event.type, json, cursorOf(event));
       }
     } catch (thrown) {
       if (gone.aborted) return;
@@ -145,8 +164,10 @@ function open<T extends TaskMap<T>, P extends ProcessorName<T>>(
 }
 
 function publicData(event: RunEvent): unknown {
-  if (event.type === 'output') return { value: event.value, passage: event.passage };
-  if (event.type === 'discard') return { passage: event.passage };
+  const origin = 'runId' in event ? { runId: event.runId } : undefined;
+  if (event.type === 'output') return { value: event.value, passage: event.passage, ...origin };
+  if (event.type === 'discard') return { passage: event.passage, ...origin };
+  if (event.type === 'expired') return { ...origin };
   if (event.type === 'progress') return { progress: event.progress };
   return event.type === 'log' ? undefined : { state: event.run.state };
 }

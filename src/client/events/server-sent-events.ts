@@ -24,6 +24,11 @@ export function eventText(name: string, json: string, id?: string): string {
   return `${id === undefined ? '' : `id: ${id}\n`}event: ${name}\ndata: ${json}\n\n`;
 }
 
+/** Sets a browser's `Last-Event-ID`, without an event. */
+export function idText(id: string): string {
+  return `id: ${id}\n\n`;
+}
+
 /** The last event of a stream that ends with an error. Pages close their `EventSource` only at `failed`. */
 export function errorEvent(name: 'failed' | 'interrupted', error: { code: string; message?: string }): string {
   return eventText(name, JSON.stringify({ error }));

@@ -1,13 +1,11 @@
 /** Reads the output of a run: the values that its processor has emitted. */
 import type { AbortOptions } from '../../base/abortable.js';
-import { crc32 } from '../../base/crc32.js';
-import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { Run } from '../../model/run.js';
-import { parseRunId } from '../../model/run-id.js';
-import { taskd } from '../../net/wire/generated/messages.js';
-import { readOutput } from '../../net/wire/methods.js';
-import { Wait } from '../waits/waits.js';
+import type { taskd } from '../../net/wire/generated/messages.js';
+import { cursorText, readCursor } from './output-cursor.js';
+import { answerMs, OutputPosition } from './output-position.js';
 import type { WaitSources } from './run-lookup.js';
 
 /** A value that a processor has emitted. */
@@ -24,6 +22,8 @@ export interface RunOutput<V = unknown> {
   readonly step?: string;
   /** The same for the values that a `discard` would drop together, such as those of one try of a step. */
   readonly passage: number;
+  /** Only with `children`: the run that has emitted it. Each run numbers its own passages. */
+  readonly runId?: string;
 }
 
 /** Values don't count, for example because their step has failed. Drop all that have this `passage`. */
@@ -34,15 +34,47 @@ export interface RunDiscard {
   readonly passage: number;
   /** Pass it as `after` to go on behind this event. */
   readonly cursor: string;
+  /** Only with `children`: drop only the values that also have this `runId`. */
+  readonly runId?: string;
+}
+
+/** Older output has expired. The watch goes on with what is still stored. */
+export interface RunExpired {
+  /** Tells this event from the others that `runs.watch` yields. */
+  readonly type: 'expired';
+  /** Only with `children`: the run whose output is missing. */
+  readonly runId?: string;
 }
 
 /** @internal */
-export type EncodedOutput = RunOutput<Uint8Array> | RunDiscard;
+export type EncodedOutput = RunOutput<Uint8Array> | RunDiscard | RunExpired;
+
+/** Where a watch begins: with what comes next, or at the run's last `restart`. */
+export type WatchStart = 'latest' | 'restart';
 
 /** The options of `runs.watch`. */
 export interface WatchOptions extends AbortOptions {
   /** The `cursor` of the last output or discard that you have. Default: the output begins with its first value. */
   readonly after?: string | undefined;
+  /**
+   * Leaves out earlier output and log lines. `'latest'` begins with what comes next, and `'restart'` at the run's last
+   * `restart`, if it has one. If you also give `after`, the output continues there.
+   */
+  readonly from?: WatchStart | undefined;
+  /**
+   * Also yields the output of the run's children and parts, and of theirs, as far as the token may see them. Each value
+   * then has a `runId`, and a child's value need not have the type of the run's own. A cursor fits only a watch with the
+   * same `children`. Default: false.
+   */
+  readonly children?: boolean | undefined;
+}
+
+/** @internal */
+export function checkWatchValues({ from, children }: WatchOptions, what: string): void {
+  if (from !== undefined && from !== 'latest' && from !== 'restart')
+    throw invalid(`${what}: from is ${shown(from)}: give 'latest' or 'restart', or give a cursor as after`);
+  if (children !== undefined && typeof children !== 'boolean')
+    throw invalid(`${what}: children is ${shown(children)}: give true or false`);
 }
 
 /** Successive values, not decoded. @internal */
@@ -50,86 +82,58 @@ export interface OutputPage {
   readonly values: readonly EncodedOutput[];
   /** True if the run has ended, and no value follows. */
   readonly isComplete: boolean;
+  /** The cursor behind the page. */
+  readonly next: string;
+  /** With `from`: the `after` for the log lines from there on. */
+  readonly logsAfter?: string;
 }
 
-const answerMs = 10_000;
-
-/** A position in the output of one run. A cursor is its index, its offset, and a checksum that includes the run. @internal */
+/** Reads the output of one run, without its children. @internal */
 export class OutputReader {
-  /** The number of values before this position. */
-  index = 0;
-  #offset = 0;
-  readonly #sources: WaitSources;
-  readonly #wait: Wait;
-  readonly #run: Pick<Run, 'id' | 'createdMs'>;
+  readonly #run: Run;
+  readonly #position: OutputPosition;
 
-  /** Throws INVALID unless `after` is undefined or a cursor of this run. */
-  constructor(sources: WaitSources, { id, createdMs }: Run, after: unknown) {
-    this.#sources = sources;
-    this.#wait = new Wait(sources.waits, parseRunId(id).shard);
-    this.#run = { id, createdMs };
-    if (after === undefined) return;
-    const [, index, offset] = (typeof after === 'string' && /^(\d{1,9})-(\d{1,15})-/.exec(after)) || [];
-    this.index = Number(index);
-    this.#offset = Number(offset);
-    if (index === undefined || after !== this.#cursor(this.index, this.#offset)) {
-      throw invalid(`after is ${shown(after)}, which is no cursor of run ${id}: give one from its output, or none`);
-    }
+  constructor(sources: WaitSources, run: Run) {
+    this.#run = run;
+    this.#position = new OutputPosition(sources, run.id);
+  }
+
+  /** Throws INVALID unless `after` is a cursor of this run. */
+  resume(after: unknown): void {
+    const [index, offset, isNew] = readCursor(this.#run, after, false)[0]!;
+    Object.assign(this.#position, { index, offset, isNew: isNew === 1 });
+  }
+
+  /** The number of values before the reader's position. */
+  get index(): number {
+    return this.#position.index;
+  }
+
+  get cursor(): string {
+    const { index, offset, isNew } = this.#position;
+    return cursorText(this.#run, [isNew ? [index, offset, 1] : [index, offset]], false);
+  }
+
+  /** Moves to where a watch with `from` begins. Resolves with the offset where its log lines begin. */
+  async start(from: WatchStart, signal: AbortSignal | undefined): Promise<number> {
+    return (await this.#position.start(from, signal)).linesOffset;
   }
 
   /** Returns the next values, and moves behind them. If the run has no more, waits up to `waitMs` for one. */
   async page(waitMs: number, signal: AbortSignal | undefined): Promise<OutputPage> {
+    const position = this.#position;
     // A short wait could end before the values that exist are read, so it begins only after a look at them.
     for (let wait = waitMs >= answerMs; ; ) {
-      const answer = await (wait ? this.#poll(waitMs, signal) : this.#ask(false, answerMs, signal));
-      if (answer === undefined) return { values: [], isComplete: false };
-      const values = (answer.values as taskd.OutputValue[]).map((value) => this.#next(value));
-      this.#offset = answer.offset;
-      const isAtEnd = this.index === answer.count;
+      const answer = await (wait ? position.poll({}, waitMs, signal) : position.ask({}, signal));
+      if (answer === undefined) return { values: [], isComplete: false, next: this.cursor };
+      const values: EncodedOutput[] = position.enter(answer) ? [{ type: 'expired' }] : [];
+      for (const value of answer.values as taskd.OutputValue[]) values.push(position.pass(value, () => this.cursor));
+      position.leave(answer);
+      const isAtEnd = position.index === answer.count;
       const isComplete = isAtEnd && answer.hasEnded;
-      if (values.length > 0 || isComplete || (isAtEnd && waitMs === 0)) return { values, isComplete };
+      if (values.length > 0 || isComplete || (isAtEnd && waitMs === 0))
+        return { values, isComplete, next: this.cursor };
       wait = isAtEnd;
     }
-  }
-
-  /** Resolves with undefined if no value has come in time. */
-  async #poll(waitMs: number, signal: AbortSignal | undefined): Promise<taskd.ReadOutputResponse | undefined> {
-    const poll = {
-      request: { output: this.#request(true) },
-      decode: (answer: Uint8Array) => taskd.ReadOutputResponse.decode(answer),
-      ask: (pollMs: number) => this.#ask(true, pollMs, signal),
-    };
-    try {
-      const answer = await this.#wait.poll(poll, waitMs, signal);
-      if (answer === undefined && this.#wait.cause !== undefined) throw this.#wait.cause;
-      return answer;
-    } catch (error) {
-      if (!isTaskdError(error, ErrorCode.DEADLINE)) throw error;
-      return undefined;
-    } finally {
-      this.#wait.end();
-    }
-  }
-
-  #request(wait: boolean): taskd.ReadOutputRequest.$Properties & { readonly shard: number } {
-    return { ...parseRunId(this.#run.id), index: this.index, offset: this.#offset, wait };
-  }
-
-  #ask(wait: boolean, tryMs: number, signal: AbortSignal | undefined): Promise<taskd.ReadOutputResponse> {
-    const request = this.#request(wait);
-    return this.#sources.schedulers.ask(request.shard, readOutput, request, tryMs, { tryMs, signal });
-  }
-
-  #next({ value, attempt, step, passage, isDiscard, offset }: taskd.OutputValue): EncodedOutput {
-    const cursor = this.#cursor(++this.index, offset);
-    if (isDiscard) return { type: 'discard', passage, cursor };
-    // Copy the bytes, which are a view of a receive buffer.
-    const output = { type: 'output', value: new Uint8Array(value), cursor, attempt, passage } as const;
-    return { ...output, ...(step !== '' && { step }) };
-  }
-
-  #cursor(index: number, offset: number): string {
-    const checked = `${this.#run.id} ${this.#run.createdMs} ${index} ${offset}`;
-    return `${index}-${offset}-${crc32(Buffer.from(checked)).toString(36)}`;
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Implements `runs.watch` with three waits: one for the run's next state, one for its next log lines, and once it has
- * output, one for its next values. The last two are open only while the run executes.
+ * output, one for its next values. The last two are open only while the run executes. With `children`, an `OutputTree`
+ * follows the output instead, also while the run waits.
  */
 import { onAbort } from '../../base/abortable.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
@@ -21,9 +22,10 @@ import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Wait } from '../waits/waits.js';
+import { OutputTree } from './output-tree.js';
 import { LogReader, type RunLogLine, type RunLogPage } from './run-logs.js';
 import type { WaitSources } from './run-lookup.js';
-import { OutputReader, type RunDiscard, type RunOutput, type WatchOptions } from './run-output.js';
+import { OutputReader, type RunDiscard, type RunExpired, type RunOutput, type WatchOptions } from './run-output.js';
 import { decodeRun } from './run-result.js';
 
 /** What `runs.watch` yields. `R` is the type of the run's result, and `V` that of its output. */
@@ -33,15 +35,19 @@ export type RunEvent<R = unknown, V = unknown> =
       readonly run: Run;
       /** Set if the run is `RUNNING` again after a wait, in an attempt that this watch has shown before. */
       readonly isResumed?: true;
+      /** Only with `from`: the watch's cursor. Pass it as `after` to go on from here, also if no value has come yet. */
+      readonly after?: string;
     }
   | ({ readonly type: 'progress'; readonly progress: number } & RunLogLine)
   | ({ readonly type: 'log' } & RunLogLine)
   | RunOutput<V>
   | RunDiscard
+  | RunExpired
   | { readonly type: 'end'; readonly run: SucceededRun<R> | UnsuccessfulRun };
 
 /** An event whose output is not decoded. @internal */
 export type EncodedEvent = RunEvent<unknown, Uint8Array>;
+type Events = AsyncGenerator<EncodedEvent, void, undefined>;
 
 const endless = Number.POSITIVE_INFINITY;
 /** The last lines of an attempt can arrive after its report. They are awaited this long. */
@@ -64,7 +70,7 @@ export class RunWatch {
   readonly #clock: Clock;
   readonly #runs: WatchedRuns;
   readonly #id: string;
-  readonly #log: LogReader;
+  #log: LogReader;
   readonly #wait: Wait;
 
   constructor(sources: WaitSources, runs: WatchedRuns, id: string) {
@@ -76,9 +82,11 @@ export class RunWatch {
     this.#wait = new Wait(sources.waits, parseRunId(id).shard);
   }
 
-  async *events(after: WatchOptions['after'], stop: AbortSignal): AsyncGenerator<EncodedEvent, void, undefined> {
+  async *events(options: WatchOptions, stop: AbortSignal): Events {
     let run = await this.#inTurn(() => this.#runs.find(this.#id), stop);
-    const output = new OutputReader(this.#sources, run, after);
+    const { from } = options;
+    const { output, linesOffset } = await this.#inTurn(() => openOutput(this.#sources, run, options, stop), stop);
+    if (linesOffset !== undefined) this.#log = new LogReader(this.#sources, this.#id, linesOffset);
     /** The start of the latest attempt that was shown as under way. */
     let begunMs = 0;
     for (let shown: Run | undefined; !finalStates.has(run.state); ) {
@@ -92,15 +100,20 @@ export class RunWatch {
         const isExecuting = run.state === 'RUNNING' || run.state === 'CANCELLING';
         const hasStarted = run.startedMs > 0 || run.lost > 0 || (run.stops ?? run.restarts) !== undefined;
         // The output and the lines of an attempt come before the state that follows it.
-        while (!isExecuting && output.index < (run.outputCount ?? 0)) yield* await this.#values(output, stop);
+        if (!isExecuting) yield* this.#storedOutput(output, run, stop);
         if (hasStarted && !isExecuting) yield* this.#lines(stop);
         if (shown === undefined || isNews(run, shown)) {
           const isResumed = run.state === 'RUNNING' && run.startedMs === begunMs;
           if (run.state === 'RUNNING' || run.state === 'SCHEDULED') begunMs = run.startedMs;
-          yield { type: 'state', run: (shown = run), ...(isResumed && { isResumed }) };
+          const after = from && { after: output.cursor };
+          yield { type: 'state', run: (shown = run), ...(isResumed && { isResumed }), ...after };
         }
         const lines = this.#lines(round.signal, isExecuting ? endless : lateLinesMs);
-        if (isExecuting && run.outputCount !== undefined) yield* merged(this.#liveOutput(output, round.signal), lines);
+        if (output instanceof OutputTree) {
+          const live = this.#liveTree(output, round.signal);
+          yield* hasStarted || isExecuting ? merged(live, lines) : live;
+        } else if (isExecuting && run.outputCount !== undefined)
+          yield* merged(this.#liveOutput(output, round.signal), lines);
         else if (hasStarted || isExecuting) yield* lines;
         run = await next;
       } finally {
@@ -108,20 +121,50 @@ export class RunWatch {
         endRound();
       }
     }
-    while (output.index !== (run.outputCount ?? 0)) yield* await this.#values(output, stop);
+    yield* this.#storedOutput(output, run, stop);
     yield* this.#lastLines(run, stop);
     yield { type: 'end', run: await this.#runs.result(this.#id, { signal: stop }) };
   }
 
+  /** Yields at least the values that `run` counts. */
+  async *#storedOutput(output: OutputReader | OutputTree, run: Run, stop: AbortSignal): Events {
+    if (output instanceof OutputTree) return yield* this.#throughOutages(() => output.catchUp(stop), stop);
+    const count = run.outputCount ?? 0;
+    // A cursor behind the end of an ended run must fail.
+    while (finalStates.has(run.state) ? output.index !== count : output.index < count)
+      yield* await this.#values(output, stop);
+  }
+
+  async *#liveTree(tree: OutputTree, signal: AbortSignal): Events {
+    try {
+      yield* this.#throughOutages(() => tree.follow(signal), signal);
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+  }
+
+  /** Like `patiently`, for a generator that goes on where it has failed. */
+  async *#throughOutages(events: () => Events, signal: AbortSignal): Events {
+    for (;;) {
+      try {
+        return yield* events();
+      } catch (error) {
+        if (!mayRepeat(error) || lacksRoute(error)) throw error;
+        await elapse(this.#clock, pauseMs, signal);
+      }
+    }
+  }
+
   /** Resolves with the next values, which the run is known to have. Waits through outages. */
   async #values(output: OutputReader, signal: AbortSignal): Promise<readonly EncodedEvent[]> {
+    const { index } = output;
     const { values } = await this.#inTurn(() => output.page(0, signal), signal);
-    if (values.length === 0) throw dataReplaced();
+    if (output.index === index) throw dataReplaced();
     return values;
   }
 
   /** Yields new values until `signal` is aborted, or the run has ended. */
-  async *#liveOutput(output: OutputReader, signal: AbortSignal): AsyncGenerator<EncodedEvent, void, undefined> {
+  async *#liveOutput(output: OutputReader, signal: AbortSignal): Events {
     while (!signal.aborted) {
       const page = await this.#patiently(() => output.page(endless, signal), signal).catch((error: unknown) => {
         if (!signal.aborted) throw error;
@@ -182,7 +225,7 @@ export class RunWatch {
   }
 
   /** Yields new lines. If `waitMs` is endless, continues until `signal` is aborted; otherwise until none came for `waitMs`. */
-  async *#lines(signal: AbortSignal, waitMs = 0): AsyncGenerator<EncodedEvent, void, undefined> {
+  async *#lines(signal: AbortSignal, waitMs = 0): Events {
     while (!signal.aborted) {
       const page = await this.#log.page(waitMs, signal, true).catch(async (error: unknown) => {
         if (!signal.aborted && !mayRepeat(error)) throw error;
@@ -194,7 +237,7 @@ export class RunWatch {
   }
 
   /** Yields the remaining lines of an ended run. */
-  async *#lastLines({ attempt, endedMs }: Run, stop: AbortSignal): AsyncGenerator<EncodedEvent, void, undefined> {
+  async *#lastLines({ attempt, endedMs }: Run, stop: AbortSignal): Events {
     for (let failures = 0; ; ) {
       let page: RunLogPage | undefined;
       try {
@@ -212,6 +255,24 @@ export class RunWatch {
       if (!page?.lines.length) await elapse(this.#clock, pauseMs, stop);
     }
   }
+}
+
+/** The cursor behind an event, if it has one. @internal */
+export function cursorOf(event: RunEvent): string | undefined {
+  return 'cursor' in event ? event.cursor : event.type === 'state' ? event.after : undefined;
+}
+
+/** Resolves with a reader at the position that the options name, and with where `from` puts the log. @internal */
+export async function openOutput(
+  sources: WaitSources,
+  run: Run,
+  { after, from, children }: WatchOptions,
+  signal: AbortSignal | undefined,
+): Promise<{ readonly output: OutputReader | OutputTree; readonly linesOffset: number | undefined }> {
+  const output = children ? new OutputTree(sources, run) : new OutputReader(sources, run);
+  const linesOffset = from === undefined ? undefined : await output.start(from, signal);
+  if (after !== undefined) await output.resume(after, signal);
+  return { output, linesOffset };
 }
 
 /** Yields the values of all sources as they come. If the caller stops early, it must end the sources by their signal. */

@@ -68,7 +68,7 @@ import {
   type RunLogPageOptions,
 } from './run-logs.js';
 import { formatOfId, RunLookup, type RunSources } from './run-lookup.js';
-import { type OutputPage, OutputReader, type WatchOptions } from './run-output.js';
+import { checkWatchValues, type OutputPage, type WatchOptions } from './run-output.js';
 import { runParts } from './run-parts.js';
 import { runResult } from './run-result.js';
 import {
@@ -80,7 +80,7 @@ import {
   type RunSearchPageOptions,
 } from './run-search.js';
 import { type OpenJournal, RunSteps, type StoredTimeline } from './run-steps.js';
-import { type EncodedEvent, type RunEvent, RunWatch } from './run-watch.js';
+import { type EncodedEvent, openOutput, type RunEvent, RunWatch } from './run-watch.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 import { type KeyedRun, type ReplyOptions, replyNames, type SignalOptions, signalNames } from './signal-message.js';
@@ -138,7 +138,9 @@ const cancelNames: OptionNames<CancelOptions> = { force: true };
 const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
 const askNames = { ...signalNames, ...replyNames };
 const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
-const watchNames: OptionNames<WatchOptions> = { after: true, signal: true };
+/** A watch remembers the payload formats of this many runs. */
+const formatsMax = 200;
+const watchNames: OptionNames<WatchOptions> = { after: true, from: true, children: true, signal: true };
 const filterNames: OptionNames<RunFilter> = {
   states: true,
   job: true,
@@ -649,19 +651,22 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - `progress` and `log`: each line of the run's log, from its first one. Beyond the log's limits, some values of
    *   the progress are skipped, but not the latest.
    * - `output`: each value that the processor has emitted, from the first one, or from the one behind the cursor `after`.
+   * - `expired`: older output is no longer stored, and the watch goes on with the rest.
    * - `end`: always the last event. It has the run as `result` returns it.
    *
    * A run that has already ended yields its output, its lines and the end. Throws NOT_FOUND if the run is unknown, INVALID
-   * if `after` is no cursor of this run, and OFFSET_OUT_OF_RANGE if output that it would yield has expired.
+   * if `after` is no cursor of this run, and OFFSET_OUT_OF_RANGE if the output behind its cursor or its last value has expired.
    */
   watch<P extends ProcessorName<T> = never>(
     id: RunId<P>,
     options: WatchOptions = {},
   ): AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>> {
-    let format: Promise<PayloadFormat> | undefined;
-    const events = this.#watch(id, options, async (bytes) =>
-      resultValue(bytes, await (format ??= formatOfId(this.#sources, id)), 'the emitted values'),
-    );
+    const formats = new Map<string, PayloadFormat>();
+    const events = this.#watch(id, options, async (bytes, runId = id) => {
+      if (formats.size > formatsMax) formats.clear();
+      if (!formats.has(runId)) formats.set(runId, await formatOfId(this.#sources, runId));
+      return resultValue(bytes, formats.get(runId), 'the emitted values');
+    });
     return events as AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>>;
   }
 
@@ -673,22 +678,26 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   #watch<V>(
     id: string,
     options: WatchOptions,
-    decode: (bytes: Uint8Array) => V | Promise<V>,
+    decode: (bytes: Uint8Array, runId: string | undefined) => V | Promise<V>,
   ): AsyncIterable<RunEvent<unknown, V>> {
     const watch = (): RunWatch => new RunWatch(this.#sources, this, id);
     return abortableIterator(options, async function* (stop) {
       checkOptions(options, 'runs.watch', watchNames);
-      for await (const event of watch().events(options.after, stop)) {
-        yield event.type === 'output' ? { ...event, value: await decode(event.value) } : event;
+      checkWatchValues(options, 'runs.watch');
+      for await (const event of watch().events(options, stop)) {
+        yield event.type === 'output' ? { ...event, value: await decode(event.value, event.runId) } : event;
       }
     });
   }
 
   /** Returns the next values of a run's output, not decoded. If there is none, waits up to `waitMs` for one. @internal */
-  outputPage(id: string, { after, waitMs = 0, signal }: WatchOptions & { waitMs?: number }): Promise<OutputPage> {
-    return abortable(signal, async () =>
-      new OutputReader(this.#sources, await this.find(id), after).page(waitMs, signal),
-    );
+  outputPage(id: string, options: WatchOptions & { waitMs?: number }): Promise<OutputPage> {
+    const { waitMs = 0, signal } = options;
+    return abortable(signal, async () => {
+      const { output, linesOffset } = await openOutput(this.#sources, await this.find(id), options, signal);
+      const page = await output.page(waitMs, signal);
+      return linesOffset === undefined ? page : { ...page, logsAfter: String(linesOffset) };
+    });
   }
 
   /**

@@ -13,6 +13,7 @@ import { Mutex } from '../../base/mutex.js';
 import { inEnglish } from '../../base/reason-sentences.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask } from '../../model/declared-task.js';
+import { leaseAt } from '../../model/output-ledger.js';
 import { isFinal } from '../../model/run.js';
 import { declarationOf } from '../../model/task-declaration.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -60,7 +61,7 @@ export class TestCluster implements AttemptParts {
   /** By token. */
   readonly #attempts = new Map<number, TestAttempt>();
   #unstarted: TestAttempt[] = [];
-  /** By run: how many of its `outputLeases` were searched for discards. */
+  /** By run: how many of its values were searched for discards. */
   readonly #searched = new Map<number, number>();
   #realWait: { readonly untilMs: number; readonly timer: Timer } | undefined;
   readonly #onRest: (() => void)[] = [];
@@ -277,8 +278,8 @@ export class TestCluster implements AttemptParts {
     for (const run of this.runs.own.map((first) => this.runs.latest(first))) {
       const leases = this.shard.core.views.run(run)!.outputLeases ?? [];
       const from = this.#searched.get(run) ?? 0;
-      this.#searched.set(run, leases.length);
-      for (const { discards } of leases.slice(from)) if (discards > 0) onDiscard(discards);
+      this.#searched.set(run, leases.at(-1)?.end ?? 0);
+      for (const { discards } of leases.slice(leaseAt(leases, from))) if (discards > 0) onDiscard(discards);
     }
   }
 

@@ -38,6 +38,23 @@ const ways = {
 };
 
 for (const [way, read] of Object.entries(ways)) {
+  t.test(
+    `${way}: a browser that begins at the latest value has an id at once, and sees each value's run`,
+    async (t) => {
+      const options = { from: 'latest', children: true };
+      const watch: Watch = async function* (given) {
+        t.match(given, options);
+        yield* [{ type: 'state', run, after: 'b' }, { type: 'expired' }, { ...output, runId: '3:18' }];
+      };
+      const { text } = await read(watch, {}, options);
+      t.match(text, 'id: b\nevent: state\n');
+      t.match(text, 'event: expired\ndata: {}\n');
+      t.match(text, '"passage":1,"runId":"3:18"}');
+      t.equal((await read(watch, {}, { ...options, data: () => {} })).text, ':\n\nid: b\n\n');
+      await t.rejects(read(watch, {}, { from: 'now' }), /give 'latest' or 'restart'/);
+    },
+  );
+
   t.test(`${way}: a browser continues after its last id, and by default gets nothing private`, async (t) => {
     const watch: Watch = async function* ({ after }) {
       t.equal(after, 'b');

@@ -300,7 +300,7 @@ t.test('on a full disk the run waits for its output, and a watch says that older
       await elapse(30_000);
       leaveFree(2 ** 40);
       await outage(100);
-      await t.rejects(textsOf(client, old), { code: ErrorCode.OFFSET_OUT_OF_RANGE, message: /no longer stored/ });
+      t.match((await client.runs.outputPage(old, {})).values[0], { type: 'expired' });
     },
     { space: { minFreeBytes: 1_000_000, reserveBytesMax: 0 }, segmentBytes: 200_000 },
   ),

@@ -9,7 +9,7 @@ function textOf(event: RunEvent): string {
   if (event.type === 'end') return `end ${event.run.state} ${event.run.value}`;
   if (event.type === 'state') return event.run.state;
   if (event.type === 'output') return String(event.value);
-  if (event.type === 'discard') return event.type;
+  if (event.type === 'discard' || event.type === 'expired') return event.type;
   return event.type === 'progress' ? `${event.progress}` : event.text;
 }
 

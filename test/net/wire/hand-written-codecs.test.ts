@@ -217,7 +217,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
     'attempt', 'attemptsMax', 'lost', 'dueMs', 'startedMs', 'priority', 'waitsFor', 'timeoutMs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
-    'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'policy', 'idempotencyKey',
+    'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'outputOutline', 'policy', 'idempotencyKey',
     'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'trailers',
     'errorCopy', 'mayUndo',
   ]);

@@ -1,5 +1,6 @@
 /** Reads runs, and checks the promises that need an answer of the cluster: progress, counts, search, output and erasure. */
 import { ErrorCode } from '../../../src/base/errors.js';
+import type { RunDiscard, RunOutput } from '../../../src/client/client.js';
 import { finalStates, type Run, runStates } from '../../../src/model/run.js';
 import { shownOf } from '../budgets/output-rules.js';
 import { all, ifNotFound, textOf } from '../erasure/reader.js';
@@ -109,6 +110,38 @@ export class Observer extends User {
   async checkOutputs(): Promise<void> {
     await Promise.all(this.#watchers.splice(0));
     for (const run of this.ledger.runs) if (run.has('output') && run.calls.length > 0) await this.#checkOutput(run);
+    if (this.ledger.has('short memory')) return;
+    const above = this.ledger.runs.filter((run) => run.has('output')).flatMap(({ path }) => path.slice(1));
+    for (const run of new Set(above)) await this.#checkFamilyOutput(run);
+  }
+
+  /** A watch with children has each run's own output once and in order, although it begins anew at each cursor. */
+  async #checkFamilyOutput(top: Known): Promise<void> {
+    const family = this.ledger.runs.filter(({ path }) => path.includes(top));
+    if (family.some((run) => this.ledger.mayBeErased(run) || this.#mayBeGone(run))) return;
+    const textOfEvent = (event: RunOutput | RunDiscard): string =>
+      `${event.passage} ${'value' in event && event.value}`;
+    const byRun = new Map<string, string[]>();
+    let after: string | undefined;
+    const next = async (): Promise<boolean> => {
+      for await (const event of this.client.runs.watch(top.id, { children: true, after })) {
+        if (!('cursor' in event)) continue;
+        byRun.set(event.runId!, [...(byRun.get(event.runId!) ?? []), textOfEvent(event)]);
+        after = event.cursor;
+        return true;
+      }
+      return false;
+    };
+    while (await this.persist(next));
+    const haveSucceeded = ({ path }: Known): boolean =>
+      path.slice(0, path.indexOf(top) + 1).every(({ view, replayOf }) => view?.state === 'SUCCEEDED' && !replayOf);
+    for (const id of new Set([...byRun.keys(), ...family.filter(haveSucceeded).map(({ id }) => id)])) {
+      const events = await this.persist(() => all(this.client.runs.watch(id)));
+      const own = events.flatMap((event) => ('cursor' in event ? textOfEvent(event) : []));
+      if (own.join() !== (byRun.get(id) ?? []).join())
+        this.ledger.broken(`output: ${top} has ${byRun.get(id)} of ${id}, which has ${own}`);
+      if (id !== top.id && own.length > 0) this.ledger.count('outputs of descendants');
+    }
   }
 
   /** A watch delivers all that is stored. After a success, that is each value once. */

@@ -36,6 +36,7 @@ RunEventType: TypeAlias = Literal[
     "progress",
     "output",
     "discard",
+    "expired",
     "end",
 ]
 SkipReason: TypeAlias = Literal[
@@ -305,7 +306,9 @@ class RunEvent:
     """
 
     type: RunEventType
-    """At a 'discard', drop the values that have the same `passage`."""
+    """At a 'discard', drop the values that have the same `passage` and `run_id`. 'expired': older output is no
+    longer stored.
+    """
     run: Run
     """The run, as it was last read."""
     text: str = ""
@@ -327,6 +330,8 @@ class RunEvent:
     _: KW_ONLY
     source: LogSource | None = field(default=None, repr=False)
     """Where the line comes from. `cut`: the text says how many lines are missing here."""
+    run_id: str | None = field(default=None, repr=False)
+    """Only with `children`: the run that the event is about. Each run numbers its own passages."""
 
 
 def run_event_of(raw: dict[str, Any], run: Run) -> RunEvent:
@@ -342,6 +347,7 @@ def run_event_of(raw: dict[str, Any], run: Run) -> RunEvent:
         step=raw.get("step"),
         passage=raw.get("passage"),
         source=raw.get("source"),
+        run_id=raw.get("runId"),
     )
 
 

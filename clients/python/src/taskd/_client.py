@@ -59,7 +59,7 @@ from ._signal_calls import ReplyWait, outgoing
 from ._submissions import ManySubmissions, Submission, body_of, check_processor, submitted_id
 from ._submittable import Submittable
 from ._task_info import get_task, list_tasks
-from ._watch import watch
+from ._watch import WatchStart, watch
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -198,13 +198,18 @@ class Client:
                 wait.goes_on()
         return Payload.of(run.raw, "result")
 
-    def watch(self, run_id: str, *, after: str | None = None) -> Iterator[RunEvent]:
+    def watch(
+        self, run_id: str, *, after: str | None = None, from_: WatchStart | None = None, children: bool = False
+    ) -> Iterator[RunEvent]:
         """Yields a run's states, progress, log lines and output, and last an event of the type "end".
 
         Output comes at once: from its first value, or from behind the `cursor` given as `after`. The rest is read twice
         a second, so it can skip a short state, but no line.
+
+        `from_` leaves out earlier output and lines: "latest" begins with what comes next, and "restart" at the run's
+        last restart. `children` adds the output of the run's children and parts, and of theirs, each with its `run_id`.
         """
-        steps, answer = watch(self._perform(resolve(run_id)), after), None
+        steps, answer = watch(self._perform(resolve(run_id)), after, from_, children=children), None
         with suppress(StopIteration):
             while True:
                 if isinstance(step := steps.send(answer), Request):
@@ -613,8 +618,10 @@ class AsyncClient:
         await ends.wait(wait.run_id, request.held)
         return await self._send(wait.request_for(0))
 
-    async def watch(self, run_id: str, *, after: str | None = None) -> AsyncIterator[RunEvent]:
-        steps, answer = watch(await self._perform(resolve(run_id)), after), None
+    async def watch(
+        self, run_id: str, *, after: str | None = None, from_: WatchStart | None = None, children: bool = False
+    ) -> AsyncIterator[RunEvent]:
+        steps, answer = watch(await self._perform(resolve(run_id)), after, from_, children=children), None
         with suppress(StopIteration):
             while True:
                 if isinstance(step := steps.send(answer), Request):

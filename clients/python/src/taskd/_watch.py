@@ -8,23 +8,34 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Generator
-from typing import Any
+from typing import Any, Literal, TypeAlias
 from urllib.parse import quote
 
 from ._answers import Run, RunEvent, run_event_of, run_of
+from ._errors import InvalidRequest
 from ._http import Request, path_of
 from ._model import Json
 
 _POLL_MS = 500
 
+WatchStart: TypeAlias = Literal["latest", "restart"]
+
 
 class _Output:
     """Reads a run's output. Its methods yield requests and events, like `watch`."""
 
-    def __init__(self, path: str, cursor: str | None) -> None:
-        self._path, self._cursor = path, cursor
-        self._is_expected = cursor is not None
+    def __init__(self, path: str, cursor: str | None, *, children: bool) -> None:
+        self._path = f"{path}/output?{'children=true&' if children else ''}"
+        self._cursor = cursor
+        self._is_expected = cursor is not None or children
         self._read: list[Json] = []
+
+    def start(self, start: WatchStart) -> Generator[Request, Any, str]:
+        """Moves to `start`, unless there is a cursor. Returns the cursor of the log lines from there on."""
+        page = yield Request("GET", f"{self._path}waitMs=0&from={start}", repeatable=True)
+        if self._cursor is None:
+            self._take(page)
+        return str(page["logsAfter"])
 
     def so_far(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
         """Yields the values that `wait` has left, and all others if the run has ended."""
@@ -33,35 +44,45 @@ class _Output:
         is_complete = not (run.has_ended and self._is_expected)
         while not is_complete:
             page = yield self._page(_POLL_MS)
-            self._read, is_complete = page["values"], page["isComplete"]
+            self._take(page)
+            is_complete = page["isComplete"]
             yield from self._events(run)
 
     def wait(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
         """Yields new values until the state should be read again."""
         end = time.monotonic() + _POLL_MS / 1000
         while (left := end - time.monotonic()) > 0:
-            self._read = (yield self._page(math.ceil(1000 * left)))["values"]
+            self._take((yield self._page(math.ceil(1000 * left))))
             if not self._read or run.state != "RUNNING":  # The event of the new state goes first.
                 return
             yield from self._events(run)
 
     def _page(self, wait_ms: int) -> Request:
         after = "" if self._cursor is None else f"&after={quote(self._cursor, safe='')}"
-        path = f"{self._path}/output?waitMs={wait_ms}{after}"
+        path = f"{self._path}waitMs={wait_ms}{after}"
         return Request("GET", path, repeatable=True, held=wait_ms / 1000)
+
+    def _take(self, page: Json) -> None:
+        self._read, self._cursor = page["values"], page["next"]
 
     def _events(self, run: Run) -> Generator[RunEvent, Any, None]:
         values, self._read = self._read, []
         for each in values:
-            self._cursor, self._is_expected = each["cursor"], True
+            self._is_expected = True
             yield run_event_of(each, run)
 
 
-def watch(run_id: str, cursor: str | None) -> Generator[Request | RunEvent, Any, None]:
+def watch(
+    run_id: str, cursor: str | None, start: WatchStart | None, *, children: bool
+) -> Generator[Request | RunEvent, Any, None]:
     """Yields events, and requests whose answers must be sent in."""
+    if start not in (None, "latest", "restart"):
+        raise InvalidRequest(f'from_ is {start!r}: give "latest" or "restart", or give a cursor as after')
+    if not isinstance(children, bool):
+        raise InvalidRequest(f"children is {children!r}: give True or False")
     path = path_of("runs", run_id)
-    after: str | None = ""
-    shown, output = None, _Output(path, cursor)
+    shown, output = None, _Output(path, cursor, children=children)
+    after: str | None = "" if start is None else (yield from output.start(start))
 
     def lines(run: Run) -> Generator[Request | RunEvent, Any, None]:
         nonlocal after

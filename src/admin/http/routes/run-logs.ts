@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
+import { cursorOf } from '../../../client/jobs/run-watch.js';
 import { logLine, output as outputAnswer } from '../../../model/answers/logs.js';
 import { logLineJson, outputJson, runEventJson } from '../../operations/runs.js';
 import { schemaOf } from '../answer-shapes.js';
@@ -12,6 +13,13 @@ import { run, waitMs } from '../shapes.js';
 const line = schemaOf(logLine);
 const output = schemaOf(outputAnswer);
 const after = z.string().optional().describe('The cursor of the last output or discard that you have');
+const from = namedEnum('WatchStart', ['latest', 'restart'])
+  .optional()
+  .describe('Without "after", begin with what comes next, or at the last restart of the run');
+const children = z
+  .enum(['true', 'false'])
+  .optional()
+  .describe('Also the output of children and parts, and of theirs, as far as the token may see them');
 
 /** Gives expired output the status 410. */
 function problemOfOutput(error: unknown): never {
@@ -44,16 +52,18 @@ export const runLogRoutes: readonly Route[] = [
     path: '/runs/{id}/output',
     id: 'getRunOutput',
     summary: 'Show the values that a run has emitted, page by page, oldest first.',
-    query: z.strictObject({ after, waitMs: waitMs('Maximum time to wait if there are no values yet') }),
+    query: z.strictObject({ after, from, children, waitMs: waitMs('Maximum time to wait if there are no values yet') }),
     status: 200,
     answer: namedObject('OutputPage', {
       values: z.array(output).describe('Empty: there are no more values now'),
       isComplete: z.boolean().describe('The run has ended, and no value follows'),
+      next: z.string().describe('Value of "after" for the next page, also if this one is empty'),
+      logsAfter: z.string().optional().describe('With "from": value of "after" for the log lines from there on'),
     }),
     handle: async ({ client, path, query, gone }) => {
-      const options = { ...definedFields(query), signal: gone };
-      const { values, isComplete } = await client.runs.outputPage(path['id']!, options).catch(problemOfOutput);
-      return { values: values.map(outputJson), isComplete };
+      const options = { ...definedFields(query), children: query.children === 'true', signal: gone };
+      const { values, ...rest } = await client.runs.outputPage(path['id']!, options).catch(problemOfOutput);
+      return { values: values.map(outputJson), ...rest };
     },
   }),
   route({
@@ -62,23 +72,31 @@ export const runLogRoutes: readonly Route[] = [
     id: 'watchRun',
     summary:
       "Stream a run's states, progress, log lines and output as server-sent events. The last event is named end. The id of an output or a discard is its cursor, and the header Last-Event-ID replaces after.",
-    query: z.strictObject({ after }),
+    query: z.strictObject({ after, from, children }),
     status: 200,
     event: namedObject('RunEvent', {
       ...output.partial().shape,
-      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log', 'output', 'discard']),
+      type: namedEnum('RunEventType', ['state', 'end', 'progress', 'log', 'output', 'discard', 'expired']),
       run: run.optional().describe('For "state" and "end". "progress" and "log" have the fields of a log line'),
       isResumed: z.boolean().optional().describe('For "state": the run is RUNNING again after a wait of its attempt'),
+      after: z.string().optional().describe('For "state" in a watch with "from": its cursor, which is also the id'),
       ...line.partial().shape,
     }),
     handle: ({ client, path, query, lastEventId, gone, relay }) =>
       relay(async function* () {
         // A watch would wait for a cluster that is down, and the client would get no status meanwhile.
         await client.runs.get(path['id']!);
-        const events = client.runs.watchEncoded(path['id']!, { after: lastEventId ?? query.after, signal: gone });
+        const options = {
+          from: query.from,
+          children: query.children === 'true',
+          after: lastEventId ?? query.after,
+          signal: gone,
+        };
+        const events = client.runs.watchEncoded(path['id']!, options);
         try {
           for await (const event of events) {
-            yield { name: event.type, data: runEventJson(event), ...('cursor' in event && { id: event.cursor }) };
+            const id = cursorOf(event);
+            yield { name: event.type, data: runEventJson(event), ...(id !== undefined && { id }) };
           }
         } catch (error) {
           problemOfOutput(error);

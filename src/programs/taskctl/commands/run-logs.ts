@@ -1,8 +1,8 @@
-import { Argument, type Command } from 'commander';
+import { Argument, type Command, Option } from 'commander';
 import { logLineJson, runEventJson } from '../../../admin/operations/runs.js';
 import { errorLine } from '../../../base/error-text.js';
 import type { RunLogLine } from '../../../client/jobs/run-logs.js';
-import type { RunOutput } from '../../../client/jobs/run-output.js';
+import type { EncodedOutput, WatchOptions } from '../../../client/jobs/run-output.js';
 import type { Run } from '../../../model/run.js';
 import { jsonText, payloadValue } from '../../../text/json.js';
 import { cut } from '../../../text/output.js';
@@ -51,6 +51,13 @@ Examples:
     .addArgument(new Argument('<id>', "a run's id, such as 3:1742").argParser(parseRunId))
     .description("show a run's states, progress, log lines and output until it has ended")
     .option('--after <cursor>', 'show only the output behind this cursor, which --json shows')
+    .addOption(
+      new Option('--from <start>', "begin with what comes next, or at the run's last restart").choices([
+        'latest',
+        'restart',
+      ]),
+    )
+    .option('--children', 'also show the output of its children and parts, and of theirs')
     .addHelpText(
       'after',
       `
@@ -58,16 +65,17 @@ The exit code is 7 if the run did not succeed. With --json, each event is a JSON
 
 Examples:
   taskctl runs watch 3:1742
+  taskctl runs watch 3:1742 --from latest --children
   taskctl runs watch "$(taskctl runs submit reports build)"`,
     )
-    .action((id: string, { after }: { readonly after?: string }) =>
+    .action((id: string, { after, from, children }: WatchOptions) =>
       withSession(async (session) => {
         const { client, output } = session;
         const signal = stopSignal(session);
-        for await (const event of untilStopped(client.runs.watchEncoded(id, { after, signal }), signal)) {
+        const events = client.runs.watchEncoded(id, { after, from, children, signal });
+        for await (const event of untilStopped(events, signal)) {
           if (output.isJson) output.jsonLine(runEventJson(event));
-          else if (event.type === 'output') output.text(outputText(event));
-          else if (event.type === 'discard') output.text(`output ${event.passage} is discarded`);
+          else if ('cursor' in event || event.type === 'expired') output.text(outputText(event));
           else output.text('run' in event ? stateText(event.run, 'isResumed' in event) : logLineText(event));
           if (event.type === 'end' && event.run.state !== 'SUCCEEDED') return ExitCode.RUN_FAILED;
         }
@@ -95,9 +103,13 @@ function stateText({ state, attempt, workerId, waitsFor, error, endedMs, result 
   return outcome === '' ? state : `${state}: ${cut(outcome.slice(0, 1_000), 200)}`;
 }
 
-function outputText({ attempt, step, passage, value }: RunOutput<Uint8Array>): string {
+function outputText(event: EncodedOutput): string {
+  const run = event.runId === undefined ? '' : `${event.runId} `;
+  if (event.type === 'expired') return `${run}older output has expired`;
+  if (event.type === 'discard') return `${run}output ${event.passage} is discarded`;
+  const { attempt, step, passage, value } = event;
   const origin = step === undefined ? '' : ` of step ${jsonText(step)}`;
-  return `#${attempt} output ${passage}${origin}: ${jsonText(payloadValue(value))}`;
+  return `${run}#${attempt} output ${passage}${origin}: ${jsonText(payloadValue(value))}`;
 }
 
 function logLineText({ timeMs, attempt, source, text, progress }: RunLogLine): string {

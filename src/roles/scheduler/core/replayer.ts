@@ -313,7 +313,9 @@ export class Replayer {
       }
       case RecordType.CALL_ANSWERED: {
         const message = this.#decision(taskd.CallAnswered, value);
-        return message !== undefined && this.#calls.answered(message, offset, appendMs);
+        if (message === undefined) return false;
+        state.outputs.callAnswered(message);
+        return this.#calls.answered(message, offset, appendMs);
       }
       case RecordType.CALL_DROPPED: {
         const message = this.#decision(taskd.CallDropped, value);

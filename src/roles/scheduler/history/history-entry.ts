@@ -81,10 +81,11 @@ function rareFields(
   trailers: RunDetails['trailers'],
 ): ReturnType<typeof encodeBriefly> | undefined {
   const { links, stops, isErased, outputLeases, policy, idempotencyKey, idempotencyMs, progress } = run;
-  const { unreadSignals = 0, refusedSignals = 0, restarts = 0 } = run;
+  const { unreadSignals = 0, refusedSignals = 0, restarts = 0, outputOutline } = run;
   if (
     (links ?? outputLeases ?? policy ?? idempotencyKey ?? progress ?? status ?? trailers ?? run.undoLeft) ===
       undefined &&
+    outputOutline === undefined &&
     stops + unreadSignals + refusedSignals + restarts === 0 &&
     !isErased
   )
@@ -105,6 +106,7 @@ function rareFields(
     refusedSignals: refusedSignals || null,
     outputCount: outputCount(outputLeases) || null,
     outputLeases: outputLeases === undefined ? null : [...outputLeases],
+    outputOutline: outputOutline ?? null,
   });
 }
 

@@ -50,6 +50,7 @@ type LoggedRun = Pick<
 > & {
   readonly isErased?: boolean;
   readonly outputLeases?: RunSnapshot['outputLeases'];
+  readonly outputOutline?: RunSnapshot['outputOutline'];
   /** A run of the shard has its labels in `links`, and one of the history in `labels`. */
   readonly links?: RunSnapshot['links'];
   readonly labels?: Labels | undefined;

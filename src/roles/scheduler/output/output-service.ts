@@ -14,8 +14,10 @@
 import { busy, ErrorCode, invalid, notReady, TaskdError } from '../../../base/errors.js';
 import { type MemoryLimited, poolBytes } from '../../../base/pool-sizes.js';
 import type { OutputLease } from '../../../model/output-ledger.js';
+import { childCount, emptyOutline, type OutputChild, type OutputOutline } from '../../../model/output-outline.js';
 import { isFinal } from '../../../model/run.js';
 import { formatRunId } from '../../../model/run-id.js';
+import { outputKeptMax } from '../../../model/run-output.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -26,7 +28,10 @@ import { keyOf, type RunLogs } from '../history/run-logs.js';
 import { forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
 import { checkMayWork } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
-import { OutputPage } from './output-page.js';
+import { childrenFrom, childrenThat, childrenWith } from './output-children.js';
+import { firstIndexOf, OutputPage } from './output-page.js';
+
+const { OUTPUT_START_INDEX } = taskd.OutputStart;
 
 /** Counted for each of the latest parts that stay in memory, besides its size. */
 const recentOverhead = 256;
@@ -35,8 +40,10 @@ const searchesMax = 64;
 
 type StoreCall = ServerCall<taskd.IStoreOutputResponse>;
 type ReadCall = ServerCall<taskd.IReadOutputResponse>;
+type Answer = taskd.ReadOutputResponse.$Properties;
 
 interface ReadRun {
+  readonly outputOutline?: OutputOutline | undefined;
   readonly outputLeases?: readonly OutputLease[] | undefined;
   readonly isErased?: boolean;
   readonly hasEnded: boolean;
@@ -153,7 +160,7 @@ export class OutputService {
     const look = (): void => {
       const run = driver.core.views.run(request.run);
       if (run !== undefined) this.#queries.checkMayView(run.appId, call.peer);
-      if (run !== undefined && request.wait && lacksValues(run, request.index)) {
+      if (run !== undefined && request.wait && lacksValues(run, request)) {
         forgetOnCancel(call, driver.waiters.awaitChanged(request.run, waiterOf(call, look)));
         driver.core.watchJournal(request.run);
         driver.planEffects();
@@ -164,27 +171,60 @@ export class OutputService {
           ? this.#logs.pastRun(driver.shard, request.run, call.peer).then((past) => ({ ...past, hasEnded: true }))
           : Promise.resolve({ ...run, hasEnded: isFinal(run.state) });
       found
-        .then((each) => this.#page(driver, each, request, call))
+        .then((each) => this.#answer(driver, each, request, call))
         .then((page) => call.reply(page))
         .catch((error: unknown) => call.fail(error));
     };
     this.#queries.whenApplied(driver, request.run, call, look);
   }
 
-  async #page(
+  async #answer(
     driver: ShardDriver,
-    { outputLeases = [], isErased, hasEnded }: ReadRun,
-    { run, index, offset }: taskd.ReadOutputRequest,
+    found: ReadRun,
+    request: taskd.ReadOutputRequest,
     call: ReadCall,
-  ): Promise<taskd.ReadOutputResponse.$Properties> {
-    const { shard } = driver;
-    const id = formatRunId(shard, run);
+  ): Promise<Answer> {
+    const { outputLeases = [], outputOutline: outline = emptyOutline(), isErased, hasEnded } = found;
+    const { run, start, skipsExpired, knownChildren } = request;
+    const id = formatRunId(driver.shard, run);
     if (isErased) throw new TaskdError(ErrorCode.NOT_FOUND, `run ${id} was erased, with its output`);
     const count = outputCount(outputLeases);
+    const totals = { count, hasEnded, childCount: childCount(outline) };
+    if (start !== OUTPUT_START_INDEX) return { ...totals, ...(await this.#start(driver, count, outline, request)) };
+    if (knownChildren.length > 0) return { ...totals, children: childrenWith(id, outline, knownChildren) };
+    const child = Math.max(request.child ?? 0, skipsExpired ? outline.firstChild : 0);
+    const listed = request.child == null ? undefined : { child, children: childrenFrom(id, outline, child) };
+    const index = Math.max(request.index, firstIndexOf(outputLeases));
     if (index > count)
       throw invalid(`the cursor is after value ${index}, but run ${id} has ${count}: begin without it`);
-    if (index === count) return { offset, count, hasEnded };
-    const page = new OutputPage(outputLeases, index, offset, driver);
+    if (index > request.index && !skipsExpired) throw droppedAtRestart(id);
+    if (index === count) return { ...totals, ...listed, index, offset: request.offset };
+    const page = new OutputPage(outputLeases, index, request.offset, driver, skipsExpired);
+    await this.#fill(driver, run, page, call);
+    const { values, offset } = page;
+    return { ...totals, ...listed, values, offset, index: page.index - values.length };
+  }
+
+  /** The position where a reader begins that doesn't want the whole output. */
+  async #start(
+    { core }: ShardDriver,
+    count: number,
+    outline: OutputOutline,
+    { run, start, child }: taskd.ReadOutputRequest,
+  ): Promise<Answer> {
+    const isLatest = start === taskd.OutputStart.OUTPUT_START_LATEST;
+    const isUnfinished = ({ run, call }: OutputChild): boolean =>
+      call == null ? !isFinal(core.views.stateOf(run) || taskd.RunState.SUCCEEDED) : core.calls.open.has(call);
+    const children = isLatest && child != null ? childrenThat(outline, isUnfinished) : [];
+    const position = isLatest
+      ? { index: count, child: childCount(outline), children }
+      : { index: outline.restartIndex, child: outline.restartChild };
+    const log = await this.#logs.logOf(run);
+    return { ...position, linesOffset: await log.offsetAt(isLatest ? Number.MAX_SAFE_INTEGER : outline.restartMs) };
+  }
+
+  async #fill(driver: ShardDriver, run: number, page: OutputPage, call: ReadCall): Promise<void> {
+    const { shard } = driver;
     for (let before = -1; page.index > before && !page.isFull; ) {
       before = page.index;
       const recent = this.#confirm(driver, run, before);
@@ -196,13 +236,19 @@ export class OutputService {
       this.#searches++;
       await page.search(log, keyOf(shard, run), (callback) => call.onCancel(callback)).finally(() => this.#searches--);
     }
-    return { values: page.values, offset: page.offset, count, hasEnded };
   }
 }
 
-/** True if the run has no value with this index yet, but may emit it next. */
-export function lacksValues({ state, outputLeases }: RunSnapshot, index: number): boolean {
-  return !isFinal(state) && index === outputCount(outputLeases);
+/** True if the run has neither the value nor the child that the request asks for, but may get them next. */
+export function lacksValues(run: RunSnapshot, { index, child }: taskd.ReadOutputRequest): boolean {
+  if (isFinal(run.state) || index !== outputCount(run.outputLeases)) return false;
+  return child == null || child === childCount(run.outputOutline);
+}
+
+function droppedAtRestart(id: string): TaskdError {
+  const cause = `a restart keeps the output of the latest ${outputKeptMax} attempts, resumptions and discards`;
+  const message = `output of run ${id} is no longer stored, because ${cause}: watch without a cursor`;
+  return new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message);
 }
 
 const recentKey = (shard: number, run: number, index: number): string => `${shard}:${run}:${index}`;

@@ -74,7 +74,9 @@ function isUnchanged({ logs }: WaitServices, driver: ShardDriver, wait: taskd.Wa
   }
   const run = driver.core.views.run(id);
   if (run === undefined || (createdMs !== 0 && run.createdMs !== createdMs)) return false;
-  return seen != null ? isAsSeen(run, seen as taskd.GetRunRequest) : lacksValues(run, output!.index!);
+  return seen != null
+    ? isAsSeen(run, seen as taskd.GetRunRequest)
+    : lacksValues(run, output as taskd.ReadOutputRequest);
 }
 
 /** False also if the app is unknown, or if the client means another data folder. */
@@ -112,7 +114,7 @@ export function answerOf(
     return replyOf(id, peer, taskd.GetRunResponse, (call) => services.queries.getRun(driver, request, call));
   }
   if (output != null) {
-    const request = new taskd.ReadOutputRequest({ run: output.run!, index: output.index!, offset: output.offset! });
+    const request = new taskd.ReadOutputRequest({ ...output, wait: false });
     return replyOf(id, peer, taskd.ReadOutputResponse, (call) => services.output.read(driver, request, call));
   }
   return isFinal(views.stateOf(linesOf!)) ? { id } : { id, stamp: services.logs.stampOf(driver, linesOf!) };

@@ -330,7 +330,8 @@ t.test('a run is watched until it ends', (t) =>
 
     await stage.worker({ talk: (_, { emit, step }) => emit('a').then(() => step('s', () => emit({ b: 1 }))) });
     const talk = (await stage.client.runs.submit('a', { processor: 'talk' })).id;
-    const { cursor } = (await stage.client.runs.outputPage(talk, { waitMs: 5_000 })).values[0]!;
+    const { values } = await stage.client.runs.outputPage(talk, { waitMs: 5_000 });
+    const { cursor } = values.find((each) => 'cursor' in each)!;
     await stage.client.runs.result(talk);
     t.match(await taskctl(stage, `runs watch ${talk} --after ${cursor}`), {
       out: /^#1 output 2 of step "s": {"b":1}\nSUCC/,

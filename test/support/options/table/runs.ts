@@ -1,5 +1,5 @@
 /** The operations that submit runs, or work on one run. */
-import { except, mentions, no, type Operation, omits, type Row, within } from '../row.js';
+import { except, mentions, no, type Operation, omits, type Row, type Rows, within } from '../row.js';
 import { budget, deadRun, succeededRun, waitingRun } from './hooks.js';
 import { args, labels, notInPython, pagesItself, payload, traceparent } from './samples.js';
 import { origins, runSettings } from './settings.js';
@@ -58,6 +58,10 @@ const onlyHttp = (library: string) => ({
 
 const byId = { given: { id: '{id}' }, rows: { id: { value: '{id}', at: 'run', as: '{offset}' } } };
 const afterCursor: Row = { value: '{cursor}', effect: omits('value-1') };
+const watchRows: Rows = {
+  from: { value: 'latest', isAlone: true, python: 'from_', effect: omits('value-1') },
+  children: { value: true, isAlone: true, effect: ({ answer }) => /"run_?[iI]d": ?"/.test(answer) },
+};
 const onlyForStreams = no('only a browser sends this header');
 
 export const runOperations: readonly Operation[] = [
@@ -270,7 +274,11 @@ export const runOperations: readonly Operation[] = [
     library: pagesItself,
     taskctl: pagesItself,
     python: pagesItself,
-    rows: { after: afterCursor, waitMs: { value: 30_000, at: 'PollWaitsRequest.added.output.wait', as: true } },
+    rows: {
+      ...watchRows,
+      after: afterCursor,
+      waitMs: { value: 30_000, at: 'PollWaitsRequest.added.output.wait', as: true },
+    },
   },
   {
     id: 'watchRun',
@@ -279,6 +287,7 @@ export const runOperations: readonly Operation[] = [
     taskctl: 'runs watch {id}',
     python: 'watch {id}',
     rows: {
+      ...watchRows,
       after: afterCursor,
       'last-event-id': { ...afterCursor, library: onlyForStreams, taskctl: onlyForStreams, python: onlyForStreams },
     },

@@ -31,6 +31,7 @@ export function erasedSnapshot(whole: RunSnapshot): RunSnapshot {
     argumentsAt: -1,
     waitReason: undefined,
     outputLeases: undefined,
+    outputOutline: undefined,
     policy: undefined,
     idempotencyKey: undefined,
     idempotencyMs: undefined,

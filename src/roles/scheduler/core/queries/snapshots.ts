@@ -1,5 +1,6 @@
 import type { OwnReason, ReasonCode } from '../../../../base/reason-sentences.js';
 import type { OutputLease } from '../../../../model/output-ledger.js';
+import type { OutputOutline } from '../../../../model/output-outline.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 
 /** A read-only copy of a run's state, used to answer queries. */
@@ -74,6 +75,7 @@ export interface RunSnapshot {
   readonly lacksItems: boolean;
   /** The leases that have added output, oldest first. Absent if there is none. */
   readonly outputLeases?: readonly OutputLease[] | undefined;
+  readonly outputOutline?: OutputOutline | undefined;
 }
 
 /** The fields of `JobView` that `jobView` adds or converts. */

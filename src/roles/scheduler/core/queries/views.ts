@@ -753,6 +753,7 @@ export class Views {
       refusedSignals: this.#state.journals.facts.refusedSignals(row),
       restarts: this.#state.journals.facts.restarts(row),
       outputLeases: this.#state.outputs.leasesOf(row),
+      outputOutline: this.#state.outputs.outlineOf(row),
       lacksItems: isLive && (relations.groups.get(row)?.missing ?? 0) > 0,
     };
     return isErased ? erasedSnapshot(run) : run;

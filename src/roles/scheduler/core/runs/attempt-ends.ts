@@ -244,7 +244,7 @@ export class AttemptEnds {
     this.#unread.restart(row, report.signalsRead, offset, appendMs);
     journals.facts.countRestarts(row, 1);
     this.#state.stopFacts.remove(row, StopFact.EARLIER_RULES);
-    this.#state.outputs.restarted(row);
+    this.#state.outputs.restarted(row, appendMs);
     this.#state.pastAttempts.evict(row);
     for (const column of [runs.attempts, runs.lost, runs.abandoned, runs.stops, runs.ownDelays]) column.set(row, 0);
     this.#leases.forgetTimeout(row);

@@ -477,6 +477,7 @@ export class RunCreator {
     // A summary that has succeeded is repeated with other outcomes of its parts, so it keeps no steps.
     if (runs.isDeadLetter(dead)) {
       if (this.#state.hasSteps) handOver(this.#state, this.#machine.children, dead, row, fromStep);
+      this.#state.outputs.tookOverCalls(row);
       // Signals that have returned to the inbox may suit a wait that is still open.
       if (this.#state.rules >= replayRulesMailbox) this.#machine.steps.deliver(row, appendMs);
       this.#unlistReplayed(dead);
@@ -545,7 +546,10 @@ export class RunCreator {
       this.#state.relations.corrected.add(row);
       this.#state.runs.terms.setLabels(row, this.#state.runs.terms.labelsOf(former));
     }
-    if (former !== 0) handOver(this.#state, this.#machine.children, former, row);
+    if (former !== 0) {
+      handOver(this.#state, this.#machine.children, former, row);
+      this.#state.outputs.tookOverCalls(row);
+    }
     this.#preparePart(row, appendMs);
     this.#waiting.startSoon(row, this.#state.runs.due.get(parent));
     return true;

@@ -6,25 +6,36 @@
  *   is added after the record that ends the run.
  * - Only the current owner's records count, and its first part begins a new `OutputLease`. So readers skip the parts that
  *   a former owner has left uncounted, which may give the same values another passage.
+ * - A run lists a local child or a part when that first has a value or lists a child itself, so children without output
+ *   cost nothing. It lists a remote child as soon as it knows its id, because it learns nothing about its output.
  *
  * model/output-ledger.ts has the rules of passages and repeats.
  */
 
 import { ErrorCode } from '../../../../base/errors.js';
 import { type OutputLease, OutputLedger } from '../../../../model/output-ledger.js';
-import { replayRulesTogether } from '../../../../model/replay-rules.js';
+import { childCount, type OutputChild, type OutputOutline } from '../../../../model/output-outline.js';
+import { replayRulesConversations, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { outputRunBytesMax } from '../../../../model/run-output.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Freeze } from '../checkpoints/freeze.js';
 import type { FrozenContent, RawEntry } from '../checkpoints/section.js';
 import type { Observer } from '../observer.js';
+import type { Calls } from '../steps/calls.js';
+import type { Journals } from '../steps/journals.js';
 import type { Refusal } from '../steps/step-rules.js';
+import type { WindDowns } from '../steps/wind-downs.js';
 import { PackedRows } from './packed-rows.js';
+import type { RunRelations } from './part-group.js';
 import type { RunTable } from './run-table.js';
 
 /** What `RunOutputs` uses of `ShardState`. */
 interface OutputState {
   readonly runs: RunTable;
+  readonly calls: Calls;
+  readonly journals: Journals;
+  readonly relations: RunRelations;
+  readonly windDowns: WindDowns;
   readonly rules: number;
   readonly ownership: { readonly epoch: number };
   readonly observer: Pick<Observer, 'warned'> | undefined;
@@ -45,7 +56,10 @@ export function outputCount(leases: readonly OutputLease[] | undefined): number 
   return leases?.at(-1)?.end ?? 0;
 }
 
-type LedgerView = Readonly<Pick<OutputLedger, 'last' | 'leases' | 'takenOf' | 'plan'>>;
+type LedgerView = Readonly<Pick<OutputLedger, 'last' | 'leases' | 'outline' | 'takenOf' | 'plan'>>;
+
+/** True if neither the run nor a descendant is known to have output. */
+const isBlank = ({ last, outline }: LedgerView): boolean => last.count + childCount(outline) === 0;
 
 export class RunOutputs {
   readonly #state: OutputState;
@@ -64,7 +78,8 @@ export class RunOutputs {
   /** About how much memory the run's output takes now. 0 if it has none. */
   memoryBytesOf(row: number): number {
     if (!this.#byRow.has(row)) return 0;
-    return this.#byRow.packedBytesOf(row) || 750 + 64 * this.leasesOf(row)!.length;
+    const entries = (): number => this.#of(row).leases.length + (this.outlineOf(row)?.children.length ?? 0);
+    return this.#byRow.packedBytesOf(row) || 750 + 64 * entries();
   }
 
   packUnused(): void {
@@ -73,7 +88,12 @@ export class RunOutputs {
 
   /** Oldest first. Undefined if the run has no output. */
   leasesOf(row: number): readonly OutputLease[] | undefined {
-    return this.#byRow.get(row)?.leases;
+    const leases = this.#byRow.get(row)?.leases;
+    return leases?.length ? leases : undefined;
+  }
+
+  outlineOf(row: number): OutputOutline | undefined {
+    return this.#byRow.get(row)?.outline;
   }
 
   /** Decides which of a worker's values are stored, and as what. Changes nothing. */
@@ -120,10 +140,51 @@ export class RunOutputs {
     const row = runs.find(run);
     if (!this.#holds(row, token) || runs.isErased(row)) return false;
     const ledger = this.#byRow.edit(row) ?? this.#newLedger(row);
+    const wasBlank = isBlank(ledger);
     if (!ledger.stored(record)) return false;
     this.#byRow.set(row, ledger);
     runs.watches.touch(row);
+    if (wasBlank && !isBlank(ledger)) this.#listInParent(row);
     return true;
+  }
+
+  /** Call this before a CallAnswered is applied. */
+  callAnswered({ call: id, child }: taskd.CallAnswered): void {
+    const call = this.#state.calls.open.get(id);
+    if (call === undefined || call.shard < 0 || call.child === child) return;
+    this.#list(call.run, { shard: call.shard, run: child, call: id });
+  }
+
+  /** Call this when a replay has taken over the open calls of a dead letter. */
+  tookOverCalls(row: number): void {
+    const { calls, journals } = this.#state;
+    for (const id of journals.of(row)?.waits?.keys() ?? []) {
+      const call = calls.open.get(id);
+      if (call === undefined || call.child < 0) continue;
+      if (call.shard >= 0) this.#list(call.run, { shard: call.shard, run: call.child, call: id });
+      else if (!isBlank(this.#of(this.#runs.find(call.child)))) this.#list(call.run, { run: call.child });
+    }
+  }
+
+  #listInParent(row: number): void {
+    const { calls, windDowns, relations } = this.#state;
+    const run = this.#runs.id.get(row);
+    // A local child has the id of its call.
+    const parent =
+      calls.open.get(run)?.run ?? windDowns.byId.get(run)?.waiter ?? relations.parts.get(row)?.group.parent;
+    if (parent !== undefined) this.#list(parent, { run });
+  }
+
+  /** Schedulers differ in which ended runs they remember, so only an unfinished run lists a child. */
+  #list(parent: number, child: Omit<OutputChild, 'index'>): void {
+    const row = this.#runs.find(parent);
+    if (this.#state.rules < replayRulesConversations || row === 0) return;
+    if (!this.#runs.isLive(row) || this.#runs.isErased(row)) return;
+    const ledger = this.#ensure(row);
+    const wasBlank = isBlank(ledger);
+    ledger.listChild(child);
+    this.#runs.watches.touch(row);
+    if (wasBlank) this.#listInParent(row);
   }
 
   leased(row: number): void {
@@ -147,8 +208,9 @@ export class RunOutputs {
     this.#byRow.edit(row)?.woken();
   }
 
-  restarted(row: number): void {
+  restarted(row: number, appendMs: number): void {
     this.#byRow.edit(row)?.restarted();
+    if (this.#state.rules >= replayRulesConversations) this.#ensure(row).renewLimits(appendMs);
   }
 
   succeeded(row: number): void {
@@ -173,6 +235,18 @@ export class RunOutputs {
 
   #of(row: number): LedgerView {
     return this.#byRow.get(row) ?? this.#newLedger(row);
+  }
+
+  #ensure(row: number): OutputLedger {
+    let ledger = this.#byRow.edit(row);
+    if (ledger !== undefined) return ledger;
+    // A checkpoint finds the row by `last.run`.
+    ledger = this.#newLedger(
+      row,
+      new taskd.SavedOutput({ last: new taskd.RunOutput({ run: this.#runs.id.get(row) }) }),
+    );
+    this.#byRow.set(row, ledger);
+    return ledger;
   }
 
   #newLedger(row: number, saved?: taskd.SavedOutput): OutputLedger {

@@ -1,5 +1,6 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
 import { OutputLedger } from '../../../../../src/model/output-ledger.js';
+import { outputKeptMax, outputLeasesMax } from '../../../../../src/model/run-output.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../src/roles/scheduler/core/effects.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
@@ -146,4 +147,23 @@ t.test('a value that came beside a step need not be repeated, but the later ones
     ['1', '1', '2'].map((text, i) => execute(i + 2, text, { isNew: true })),
     [0, 0, 1],
   );
+});
+
+t.test('only a restart under the rules for conversations renews the limit of leases', async (t) => {
+  const ledger = new OutputLedger({ discarded() {}, warn: (text) => t.fail(text) });
+  let token = 0;
+  const emit = (): number | undefined => {
+    const values = [{ value: Buffer.from('x'), step: 's' }];
+    const { record, refusal } = ledger.plan(taskd.LeaseOutput.create({ token: ++token, values }));
+    ledger.stored(record);
+    ledger.stepStored({ kind: taskd.StepKind.STEP_KIND_RESULT, name: 's' });
+    return refusal?.code;
+  };
+  const fill = (): number => Array.from({ length: outputLeasesMax + 1 }, emit).indexOf(ErrorCode.QUOTA);
+  t.equal(fill(), outputLeasesMax);
+  ledger.restarted();
+  t.equal(emit(), ErrorCode.QUOTA);
+  ledger.renewLimits(5);
+  t.equal(ledger.leases.length, outputKeptMax + 1);
+  t.equal(fill(), outputLeasesMax);
 });
