@@ -172,7 +172,7 @@ def test_events(ask: Ask) -> None:
     first, second, end = ask(
         lambda client: client.watch("1:2"),
         {**RUN_JSON, "state": "DEAD", "outputCount": 1},
-        {"values": [output], "isComplete": True},
+        {"values": [output], "isComplete": True, "next": "c"},
         {"lines": [{**line, "time": iso(1)}], "next": None},
     )
     assert first == taskd.RunEvent(run=end.run, **output)

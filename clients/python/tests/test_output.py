@@ -321,14 +321,13 @@ def test_other_repeats_warn_on_a_server_and_in_a_unit_test(
 
 def test_a_watch_begins_at_the_restart_and_has_the_children(client: taskd.Client, worker: taskd.Worker) -> None:
     @worker.task
-    def agent(ctx: taskd.Context, arguments: dict[str, int]) -> None:
-        ctx.emit(f"token {arguments['turn']}")
+    def agent(ctx: taskd.Context, turn: int) -> None:
+        ctx.emit(f"token {turn}")
 
     @worker.task
-    def chat(ctx: taskd.Context, arguments: dict[str, int]) -> None:
-        turn = arguments["turn"]
+    def chat(ctx: taskd.Context, turn: int) -> None:
         ctx.emit(f"ask {turn}")
-        ctx.call("agent", agent, arguments)
+        ctx.call("agent", agent, {"turn": turn})
         ctx.emit(f"answer {turn}")
         if turn == 1:
             ctx.restart({"turn": 2})
@@ -337,7 +336,7 @@ def test_a_watch_begins_at_the_restart_and_has_the_children(client: taskd.Client
         return [each for each in client.watch(run_id, **options) if each.type == "output"]
 
     with worker:
-        run_id = chat.submit({"turn": 1})
+        run_id = chat.submit(1)
         events = watched(children=True)
     values = [f"{word} {turn}" for turn in (1, 2) for word in ("ask", "token", "answer")]
     assert [each.value for each in events] == values

@@ -9,8 +9,8 @@ import type { Run } from '../../model/run.js';
 
 type Rows = readonly (readonly number[])[];
 
-const ownForm = /^\d{1,10}-\d{1,15}(-1)?$/;
-const rowForm = /^(\d{1,10}-){4}\d{1,15}-[01]$/;
+const ownForm = /^\d{1,10}-\d{1,15}(-[12])?$/;
+const rowForm = /^(\d{1,10}-){4}\d{1,15}-[012]$/;
 
 /** @internal */
 export function cursorText({ id, createdMs }: Run, rows: Rows, hasChildren: boolean): string {

@@ -20,7 +20,7 @@ export class OutputPosition {
   /** The number of values before this position. */
   index = 0;
   offset = 0;
-  /** True until the reader has got a value, or has seen that there is none. So long it skips expired output. */
+  /** True until the reader has got a value, or has seen that there is none. Until then it skips expired output. */
   isNew = true;
   #hasSkipped = false;
   readonly #sources: WaitSources;
@@ -28,6 +28,18 @@ export class OutputPosition {
   constructor(sources: WaitSources, id: string) {
     this.#sources = sources;
     this.id = id;
+  }
+
+  /** For a cursor: 0 unless the reader is new, and 2 if it has already said that output has expired. */
+  get phase(): number {
+    return this.isNew ? 1 + Number(this.#hasSkipped) : 0;
+  }
+
+  restore(index: number, offset: number, phase: number): void {
+    this.index = index;
+    this.offset = offset;
+    this.isNew = phase > 0;
+    this.#hasSkipped = phase === 2;
   }
 
   /** Moves to where a watch with `from` begins. */

@@ -67,13 +67,13 @@ export class OutputTree {
   }
 
   get cursor(): string {
-    const rows = this.#root.all.map(({ depth, number, child, position: { index, offset, isNew } }) => [
+    const rows = this.#root.all.map(({ depth, number, child, position: { index, offset, phase } }) => [
       depth,
       number,
       child,
       index,
       offset,
-      Number(isNew),
+      phase,
     ]);
     return cursorText(this.#run, rows, true);
   }
@@ -82,8 +82,8 @@ export class OutputTree {
   async resume(after: unknown, signal: AbortSignal | undefined): Promise<void> {
     const rows = readCursor(this.#run, after, true);
     const restore = async (run: OpenRun, at: number): Promise<void> => {
-      const [, , child, index, offset, isNew] = rows[at]!;
-      Object.assign(run.position, { index, offset, isNew: isNew === 1 });
+      const [, , child, index, offset, phase] = rows[at]!;
+      run.position.restore(index!, offset!, phase!);
       run.child = child!;
       const places: number[] = [];
       for (let i = at + 1; i < rows.length && rows[i]![0]! > run.depth; i++)

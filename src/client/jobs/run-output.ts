@@ -100,8 +100,8 @@ export class OutputReader {
 
   /** Throws INVALID unless `after` is a cursor of this run. */
   resume(after: unknown): void {
-    const [index, offset, isNew] = readCursor(this.#run, after, false)[0]!;
-    Object.assign(this.#position, { index, offset, isNew: isNew === 1 });
+    const [index, offset, phase = 0] = readCursor(this.#run, after, false)[0]!;
+    this.#position.restore(index!, offset!, phase);
   }
 
   /** The number of values before the reader's position. */
@@ -110,8 +110,8 @@ export class OutputReader {
   }
 
   get cursor(): string {
-    const { index, offset, isNew } = this.#position;
-    return cursorText(this.#run, [isNew ? [index, offset, 1] : [index, offset]], false);
+    const { index, offset, phase } = this.#position;
+    return cursorText(this.#run, [phase === 0 ? [index, offset] : [index, offset, phase]], false);
   }
 
   /** Moves to where a watch with `from` begins. Resolves with the offset where its log lines begin. */

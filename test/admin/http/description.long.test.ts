@@ -99,7 +99,8 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   t.match((await call('getRun', { id: sum.id, waitMs: '30000' })).body, { state: 'SUCCEEDED', result: 3 });
   const { body: dead } = await call('submitRun', { app }, { processor: 'fail' });
   await call('getRunLogs', { id: sum.id });
-  t.same((await call('getRunOutput', { id: sum.id })).body, { values: [], isComplete: true });
+  const latest = await call('getRunOutput', { id: sum.id, from: 'latest', children: 'true' });
+  t.match(latest.body, { values: { length: 0 }, isComplete: true, next: String, logsAfter: String });
   const watched = await server.ask('GET', `/runs/${sum.id}/watch`, { headers });
   t.match(watched.text, /^event: end\ndata: {"type":"end","run":{.*"result":3,.*}}\n\n$/);
   t.equal((await server.ask('GET', '/runs/0:99999/watch', { headers })).status, 404);

@@ -92,6 +92,39 @@ t.test('a long conversation forgets its oldest turns, and a new watch says so', 
   }),
 );
 
+t.test('a new watch says once that output is gone, although it skips several leases and pages', (t) =>
+  onStage(
+    async ({ client, worker, elapse, leaveFree, outage }) => {
+      await worker({
+        async chat(turn, { emit, restart }) {
+          await Promise.all(range(16).map(() => emit(new Uint8Array(60_000))));
+          if (turn !== 3) return restart((turn as number) + 1);
+          await elapse(60_000);
+          return emit('new');
+        },
+      });
+      const id = await submit(client);
+      await elapse(3_000);
+      leaveFree(100_000);
+      await elapse(30_000);
+      leaveFree(2 ** 40);
+      await client.runs.result(id);
+      await outage(100);
+      const types: string[] = [];
+      for (
+        let page = await client.runs.outputPage(id, {});
+        ;
+        page = await client.runs.outputPage(id, { after: page.next })
+      ) {
+        types.push(...page.values.map(({ type }) => type));
+        if (page.isComplete) break;
+      }
+      t.same([types[0], types.lastIndexOf('expired'), types.at(-1)], ['expired', 0, 'output']);
+    },
+    { space: { minFreeBytes: 1_000_000, reserveBytesMax: 0 }, segmentBytes: 200_000 },
+  ),
+);
+
 t.test('a new watch goes on with the first value that retention has left', (t) =>
   onStage(
     async ({ client, worker, elapse, leaveFree, outage }) => {

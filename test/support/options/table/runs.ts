@@ -60,7 +60,7 @@ const byId = { given: { id: '{id}' }, rows: { id: { value: '{id}', at: 'run', as
 const afterCursor: Row = { value: '{cursor}', effect: omits('value-1') };
 const watchRows: Rows = {
   from: { value: 'latest', isAlone: true, python: 'from_', effect: omits('value-1') },
-  children: { value: true, isAlone: true, effect: ({ answer }) => /"run_?[iI]d": ?"/.test(answer) },
+  children: { value: true, isAlone: true, effect: ({ answer }) => /run_?[iI]d\W+\d+:\d/.test(answer) },
 };
 const onlyForStreams = no('only a browser sends this header');
 
