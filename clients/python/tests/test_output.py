@@ -330,7 +330,8 @@ def test_a_watch_begins_at_the_restart_and_has_the_children(client: taskd.Client
         ctx.call("agent", agent, {"turn": turn})
         ctx.emit(f"answer {turn}")
         if turn == 1:
-            ctx.restart({"turn": 2})
+            return ctx.restart({"turn": 2})
+        return None
 
     def watched(**options: Any) -> list[taskd.RunEvent]:
         return [each for each in client.watch(run_id, **options) if each.type == "output"]

@@ -231,9 +231,10 @@ def test_a_watch_shows_each_state_of_each_attempt_once(net: Network) -> None:
     *shown, line, _ = net.ask(calling("watch", "r", after="x&y"), *(each for each in polls for _ in range(3)), *ending)
     assert [(each.run.state, each.run.attempt) for each in shown] == [states[i] for i in (0, 2, 4, 5)]
     assert (line.type, line.text) == ("log", "late")
+    assert "GET /runs/r/output?waitMs=500&after=x%26y" in net.sent("line")[:3]
     assert net.sent("line")[4:6] == [
         "GET /runs/r/logs?waitMs=0&after=a%2Bb",
-        "GET /runs/r/output?waitMs=500&after=x%26y",
+        "GET /runs/r/output?waitMs=500&after=a%2Bb",
     ]
 
 

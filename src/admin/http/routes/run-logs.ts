@@ -21,6 +21,8 @@ const children = z
   .optional()
   .describe('Also the output of children and parts, and of theirs, as far as the token may see them');
 
+const isSet = (flag: string | undefined): true | undefined => flag === 'true' || undefined;
+
 /** Gives expired output the status 410. */
 function problemOfOutput(error: unknown): never {
   if (!isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE)) throw error;
@@ -61,7 +63,7 @@ export const runLogRoutes: readonly Route[] = [
       logsAfter: z.string().optional().describe('With "from": value of "after" for the log lines from there on'),
     }),
     handle: async ({ client, path, query, gone }) => {
-      const options = { ...definedFields(query), children: query.children === 'true', signal: gone };
+      const options = { ...definedFields({ ...query, children: isSet(query.children) }), signal: gone };
       const { values, ...rest } = await client.runs.outputPage(path['id']!, options).catch(problemOfOutput);
       return { values: values.map(outputJson), ...rest };
     },
@@ -86,12 +88,8 @@ export const runLogRoutes: readonly Route[] = [
       relay(async function* () {
         // A watch would wait for a cluster that is down, and the client would get no status meanwhile.
         await client.runs.get(path['id']!);
-        const options = {
-          from: query.from,
-          children: query.children === 'true',
-          after: lastEventId ?? query.after,
-          signal: gone,
-        };
+        const after = lastEventId ?? query.after;
+        const options = { ...definedFields({ ...query, after, children: isSet(query.children) }), signal: gone };
         const events = client.runs.watchEncoded(path['id']!, options);
         try {
           for await (const event of events) {
