@@ -325,7 +325,7 @@ def test_a_watch_begins_at_the_restart_and_has_the_children(client: taskd.Client
         ctx.emit(f"token {turn}")
 
     @worker.task
-    def chat(ctx: taskd.Context, turn: int) -> None:
+    def chat(ctx: taskd.Context, turn: int) -> Any:
         ctx.emit(f"ask {turn}")
         ctx.call("agent", agent, {"turn": turn})
         ctx.emit(f"answer {turn}")

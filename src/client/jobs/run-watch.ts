@@ -22,10 +22,11 @@ import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
 import { elapse } from '../../runtime/waiting.js';
 import { Wait } from '../waits/waits.js';
+import { OutputReader } from './output-reader.js';
 import { OutputTree } from './output-tree.js';
 import { LogReader, type RunLogLine, type RunLogPage } from './run-logs.js';
 import type { WaitSources } from './run-lookup.js';
-import { OutputReader, type RunDiscard, type RunExpired, type RunOutput, type WatchOptions } from './run-output.js';
+import type { RunDiscard, RunExpired, RunOutput, WatchOptions } from './run-output.js';
 import { decodeRun } from './run-result.js';
 
 /** What `runs.watch` yields. `R` is the type of the run's result, and `V` that of its output. */
