@@ -41,11 +41,13 @@ export function withFittingSchemas(
   });
 }
 
-/** Null if there are too many to declare. The server then accepts any name. @internal */
-export function declaredSignals(names: readonly string[] | null | undefined): taskd.SignalNames.$Properties | null {
-  if (names == null) return null;
+/** Empty if there are too many names to declare. The server then accepts any. @internal */
+export function declaredSignals(
+  names: readonly string[] | null | undefined,
+): Pick<taskd.TaskDeclaration.$Properties, 'signals'> {
+  if (names == null) return {};
   const signals = { names: [...new Set(names.map((name) => Buffer.from(name).toString()))].sort() };
-  return taskd.SignalNames.encode(signals).len > signalNamesBytesMax ? null : signals;
+  return taskd.SignalNames.encode(signals).len > signalNamesBytesMax ? {} : { signals };
 }
 
 /** @internal */
@@ -67,6 +69,6 @@ export function declarationOf(task: DeclaredTask): taskd.TaskDeclaration.$Proper
     idempotencyMs: idempotencyKey ? record.idempotencyMs! : null,
     debounce: debounce ? { ...debounce, ...(computed.includes('debounce') && { key: '' }) } : null,
     delayMs: delayMs ?? 0,
-    signals: declaredSignals(signals && Object.keys(signals)),
+    ...declaredSignals(signals && Object.keys(signals)),
   });
 }

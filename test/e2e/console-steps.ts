@@ -14,7 +14,7 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
     ...{ servers, app: 'flow', logger: new MemoryLogger() },
     processors: {
       checkout: async (_, { step, waitFor, call }) => {
-        const packed = await waitFor(markup);
+        const packed = await waitFor(markup, { about: markup });
         if ((await step('charge', () => ++charges)) === 1) throw new NonRetryable('wrong amount');
         return call('ship', { processor: 'ship', arguments: packed!.value });
       },
@@ -28,11 +28,15 @@ export async function useTimeline(t: Test, page: Page, client: TaskdClient, serv
   const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
 
   const { id } = await client.runs.submit('flow', { processor: 'checkout' });
+  await page.evaluate(`location.hash = '#/runs?${new URLSearchParams({ waitsForSignal: markup })}'`);
+  await page.getByRole('row', { name: `about "${markup}"` }).waitFor();
+  t.equal(await page.getByLabel('Waits for signal').inputValue(), markup);
   await page.evaluate(`location.hash = '#/runs/${id}'`);
-  await row(`${markup} waitFor Waiting`).waitFor();
+  await row(`${markup} waitFor about “${markup}” Waiting`).waitFor();
   t.equal(await page.locator('main img').count(), 0, 'the name of a step stays text');
   await click('Send a signal to the flow');
   t.equal(await page.getByRole('dialog').getByLabel('Name').inputValue(), markup, 'the open wait is offered');
+  t.equal(await page.getByRole('dialog').getByLabel('About').inputValue(), markup);
   await page.getByLabel('Value').fill('{box:7}');
   await click('Send');
   await page.getByText('Invalid JSON').waitFor();

@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { cancelRun, eraseRun } from './actions.js';
 import { get, pathOf } from './api.js';
+import { awaitedSignals } from './awaited-signals.js';
 import type { Run, Timeline } from './generated/api.js';
 import { RunPolicies } from './job-policies.js';
 import { jsonText } from './json.js';
@@ -23,7 +24,7 @@ import { costTexts } from './settings.js';
 import { SignalDialog } from './signal-dialog.js';
 import { messageText, text } from './texts.js';
 import { TimelineRows, useFlow } from './timeline.js';
-import { currentFlow, type Flow } from './timeline-tree.js';
+import { currentFlow } from './timeline-tree.js';
 import { Time } from './times.js';
 
 const refreshMs = 1_000;
@@ -111,23 +112,13 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
       {signalled !== undefined && signalledFlow && (
         <SignalDialog
           id={signalled}
-          names={awaitedSignals(signalledFlow)}
+          awaited={awaitedSignals(signalledFlow.timeline.steps)}
           onSent={onChanged}
           onClose={() => setSignalled(undefined)}
         />
       )}
     </>
   );
-}
-
-function awaitedSignals({ timeline: { steps } }: Flow): string[] {
-  return [
-    ...new Set(
-      steps.flatMap(({ kind, state, name, signals }) =>
-        kind === 'waitFor' && state === 'waiting' ? (signals ?? name) : [],
-      ),
-    ),
-  ];
 }
 
 function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles'] }): VNode {

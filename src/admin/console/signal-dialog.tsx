@@ -1,27 +1,31 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pathOf, send } from './api.js';
+import type { Awaited } from './awaited-signals.js';
 import { Dialog, FormEnd } from './dialog.js';
 import { parseJson } from './json.js';
 import { notify } from './notices.js';
 import { plainText } from './plain-text.js';
 import { text } from './texts.js';
 
-/** Maximum number of names that the dialog offers at a time. */
+/** Maximum number of values that a field offers at a time. */
 const offeredMax = 100;
 
 interface SignalDialogProps {
   /** The id of the run. */
   readonly id: string;
   /** The signals that the run waits for. */
-  readonly names: readonly string[];
+  readonly awaited: readonly Awaited[];
   readonly onSent: () => void;
   readonly onClose: () => void;
 }
 
 /** Asks for the name and value of a signal, and sends it. */
-export function SignalDialog({ id, names, onSent, onClose }: SignalDialogProps): VNode {
+export function SignalDialog({ id, awaited, onSent, onClose }: SignalDialogProps): VNode {
+  const names = [...new Set(awaited.map((each) => each.name))];
   const [name, setName] = useState(names.length === 1 ? names[0]! : '');
+  const [about, setAbout] = useState(awaited.length === 1 ? (awaited[0]!.about ?? '') : '');
+  const abouts = awaited.flatMap((each) => (each.name === name ? (each.about ?? '') : []));
   const [given, setGiven] = useState('');
   const [problem, setProblem] = useState('');
   const [isSending, setSending] = useState(false);
@@ -38,7 +42,7 @@ export function SignalDialog({ id, names, onSent, onClose }: SignalDialogProps):
     }
     setSending(true);
     try {
-      await send('POST', pathOf(['runs', id, 'signals']), { name, value, idempotencyKey });
+      await send('POST', pathOf(['runs', id, 'signals']), { name, ...(about && { about }), value, idempotencyKey });
     } catch (error) {
       setProblem((error as Error).message);
       setSending(false);
@@ -55,15 +59,13 @@ export function SignalDialog({ id, names, onSent, onClose }: SignalDialogProps):
           {text('name')}
           <input required list="awaited" value={name} onInput={(event) => setName(event.currentTarget.value)} />
         </label>
-        <datalist id="awaited">
-          {names
-            .filter((each) => each.includes(name))
-            .slice(0, offeredMax)
-            .map((each) => (
-              <option key={each} value={each} />
-            ))}
-        </datalist>
-        {name !== '' && !names.includes(name) && <p class="quiet">{text('notAwaited')}</p>}
+        <Offers id="awaited" all={names} typed={name} />
+        <label>
+          {text('signalAbout')}
+          <input list="abouts" value={about} onInput={(event) => setAbout(event.currentTarget.value)} />
+        </label>
+        <Offers id="abouts" all={abouts} typed={about} />
+        {name !== '' && !abouts.includes(about) && <p class="quiet">{text('notAwaited')}</p>}
         <label>
           {text('signalValue')}
           <textarea
@@ -80,6 +82,19 @@ export function SignalDialog({ id, names, onSent, onClose }: SignalDialogProps):
         </FormEnd>
       </form>
     </Dialog>
+  );
+}
+
+function Offers({ id, all, typed }: { id: string; all: readonly string[]; typed: string }): VNode {
+  return (
+    <datalist id={id}>
+      {all
+        .filter((each) => each !== '' && each.includes(typed))
+        .slice(0, offeredMax)
+        .map((each) => (
+          <option key={each} value={each} />
+        ))}
+    </datalist>
   );
 }
 

@@ -284,7 +284,9 @@ function Title({ of: row, onUnfold }: { of: TreeRow; onUnfold: TimelineProps['on
 function Outcome({ of: row }: { of: TreeRow }): VNode | null {
   const step = row.kind === 'step' ? row.step : undefined;
   const due = row.endMs !== undefined ? undefined : (step?.due ?? ('dueMs' in row ? row.dueMs : undefined));
+  const about = row.kind === 'inbox' ? row.about : step?.about;
   const notes = [
+    about !== undefined && text('aboutText', about),
     row.kind === 'inbox' && text('inInbox'),
     row.kind === 'attempt' && row.past && shortError(messageText(row.past.error)),
     step?.child?.processor !== step?.name && step?.child?.processor,

@@ -60,7 +60,7 @@ export function checkedDeclarations(
       return {
         ...declarationOf({ app, name, '~task': parts as object }),
         schema: schema == null ? '' : jsonText(schema),
-        signals: declaredSignals(signals),
+        ...declaredSignals(signals),
       };
     } catch (error) {
       throw isTaskdError(error) ? new TaskdError(error.code, `${what}: ${error.message}`) : error;

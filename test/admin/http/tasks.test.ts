@@ -1,4 +1,5 @@
 /** What tasks in other languages need: declarations and defaults in a login, and the sync of jobs. */
+import { z } from 'zod';
 import { workOf } from '../../../src/admin/http/work-body.js';
 import { checkedDeclarations } from '../../../src/admin/http/worker-tasks.js';
 import { Bit } from '../../../src/model/setting-origins.js';
@@ -138,7 +139,7 @@ t.test('a login declares the same as a task in Node.js', async (t) => {
   const declared = declarationOf(
     task({
       ...{ app: 'a', name: 'p', run: none, retry: { attemptsMax: 14 }, concurrency: 2, idempotencyKey: 'k' },
-      ...{ labels: none },
+      ...{ labels: none, signals: { b: z.null(), a: z.null() } },
     }),
   );
   const body = {
@@ -147,6 +148,7 @@ t.test('a login declares the same as a task in Node.js', async (t) => {
     timeoutMs: null,
     idempotencyKey: 'k',
     computed: ['labels', 'labels'],
+    signals: ['a', 'b', 'a'],
   };
   t.same(checkedDeclarations('a', { p: body }, ['p']), [{ ...declared }]);
   const debounced = { debounce: { delayMs: 5 }, computed: ['key', 'debounce'], schema: { type: 'null' } };

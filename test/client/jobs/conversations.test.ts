@@ -68,7 +68,7 @@ t.test('a cluster that is not upgraded refuses what it would ignore', (t) =>
 );
 
 t.test('a name that no declaration lists fails its sender, also during a rolling deploy', (t) =>
-  onStage(async ({ client: { runs }, worker, elapse }) => {
+  onStage(async ({ client: { runs }, worker, elapse, outage }) => {
     const deploy = (names?: string[]) => {
       const signals = names && Object.fromEntries(names.map((name) => [name, z.any()]));
       const run = (_: unknown, { sleep }: { sleep(name: string, ms: number): Promise<void> }) =>
@@ -86,8 +86,10 @@ t.test('a name that no declaration lists fails its sender, also during a rolling
     await elapse(100);
     await Promise.all([send('old'), send('new')]);
     await t.rejects(send('sya'), refusal('"new", "old", "say"'));
+    await outage(1_000);
+    await send('old');
     await first.stop();
-    await elapse(100);
+    await elapse(31_000);
     await t.rejects(runs.signal((await runs.withKey('a', 'chat-1'))!.id, 'old'), refusal('"new", "say"'));
     await deploy();
     await elapse(100);
@@ -101,7 +103,8 @@ t.test('a run whose open wait has the name gets a signal that its task no longer
     const { id } = await runs.submit('a', { processor: 'chat' });
     await elapse(5_000);
     await first.stop();
-    await worker(undefined as never, withTask({ signals: { say: z.any() }, run: () => 1 }));
+    await worker(undefined as never, withTask({ signals: { say: z.any() }, run: () => new Promise(() => {}) }));
+    await elapse(100);
     await outage(1_000);
     await t.rejects(runs.signal(id, 'odl'), { code: ErrorCode.INVALID });
     await runs.signal(id, 'old');

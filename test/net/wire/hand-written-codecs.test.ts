@@ -186,6 +186,7 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
       'hasMarks',
       'errorCopy',
       'mayUndo',
+      'awaitedSignals',
     ],
     'a run in the history has none of these',
   );
@@ -219,7 +220,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'outputOutline', 'policy', 'idempotencyKey',
     'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'trailers',
-    'errorCopy', 'mayUndo',
+    'errorCopy', 'mayUndo', 'refusedSignals', 'awaitedSignals',
   ]);
 });
 

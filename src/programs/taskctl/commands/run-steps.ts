@@ -148,12 +148,13 @@ function stepColumns(nowMs: number): Column<StoredStep>[] {
 }
 
 function details(step: RunStep, nowMs: number): string {
-  const { tries = 0, child, signals, signal, dueMs, hasUndo, isUndone, isUnknown, undoes } = step;
+  const { tries = 0, child, signals, signal, about, dueMs, hasUndo, isUndone, isUnknown, undoes } = step;
   const all = [
     undoes !== undefined && `undoes ${cut(undoes, 60)}`,
     hasUndo && (isUndone ? 'undone' : isUnknown ? 'outcome unknown' : 'has an undo'),
     child && `${child.processor} ${child.runId ?? ''}`.trim(),
     signal === undefined ? signals && `takes ${cut(signals.join(' or '), 60)}` : `got ${signal}`,
+    about !== undefined && `about ${about}`,
     tries > 1 && `${tries} tries`,
     dueMs !== undefined && `due ${distance(dueMs, nowMs)}`,
   ];
