@@ -1,10 +1,17 @@
 /** A *dead conversation* is a dead letter that has taken signals. No signal starts a blank run in its place. */
 import { ErrorCode } from '../../../../base/errors.js';
 import { replayRulesConversations } from '../../../../model/replay-rules.js';
-import type { Tables } from '../shard-state.js';
+import type { ReadyQueues } from '../dispatch/ready-queue.js';
+import type { RunTable } from '../runs/run-table.js';
+import type { Journals } from './journals.js';
 import type { Refusal } from './step-rules.js';
 
-type State = Tables<'runs' | 'journals' | 'rules'>;
+interface State {
+  readonly runs: RunTable;
+  readonly queues: ReadyQueues;
+  readonly journals: Journals;
+  readonly rules: number;
+}
 
 export interface SignalRefusal extends Refusal {
   /** See `Verdict.deadLetter`. */
@@ -17,11 +24,7 @@ export function mayBeDeadConversation({ runs, journals, rules }: State, row: num
 }
 
 /** Returns why a signal must not start a run with this free key, or undefined. */
-export function deadConversationRefusal(
-  state: State & Tables<'queues'>,
-  appId: number,
-  key: string,
-): SignalRefusal | undefined {
+export function deadConversationRefusal(state: State, appId: number, key: string): SignalRefusal | undefined {
   const run = state.queues.apps.get(appId)?.idempotencyKeys?.lastRun(key);
   const row = run === undefined ? 0 : state.runs.find(run);
   if (!mayBeDeadConversation(state, row)) return undefined;
