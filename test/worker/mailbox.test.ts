@@ -57,28 +57,20 @@ t.test('a signal without a value fits a schema that takes null', async (t) => {
   t.match(await runProcessor(summing(), { sum: 0 }, { signals: [add(1), { name: 'stop' }] }), { value: 1 });
 });
 
-t.test('a signal that fails its schema or its codec never reaches the code', async (t) => {
+t.test('a signal that fails its schema or its codec is set aside, and the wait goes on', async (t) => {
   const log: string[] = [];
-  const wrong = await runProcessor(summing(), { sum: 0 }, { signals: [add('one')] });
-  t.match(wrong, refused(/signal "add" don't match the schema: .*: send it with client.signal/));
+  const onLog = (line: string) => log.push(line);
+  const signals = [add('one'), add(2), { name: 'stop' }];
+  t.match(await runProcessor(summing(), { sum: 0 }, { signals, onLog }), { value: 2, refusedSignals: 1 });
   const decode = (): never => {
     throw new Error('bad magic');
   };
-  const options = {
-    codec: { encode: () => Buffer.from('?'), decode },
-    signals: [add(1)],
-    onLog: (line: string) => log.push(line),
-  };
-  const caught = await run(async ({ waitFor, sleep }) => {
-    log.push(`got ${await waitFor('add').catch(({ codeName }) => codeName)}`);
-    await sleep('pause', 5_000);
-  }, options);
-  t.equal(caught.outcome, 'succeeded');
-  t.match(
-    log,
-    [/can't decode the contents of signal "add" .*bad magic.*same codec/, 'got INVALID', 'got INVALID'],
-    'it warns once',
-  );
+  const options = { codec: { encode: () => Buffer.from('?'), decode }, signals: [add(1)], onLog };
+  t.match(await run(async ({ waitFor }) => void (await waitFor('add', { timeoutMs: 5_000 })), options), {
+    outcome: 'succeeded',
+    refusedSignals: 1,
+  });
+  t.match(log, [/signal "add" was set aside.*don't match the schema/, /set aside.*can't decode.*bad magic/]);
 });
 
 t.test('an asynchronous schema does not change the winner of a race', async (t) => {

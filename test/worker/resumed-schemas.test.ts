@@ -44,7 +44,7 @@ t.test('a flow whose schema has changed its arguments says why it cannot go on',
   t.match(await runProcessor(flow, '1'), { error: { message: /too late\. This flow has begun.*Remove the rule/ } });
 });
 
-t.test('a signal that was accepted stays so, and one that was refused too', async (t) => {
+t.test('a signal that was accepted stays so', async (t) => {
   const { holds, expire } = expiring();
   const flow = task({
     app: 'a',
@@ -53,10 +53,9 @@ t.test('a signal that was accepted stays so, and one that was refused too', asyn
     async run(_, { waitFor, sleep }) {
       // No step follows the signal in its execution, so the suspension must carry the fact.
       const receive = async () => {
-        const refused = await waitFor('at').catch(() => 'refused');
         const { value } = await waitFor('at');
         expire();
-        return [refused, value];
+        return value;
       };
       return (await Promise.all([receive(), sleep('wait', 60_000)]))[0];
     },
@@ -65,5 +64,5 @@ t.test('a signal that was accepted stays so, and one that was refused too', asyn
     { name: 'at', value: 'wrong' as never },
     { name: 'at' as const, value: 7, afterMs: 1_000 },
   ] as const;
-  t.match(await runProcessor(flow, undefined, { signals }), { value: ['refused', 7] });
+  t.match(await runProcessor(flow, undefined, { signals }), { value: 7, refusedSignals: 1 });
 });

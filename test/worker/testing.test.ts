@@ -83,7 +83,7 @@ t.test('a copy of the context has all its members, and no internal ones', async 
   t.match(copy, { app: 'shop', processor: 'copy', createdMs: 5 });
   t.ok(copy.signal.aborted);
   const names =
-    'after app attempt attemptsMax call caller createdMs deadline defer dueMs emit fireMs isLastAttempt job key labels leaseToken log part parts patched processor progress restart runId setStatus signal sleep stableId step traceparent used waitFor';
+    'after app attempt attemptsMax call caller createdMs deadline defer dueMs emit fireMs isLastAttempt job key labels leaseToken log now part parts patched processor progress restart runId setStatus signal sleep stableId step traceparent used waitFor';
   t.equal(Object.keys(copy).sort().join(' '), names);
 });
 

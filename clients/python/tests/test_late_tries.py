@@ -144,7 +144,7 @@ def test_a_slow_thread_ends_before_the_retry_and_the_undo(
 def test_a_try_that_was_given_up_stays_unknown(
     client: taskd.Client, worker: taskd.Worker, monkeypatch: pytest.MonkeyPatch, host: str
 ) -> None:
-    monkeypatch.setattr("taskd._late_tries._WAIT_SECONDS", 0.1)
+    monkeypatch.setattr("taskd._late_tries.WAIT_SECONDS", 0.1)
     is_over, calls, undone = threading.Event(), list[str](), list[str]()
 
     @worker.task

@@ -152,9 +152,9 @@ def test_the_loop_keeps_its_own_task_factory(server: Taskd, app: str, has_factor
                 await client.result(await client.submit(app, ended.name, 0.01), timeout=60)
                 assert loop.get_task_factory() is own
                 run_id = await client.submit(app, left.name)
-                while (await client.get(run_id)).state != "SCHEDULED":
+                while run_id not in unwound:
                     await asyncio.sleep(0.02)
-            assert loop.get_task_factory() is own and run_id in unwound
+            assert loop.get_task_factory() is own
 
     asyncio.run(main())
     assert ("AsyncContext.sleep" in made) == has_factory

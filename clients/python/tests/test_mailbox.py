@@ -146,8 +146,6 @@ def test_the_worker_checks_signals_too(client: taskd.Client, worker: taskd.Worke
     def flow(ctx: taskd.Context) -> list[Any]:
         with pytest.raises(taskd.InvalidRequest, match="has no signal 'other'"):
             ctx.wait_for(["count", "other"])
-        with pytest.raises(taskd.InvalidRequest, match="the value of signal 'count' is 'seven'"):
-            ctx.wait_for("count")
         ctx.sleep("again", 0.01)
         return [ctx.wait_for("count", until=datetime.now(timezone.utc) + timedelta(hours=1))]
 
@@ -156,7 +154,7 @@ def test_the_worker_checks_signals_too(client: taskd.Client, worker: taskd.Worke
         client.signal(run_id, "count", value)
     with worker:
         assert flow.result(run_id) == [7]
-    assert log_of(client, run_id).count("wait_for has failed") == 1
+    assert log_of(client, run_id).count("was set aside") == 1
 
 
 def test_a_list_that_has_lost_a_race_is_taken_over(client: taskd.Client, worker: taskd.Worker) -> None:
@@ -202,10 +200,7 @@ def test_a_node_sender_reaches_a_python_flow(server: Taskd, worker: taskd.Worker
 
     @worker.task(idempotency_key="only")
     def echo(ctx: taskd.Context) -> None:
-        with contextlib.suppress(taskd.InvalidRequest):
-            ctx.wait_for("say")
-            raise taskd.NonRetryable("an undecodable signal has reached the code")
-        message = ctx.wait_for(["say"])
+        message = ctx.wait_for(["say"])  # The first signal can't be decoded, and is set aside.
         message.reply(repr(message.value))
 
     code = """

@@ -243,7 +243,7 @@ def test_a_step_that_is_cancelled_while_it_is_marked_has_had_no_effect(uses: Any
 
 
 def test_a_plain_function_that_hangs_is_left_behind_and_then_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("taskd._late_tries._WAIT_SECONDS", 0.1)
+    monkeypatch.setattr("taskd._late_tries.WAIT_SECONDS", 0.1)
     keys: list[str] = []
     is_released, is_stopped = threading.Event(), threading.Event()
 

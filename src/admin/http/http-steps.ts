@@ -354,7 +354,7 @@ export class HttpSteps {
   }
 
   /** The worker refuses the signal that has ended this wait. Resolves with false if its code must get an error instead. */
-  async refuseSignal(name: string, error: string, trail: readonly string[] | undefined): Promise<boolean> {
+  async refuseSignal(name: string, error: string, trail: readonly string[]): Promise<boolean> {
     const wait = await this.signalledWait(name);
     if (this.#start.isCancelled || this.#rules < replayRulesConversations) return false;
     if (this.#places.get(name)!.first < this.#start.length && this.#hasPassed(trail)) return false;

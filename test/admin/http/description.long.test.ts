@@ -215,6 +215,13 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   await call('signalRun', { id }, { name: 'g', value: 1 });
   await call('openWaits', { worker }, { leaseToken: again.leaseToken, waits: [{ names: ['g', 'h'] }] });
   await call('storeReply', { worker }, { leaseToken: again.leaseToken, wait: 'taskd.signals #1', value: 2 });
+  await call('storeTime', { worker }, { leaseToken: again.leaseToken, number: 1 });
+  await call('cancelStep', { worker }, { leaseToken: again.leaseToken, kind: 'waitFor', name: 'b' });
+  await call(
+    'refuseSignal',
+    { worker },
+    { leaseToken: again.leaseToken, wait: 'taskd.signals #1', error: 'no', trail: [] },
+  );
   await call('storeStatus', { worker }, { leaseToken: again.leaseToken, number: 1, value: 3 });
   await call('throttleRuns', { worker }, { leaseToken: again.leaseToken, retryAfterMs: 1 });
   await call('reportRun', { worker }, { leaseToken: again.leaseToken });

@@ -277,8 +277,8 @@ class Context(_BaseContext):
     def emit(self, value: object, *, step: str | None = None) -> None:
         """Adds a value to the run's output, which `Client.watch` yields. Waits only while the buffer is full.
 
-        The value is stored before the run's next step, wait or end. Past 64 KiB for a value or 16 MiB for a run, raises
-        `InvalidRequest`. Outside steps, it also does `check`.
+        The value is stored before the run's next step, wait or end. Past 64 KiB for a value, or 16 MiB since the
+        last restart, raises `InvalidRequest`. Outside steps, it also does `check`.
 
         Give `step` in a thread, a callback or a queue's consumer that emits for the step with this name.
         """

@@ -659,7 +659,7 @@ export const workerStepRoutes: readonly Route[] = [
       leaseToken,
       wait: name.describe('The name that the wait has in "steps"'),
       error: z.string().describe("What is wrong with the signal's value"),
-      trail,
+      trail: checkFields.trail.describe('As for "patches". It ends with this wait'),
     }),
     status: 200,
     answer: namedObject('SignalRefusalAnswer', {
@@ -671,7 +671,7 @@ export const workerStepRoutes: readonly Route[] = [
     }),
     handle: (call) =>
       withExecution(call, async ({ steps }) => ({
-        mustLeave: await steps.refuseSignal(call.body.wait, errorText(call.body.error), call.body.trail ?? undefined),
+        mustLeave: await steps.refuseSignal(call.body.wait, errorText(call.body.error), call.body.trail),
       })),
   }),
   route({

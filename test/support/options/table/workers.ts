@@ -35,6 +35,8 @@ const accepted = { testedIn: 'admin/http/worker-accepted' };
 const stepRows = { leaseToken, name: { value: 'charge' }, traceparent, inOrder: { value: true }, accepted };
 const inPayments = { testedIn: 'admin/http/worker-payments' };
 const inStories = { testedIn: 'stories/python' };
+const inConversations = { testedIn: 'admin/http/worker-conversations' };
+const unnamedRows = { leaseToken: inStories, traceparent: inStories, inOrder: inStories, accepted: inStories };
 const inRequests = { testedIn: 'admin/http/worker-requests' };
 const inServices = { testedIn: 'admin/http/worker-services' };
 
@@ -278,6 +280,8 @@ export const workerOperations: readonly Operation[] = [
       catchUp,
       names: inMailbox,
       until: inMailbox,
+      about: inStories,
+      beforeEntry: inConversations,
     },
   },
   {
@@ -303,8 +307,32 @@ export const workerOperations: readonly Operation[] = [
       inOrder: inMailbox,
       wait: inMailbox,
       value: inMailbox,
+      error: inStories,
+      errorFields: inStories,
       accepted,
     },
+  },
+  {
+    id: 'storeTime',
+    ...step,
+    given: { ...lease, number: 1 },
+    rows: { ...unnamedRows, number: inStories, catchUp: inStories },
+  },
+  {
+    id: 'cancelStep',
+    ...step,
+    given: { ...lease, kind: 'step', name: 'charge' },
+    rows: {
+      ...unnamedRows,
+      ...{ kind: inConversations, name: inConversations, names: inStories, number: inStories, about: inStories },
+      ...{ isUnknown: inStories, isLate: inStories, catchUp: inStories },
+    },
+  },
+  {
+    id: 'refuseSignal',
+    ...step,
+    given: { ...lease, wait: 'paid', error: 'no', trail: [] },
+    rows: { leaseToken: inConversations, wait: inConversations, error: inConversations, trail: inStories },
   },
   {
     id: 'openCall',
