@@ -11,11 +11,12 @@ const cartOf = (item: z.ZodType) =>
     ...{ app: 'a', name: 'cart', signals: { add: item } },
     async run(_, { waitFor }) {
       const items: unknown[] = [];
-      for (let message; (message = await waitFor('add', { timeoutMs: 60_000 })); ) {
+      for (;;) {
+        const message = await waitFor('add', { timeoutMs: 60_000 });
+        if (message === undefined) return items;
         items.push(message.value);
         await message.reply(items.length);
       }
-      return items;
     },
   });
 const serve = (stage: Stage, item: z.ZodType) => stage.worker({}, { tasks: [cartOf(item)] } as object);
