@@ -7,8 +7,10 @@ import type { ProducerOptions } from '../link/producer/producer-options.js';
 import { Schedulers } from '../link/schedulers.js';
 import type {
   DeclaredTask,
+  ReceivedFrom,
   SubmittedTask,
   TaskArguments,
+  TaskReply,
   TaskSubmitOptions,
   TaskValue,
 } from '../model/declared-task.js';
@@ -60,6 +62,7 @@ export type { BudgetLimits, BudgetOptions } from '../model/budgets.js';
 export type { Debounce } from '../model/debounce.js';
 export type {
   DeclaredTask,
+  RunIdOf,
   SubmitOptions,
   SubmittedTask,
   TaskArguments,
@@ -320,11 +323,13 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task, with the task's settings. Resolves like `runs.submit`, once the submission is on disk. Rejects
    * with INVALID if the arguments don't match the task's schema, and nothing is stored then.
    */
-  submit<A, R, L = never>(
-    task: DeclaredTask<A, R, unknown, L>,
+  submit<A, R, L = never, M = unknown>(
+    task: DeclaredTask<A, R, unknown, L, M>,
     ...rest: TaskArguments<A, TaskSubmitOptions>
-  ): Promise<SubmittedTask<TaskValue<R, T, L>>> {
-    return this.#tasks.submit(task, rest[0], rest[1]) as Promise<SubmittedTask<TaskValue<R, T, L>>>;
+  ): Promise<SubmittedTask<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>> {
+    return this.#tasks.submit(task, rest[0], rest[1]) as Promise<
+      SubmittedTask<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>
+    >;
   }
 
   /**
@@ -344,13 +349,13 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task for each entry of `list`, like `runs.submitMany`. An entry that doesn't match the task's schema
    * is rejected alone. The options apply to each run.
    */
-  submitMany<A, R, L = never>(
-    task: DeclaredTask<A, R, unknown, L>,
+  submitMany<A, R, L = never, M = unknown>(
+    task: DeclaredTask<A, R, unknown, L, M>,
     list: readonly NoInfer<A>[],
     options?: TaskSubmitOptions & AbortOptions,
-  ): Promise<PromiseSettledResult<SubmittedTask<TaskValue<R, T, L>>>[]> {
+  ): Promise<PromiseSettledResult<SubmittedTask<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>>[]> {
     return this.#tasks.submitMany(task, list, options) as Promise<
-      PromiseSettledResult<SubmittedTask<TaskValue<R, T, L>>>[]
+      PromiseSettledResult<SubmittedTask<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>>[]
     >;
   }
 
@@ -362,20 +367,20 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Rejects with INVALID if the task has no key, if its `signals` lack the name, or if the value or the arguments don't match
    * their schema. Nothing is stored then. Otherwise it rejects like `runs.signal`.
    */
-  signal<A, R, S, N extends keyof S & string, L = never>(
-    task: DeclaredTask<A, R, S, L>,
+  signal<A, R, S, N extends keyof S & string, L = never, M = unknown>(
+    task: DeclaredTask<A, R, S, L, M>,
     args: NoInfer<A>,
     name: N,
     value: NoInfer<S[N]>,
     options?: TaskSignalOptions,
-  ): Promise<SentSignal<TaskValue<R, T, L>>>;
+  ): Promise<SentSignal<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>>;
   /** The value may be left out if the signal's type includes `undefined`. */
-  signal<A, R, S, N extends keyof S & string, L = never>(
-    task: DeclaredTask<A, R, S, L>,
+  signal<A, R, S, N extends keyof S & string, L = never, M = unknown>(
+    task: DeclaredTask<A, R, S, L, M>,
     args: NoInfer<A>,
     name: N,
     ...rest: SignalArguments<S[N], TaskSignalOptions>
-  ): Promise<SentSignal<TaskValue<R, T, L>>>;
+  ): Promise<SentSignal<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>>;
   // With a single signature, the compiler wouldn't accept the client of one package for that of the other.
   signal(task: DeclaredTask, args: unknown, name: string, value?: unknown, options?: TaskSignalOptions): unknown {
     return this.#signals.signal(task, args, name, value, options);
@@ -385,13 +390,13 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Sends a signal as `signal` does, and resolves with the value that the flow passes to the message's `reply`. It waits
    * and rejects like `runs.ask`. It also rejects with CONFLICT if a run of another task has the key, and has got the signal.
    */
-  ask<A, R, S, N extends keyof S & string>(
-    task: DeclaredTask<A, R, S>,
+  ask<A, R, S, N extends keyof S & string, L = never, M = unknown>(
+    task: DeclaredTask<A, R, S, L, M>,
     args: NoInfer<A>,
     name: N,
     ...rest: SignalArguments<S[N], TaskSignalOptions & ReplyOptions>
-  ): Promise<unknown> {
-    return this.#signals.ask(task, args, name, rest[0], rest[1]);
+  ): Promise<TaskReply<M, N, T, L>> {
+    return this.#signals.ask(task, args, name, rest[0], rest[1]) as Promise<TaskReply<M, N, T, L>>;
   }
 
   /**

@@ -26,6 +26,7 @@ import type { JobPolicy, JobReference, RunPolicy } from './policy.js';
 import type { Submitted } from './run.js';
 import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
 import type { StandardSchema } from './standard-schema.js';
+import type { AnySends, Receiving, Sent } from './task-sends.js';
 import type { AnyTasks, ResultValue } from './tasks.js';
 import type { Classes } from './values/classes.js';
 import { asEncoded } from './values/encoded.js';
@@ -34,15 +35,21 @@ import { markedOrigins, overridden, taskOrigins, withOrigins } from './work-orig
 /**
  * What `task` returns. `A` is the type of the arguments that it is submitted with, and `R` that of its result. `S` has the
  * types of the values that its signals are sent with, by their names. `L` is the type of the instances of its `classes`.
+ * `M` is the type argument of its `sends`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: a list of tasks has different arguments
-export interface DeclaredTask<A = any, R = unknown, S = any, L = unknown> {
+export interface DeclaredTask<A = any, R = unknown, S = any, L = unknown, M = AnySends> {
   /** The app that the task's runs belong to. */
   readonly app: string;
   /** The name of its processor, and of its job if it has a schedule. */
   readonly name: string;
   /** For taskd's own use. */
-  readonly '~task': { readonly types?: (args: A) => R; readonly signals?: S; readonly listed?: () => L };
+  readonly '~task': {
+    readonly types?: (args: A) => R;
+    readonly signals?: S;
+    readonly listed?: () => L;
+    readonly sends?: M;
+  };
 }
 
 /** A setting, or a function that computes it from the run's arguments. With a schema, it gets the schema's output. */
@@ -100,8 +107,12 @@ export interface TaskSettings<O = unknown, A = O>
   /** The IANA time zone in which `cron` is evaluated. Default UTC. */
   readonly zone?: string;
   /** The arguments of the runs that the schedule starts. */
-  readonly arguments?: NoInfer<A>;
+  readonly arguments?: NoInfer<ScheduleArguments<A>>;
 }
+
+/** The compiler checks the options once before it reads a `run` that has a parameter without a type. `A` is still void then. */
+// biome-ignore lint/suspicious/noConfusingVoidType: arguments that may be undefined must still be checked
+type ScheduleArguments<A> = A | (void extends A ? unknown : never);
 
 /**
  * Settings for one run of a task. They replace the task's own. `labels`, `uses` and `retry` are merged with those of the
@@ -128,13 +139,37 @@ export type TaskArguments<A, Options> = undefined extends A
 /** What arrives if a task returns `R`. `T` is the task map, and `L` is as in `DeclaredTask`. */
 export type TaskValue<R, T = AnyTasks, L = never> = ResultValue<R, string extends keyof T ? unknown : T[keyof T], L>;
 
-/** The id of a task's run. From it, `runs.result` infers `V`, the type of the result. */
-export type TaskRunId<V> = string & { readonly '~value': V };
+/** What arrives if a task that sends `M` replies to the signal `N`. */
+export type TaskReply<M, N, T, L> = TaskValue<Sent<Sent<M, 'replies'>, N>, T, L>;
+
+/** What arrives from a task that returns `R` and sends `M`. Unknown for a task without `sends`. */
+export type ReceivedFrom<R, M, T, L> = unknown extends M
+  ? unknown
+  : {
+      readonly value: TaskValue<R, T, L>;
+      readonly output: TaskValue<Sent<M, 'output'>, T, L>;
+      readonly status: TaskValue<Sent<M, 'status'>, T, L>;
+    };
+
+/**
+ * The id of a task's run. From it, `runs.result` infers `V`, the type of the result. For a task with `sends`, `D` gives
+ * `runs.get`, `runs.result` and `runs.watch` the types of the status and the output.
+ */
+export type TaskRunId<V, D = unknown> = string & { readonly '~value': V } & Receiving<D>;
+
+/**
+ * The id of a run of the task `K`. If you have the id as a plain string, write `id as RunIdOf<typeof chat>`. `T` is the
+ * client's task map, which says if it has a codec.
+ */
+export type RunIdOf<K, T = AnyTasks> =
+  K extends DeclaredTask<never, infer R, unknown, infer L, infer M>
+    ? TaskRunId<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>
+    : never;
 
 /** The result of a submission of a task. */
-export interface SubmittedTask<V> extends Submitted {
+export interface SubmittedTask<V, D = unknown> extends Submitted {
   /** The run's id. Pass it to `runs.result`, `runs.get` or `runs.cancel`. */
-  readonly id: TaskRunId<V>;
+  readonly id: TaskRunId<V, D>;
 }
 
 /** @internal */

@@ -11,6 +11,7 @@ import {
 } from '../model/declared-task.js';
 import { checkName, jobRemedies } from '../model/job-definition.js';
 import type { StandardSchema } from '../model/standard-schema.js';
+import type { AnySends, CheckedSends, Sent } from '../model/task-sends.js';
 import type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 import type { AnyClasses, AnyTasks } from '../model/tasks.js';
 import { Classes, type ClassList } from '../model/values/classes.js';
@@ -37,10 +38,18 @@ type PrototypeOf<C> = (C extends { readonly class: infer K } ? K : C) extends in
     : never
   : never;
 
+type Output<M> = unknown extends M ? unknown : Sent<M, 'output'>;
+
 /** The type of a task's `run`. */
-type TaskRun<O, R, A, S, B, L, Item = O, Entry = R> = (
+type TaskRun<O, R, A, S, B, L, Item = O, Entry = R, M = AnySends> = (
   args: ArgsIfBatch<B, Item[], O>,
-  context: NoInfer<IfBatch<B, WithoutSteps<TaskContext>[], TaskContext<AnyTasks, unknown, A, SignalOutputs<S>, L>>>,
+  context: NoInfer<
+    IfBatch<
+      B,
+      WithoutSteps<TaskContext<AnyTasks, Sent<M, 'output'>>>[],
+      TaskContext<AnyTasks, Output<M>, A, SignalOutputs<S>, L, M>
+    >
+  >,
 ) => NoInfer<IfBatch<B, BatchResults<Entry> | PromiseLike<BatchResults<Entry>>, R | PromiseLike<R>>>;
 
 /** The functions among the options, with no conditional type. `One` is the type of one run's arguments. */
@@ -114,14 +123,24 @@ export interface TaskOptions<
 }
 
 /** What `task` returns. Its type parameters mean the same as in `TaskOptions` and `DeclaredTask`. */
-export interface WorkerTask<A, R, O = A, S = AnySignals, B = undefined, L = AnyClasses>
-  extends DeclaredTask<A, R, SignalInputs<S>, L> {
+export interface WorkerTask<A, R, O = A, S = AnySignals, B = undefined, L = AnyClasses, M = AnySends>
+  extends DeclaredTask<A, R, SignalInputs<S>, L, M> {
   /** True if the task has the option `batch`. */
   readonly isBatch: IfBatch<B, true, false>;
   /** Returns the same task with this `run`, and with these options in addition to its own. */
-  withRun(run: TaskRun<O, R, A, S, B, L>, options?: TaskRunOptions): WorkerTask<A, R, O, S, B, L>;
+  withRun(run: TaskRun<O, R, A, S, B, L, O, R, M>, options?: TaskRunOptions): WorkerTask<A, R, O, S, B, L, M>;
   /** For a task without `run`: returns the same task, with `Result` as the type of one run's result. Only the compiler checks it. */
-  returns<Result>(): WorkerTask<A, Result, O, S, B, L>;
+  returns<Result>(): WorkerTask<A, Result, O, S, B, L, M>;
+  /**
+   * For a task without `run`: returns the same task, with the types of what it sends while it runs, as in
+   * `sends<{ output: string; status: Count; replies: { add: number } }>()`. Each name is optional:
+   * - `output`: what it passes to `emit`, also in a step, and `runs.watch` yields
+   * - `status`: what it passes to `setStatus`, and a run has as `status`
+   * - `replies`: for each of its `signals`, what it passes to `reply`, and `client.ask` returns
+   *
+   * Only the compiler checks them.
+   */
+  sends<Types extends CheckedSends<Types, S>>(): WorkerTask<A, R, O, S, B, L, Types>;
 }
 
 /** A task with the option `batch`. */
@@ -214,6 +233,7 @@ function declared(app: string, name: string, parts: TaskParts): DeclaredTask {
     return declared(app, name, { ...parts, processor: { ...parts.processor, ...options, run: run ?? null } });
   };
   const isBatch = parts.processor['batch'] !== undefined;
-  const value = { app, name, '~task': parts as object, isBatch, withRun, returns: (): DeclaredTask => value };
+  const same = (): DeclaredTask => value;
+  const value = { app, name, '~task': parts as object, isBatch, withRun, returns: same, sends: same };
   return Object.freeze(value);
 }

@@ -2,7 +2,8 @@
 import { checkSignal, onAbort } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
-import type { OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
+import type { ReceivedValue, ReceivingId, Watched } from '../../model/task-sends.js';
+import type { OutputOf, ProcessorName, TaskMap, ValueOf } from '../../model/tasks.js';
 import { noClasses } from '../../model/values/classes.js';
 import { type LossRules, toJson } from '../../model/values/to-json.js';
 import { StderrLogger } from '../../runtime/node/stderr-logger.js';
@@ -54,12 +55,19 @@ const optionNames: OptionNames<RunEventsOptions> = { data: true, from: true, chi
  * as after `client.close()`, and `failed` if that wouldn't help, as for an unknown run. Rejects only for invalid
  * arguments. An error of `data` or of your codec is sent as INTERNAL, and logged to standard error.
  */
-export async function sendRunEvents<T extends TaskMap<T>, P extends ProcessorName<T> = never>(
+export async function sendRunEvents<
+  T extends TaskMap<T>,
+  P extends ProcessorName<T> = never,
+  D = unknown,
+  C extends boolean | undefined = undefined,
+>(
   client: { readonly runs: Runs<T> },
-  id: RunId<P>,
+  id: ReceivingId<P, D>,
   request: { readonly method?: string | undefined; readonly headers: Readonly<Record<string, unknown>> },
   response: RunEventsHttpResponse | RunEventsReply,
-  options: RunEventsOptions<ValueOf<T, P>, OutputOf<T, P>> = {},
+  options: RunEventsOptions<ReceivedValue<D, ValueOf<T, P>>, Watched<D, C, OutputOf<T, P>>> & {
+    readonly children?: C;
+  } = {},
 ): Promise<void> {
   const raw =
     typeof (response as RunEventsHttpResponse)?.writeHead === 'function'
@@ -81,11 +89,18 @@ export async function sendRunEvents<T extends TaskMap<T>, P extends ProcessorNam
 }
 
 /** Like `sendRunEvents`, for servers that take a web `Request` and return a `Response`: Next.js, Hono, Bun or Deno. */
-export function runEventsResponse<T extends TaskMap<T>, P extends ProcessorName<T> = never>(
+export function runEventsResponse<
+  T extends TaskMap<T>,
+  P extends ProcessorName<T> = never,
+  D = unknown,
+  C extends boolean | undefined = undefined,
+>(
   client: { readonly runs: Runs<T> },
-  id: RunId<P>,
+  id: ReceivingId<P, D>,
   request: Request,
-  options: RunEventsOptions<ValueOf<T, P>, OutputOf<T, P>> = {},
+  options: RunEventsOptions<ReceivedValue<D, ValueOf<T, P>>, Watched<D, C, OutputOf<T, P>>> & {
+    readonly children?: C;
+  } = {},
 ): Response {
   if (typeof request?.headers?.get !== 'function') {
     throw invalid('runEventsResponse needs a web Request: for node:http, Express or Fastify, use sendRunEvents');
@@ -115,13 +130,13 @@ export function runEventsResponse<T extends TaskMap<T>, P extends ProcessorName<
 }
 
 /** Checks the arguments, and returns the stream's text. The watch begins only when that is read. */
-function open<T extends TaskMap<T>, P extends ProcessorName<T>>(
+function open<T extends TaskMap<T>, R, V>(
   what: string,
   client: { readonly runs: Runs<T> },
-  id: RunId<P>,
+  id: string,
   after: string | null | undefined,
   gone: AbortSignal,
-  options: RunEventsOptions<ValueOf<T, P>, OutputOf<T, P>>,
+  options: RunEventsOptions<R, V>,
 ): AsyncGenerator<string, void> {
   if (typeof client?.runs?.watch !== 'function') throw invalid(`${what} has no client: give a TaskdClient first`);
   checkOptions(options, what, optionNames);
@@ -140,7 +155,7 @@ function open<T extends TaskMap<T>, P extends ProcessorName<T>>(
       if (gone.aborted || shutdown?.aborted) stop.abort();
       signal.throwIfAborted();
       for await (const event of client.runs.watch(id, { after: after || undefined, from, children, signal })) {
-        const shown = await data(event);
+        const shown = await data(event as RunEvent<R, V>);
         if (shown === undefined && event.type !== 'end') {
           // Without an id, a browser that reconnects would begin anew at `from`, and miss the values in between.
           if (event.type === 'state' && event.after !== undefined) yield idText(event.after);

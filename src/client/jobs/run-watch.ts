@@ -17,6 +17,7 @@ import {
   type UnsuccessfulRun,
 } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
+import type { WithStatus } from '../../model/task-sends.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { getRun } from '../../net/wire/methods.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -29,8 +30,8 @@ import type { WaitSources } from './run-lookup.js';
 import type { RunDiscard, RunExpired, RunOutput, WatchOptions } from './run-output.js';
 import { decodeRun } from './run-result.js';
 
-/** What `runs.watch` yields. `R` is the type of the run's result, and `V` that of its output. */
-export type RunEvent<R = unknown, V = unknown> =
+/** What `runs.watch` yields. `R` is the type of the run's result, and `V` that of its output. `D` is as in `TaskRunId`. */
+export type RunEvent<R = unknown, V = unknown, D = unknown> =
   | {
       readonly type: 'state';
       readonly run: Run;
@@ -44,7 +45,7 @@ export type RunEvent<R = unknown, V = unknown> =
   | RunOutput<V>
   | RunDiscard
   | RunExpired
-  | { readonly type: 'end'; readonly run: SucceededRun<R> | UnsuccessfulRun };
+  | { readonly type: 'end'; readonly run: WithStatus<SucceededRun<R> | UnsuccessfulRun, D> };
 
 /** An event whose output is not decoded. @internal */
 export type EncodedEvent = RunEvent<unknown, Uint8Array>;

@@ -35,6 +35,7 @@ import {
 } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import type { RunStep, RunTimeline } from '../../model/steps.js';
+import type { ReceivedValue, ReceivingId, Watched, WithStatus } from '../../model/task-sends.js';
 import { namedMap } from '../../model/task-work.js';
 import type { AnyTasks, OutputOf, ProcessorName, RunId, TaskMap, ValueOf } from '../../model/tasks.js';
 import { itemsDigest } from '../../model/values/items-digest.js';
@@ -409,8 +410,13 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - The broker now uses a different data folder.
    * - A plain copy of the broker's folder was put back, and the id now belongs to a different run.
    */
-  async get<P extends ProcessorName<T> = never>(id: RunId<P>): Promise<RunWithValue<ValueOf<T, P>>> {
-    return this.#get(id) as Promise<RunWithValue<ValueOf<T, P>>>;
+  get<P extends ProcessorName<T> = never, D = unknown>(
+    id: TaskRunId<unknown, D>,
+  ): Promise<WithStatus<RunWithValue<ReceivedValue<D, ValueOf<T, P>>>, D>>;
+  // No mock would fit the first signature alone. The type parameters must match, or the `id` of a mock would get no type.
+  get<P extends ProcessorName<T> = never, D = unknown>(id: ReceivingId<P, D>): Promise<RunWithValue<ValueOf<T, P>>>;
+  async get(id: string): Promise<RunWithValue> {
+    return this.#get(id);
   }
 
   async #get(id: string, deadline?: Deadline): Promise<RunWithValue> {
@@ -622,7 +628,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - A plain copy of the broker's folder is put back, and the id now belongs to a different run.
    * - This client used folder A, then submitted the run in folder B, and the broker has now returned to folder A.
    */
-  result<V>(id: TaskRunId<V>, options?: ResultOptions | number): Promise<SucceededRun<V> | UnsuccessfulRun>;
+  result<V, D = unknown>(
+    id: TaskRunId<V, D>,
+    options?: ResultOptions | number,
+  ): Promise<WithStatus<SucceededRun<V> | UnsuccessfulRun, D>>;
   result<P extends ProcessorName<T> = never>(
     id: RunId<P>,
     options?: ResultOptions | number,
@@ -657,17 +666,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * A run that has already ended yields its output, its lines and the end. Throws NOT_FOUND if the run is unknown, INVALID
    * if `after` is no cursor of this run, and OFFSET_OUT_OF_RANGE if the output behind its cursor or its last value has expired.
    */
-  watch<P extends ProcessorName<T> = never>(
-    id: RunId<P>,
-    options: WatchOptions = {},
-  ): AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>> {
+  watch<P extends ProcessorName<T> = never, D = unknown, C extends boolean | undefined = undefined>(
+    id: ReceivingId<P, D>,
+    options: WatchOptions & { readonly children?: C } = {},
+  ): AsyncIterable<RunEvent<ReceivedValue<D, ValueOf<T, P>>, Watched<D, C, OutputOf<T, P>>, D>> {
     const formats = new Map<string, PayloadFormat>();
-    const events = this.#watch(id, options, async (bytes, runId = id) => {
+    const events = this.#watch(id, options, async (bytes, runId: string = id) => {
       if (formats.size > formatsMax) formats.clear();
       if (!formats.has(runId)) formats.set(runId, await formatOfId(this.#sources, runId));
       return resultValue(bytes, formats.get(runId), 'the emitted values');
     });
-    return events as AsyncIterable<RunEvent<ValueOf<T, P>, OutputOf<T, P>>>;
+    return events as AsyncIterable<RunEvent<ReceivedValue<D, ValueOf<T, P>>, Watched<D, C, OutputOf<T, P>>, D>>;
   }
 
   /** Like `watch`, but doesn't decode the output. @internal */

@@ -75,11 +75,11 @@ export const synced: Answer = {
 // biome-ignore format: the facts of a field stand in one row, and its texts below
 export const sentSignal: Answer = {
   name: 'SentSignal',
-  parameters: '<V = unknown>',
+  parameters: '<V = unknown, D = unknown>',
   help: 'The result of a signal to a task',
-  inLibrary: "`V` is the type of the run's result.",
+  inLibrary: '`V` and `D` are as in `TaskRunId`.',
   fields: {
-    id: { kind: 'text', type: 'TaskRunId<V>',
+    id: { kind: 'text', type: 'TaskRunId<V, D>',
       help: 'The run that has got the signal. If it succeeds without reading the signal, the next run may get it' },
     isDuplicate: { kind: 'boolean', help: 'True if an earlier signal had the same idempotency key. This one has then changed nothing' },
     processor: { kind: 'text', unset: 'absent',

@@ -6,6 +6,7 @@ import type { Labels } from '../../model/labels.js';
 import type { RunLinks } from '../../model/run-links.js';
 import type { Costs } from '../../model/setting-catalogue.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
+import type { AnySends, Sent } from '../../model/task-sends.js';
 import type { AnySignals } from '../../model/task-signals.js';
 import type { AnyClasses, AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } from '../../model/tasks.js';
 import type {
@@ -22,7 +23,8 @@ import type {
 /**
  * The second argument of a task's `run` or of a processor. With a task map `T`, the compiler checks the children of `call`.
  * `V` is the type that it emits, and `A` that of the arguments of `restart`. `S` has the types of the values of signals, by
- * their names. `L` is the type of the instances of the task's `classes`, such as `Order | CardDeclined`.
+ * their names. `L` is the type of the instances of the task's `classes`, such as `Order | CardDeclined`. `M` is the
+ * type argument of the task's `sends`.
  *
  * `step`, `sleep`, `waitFor`, `call` and `patched` are the functions for steps. A run that uses them may be executed many
  * times, each time from the processor's first line. Finished steps then give their stored outcomes, in the order in which
@@ -33,9 +35,15 @@ import type {
  * step can't use the functions for steps. If it awaits a wait or a call that the processor has begun, the run keeps its
  * slot. If the child can't start because of that, the attempt fails.
  */
-// biome-ignore lint/suspicious/noExplicitAny: a function that takes a plain `TaskContext` must fit each task
-export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, S = AnySignals, L = AnyClasses>
-  extends RunLinks {
+export interface TaskContext<
+  T extends TaskMap<T> = AnyTasks,
+  V = AnySends,
+  // biome-ignore lint/suspicious/noExplicitAny: a function that takes a plain `TaskContext` must fit each task
+  A = any,
+  S = AnySignals,
+  L = AnyClasses,
+  M = AnySends,
+> extends RunLinks {
   /**
    * Aborted when the attempt should stop. Its reason is an `AttemptStopped`.
    *
@@ -132,8 +140,8 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
   /** Calls `fn` unless its result is stored. Resolves with the decoded result, once that is on disk. */
   readonly step: <R>(
     name: string,
-    fn: (info: StepInfo) => R,
-    options?: StepOptions<StepValue<Awaited<R>, T, L>>,
+    fn: (info: StepInfo<Sent<M, 'output'>>) => R,
+    options?: StepOptions<StepValue<Awaited<R>, T, L>, Sent<M, 'output'>>,
   ) => Cancellable<StepValue<Awaited<R>, T, L>>;
   /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
   readonly sleep: (name: string, duration: number | DateLike, options?: CatchUpOption) => Cancellable<void>;
@@ -150,7 +158,7 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
    * Rejects with INVALID if the task's `signals` lack a name. A signal that no worker can decode, or that fails the schema of
    * each, is set aside, and the wait goes on.
    */
-  readonly waitFor: WaitFor<S>;
+  readonly waitFor: WaitFor<S, Sent<M, 'replies'>>;
   /**
    * Submits a child run, once: a task with its arguments, or a processor by name. Resolves with its result, or rejects with
    * `StepFailed`. Holds no slot meanwhile.
@@ -166,7 +174,7 @@ export interface TaskContext<T extends TaskMap<T> = AnyTasks, V = any, A = any, 
    * Sets the run's `status`, which clients read without a worker. Resolves when it is on disk. It counts as a step.
    * Rejects with TOO_LARGE above 64 KiB.
    */
-  readonly setStatus: (status: unknown) => Promise<void>;
+  readonly setStatus: (status: Sent<M, 'status'>) => Promise<void>;
   /** The time in milliseconds on the broker's clock, or on a test's. It is stored as a step, so each execution gets the same. */
   readonly now: () => Promise<number>;
   /**

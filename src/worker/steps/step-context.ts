@@ -3,6 +3,7 @@ import type { DateLike } from '../../base/option-values.js';
 import type { DeclaredTask, TaskArguments, TaskReferences, TaskValue } from '../../model/declared-task.js';
 import type { Retry, Submission, WorkFor } from '../../model/job-definition.js';
 import type { Costs } from '../../model/setting-catalogue.js';
+import type { AnySends, Sent } from '../../model/task-sends.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap, ValueOf } from '../../model/tasks.js';
 
 /** The promise of a step, call, sleep or wait. */
@@ -18,8 +19,8 @@ export interface Cancellable<V> extends Promise<V> {
   cancel(): Promise<boolean>;
 }
 
-/** The argument of a step's function. */
-export interface StepInfo {
+/** The argument of a step's function. `E` is the type that it emits. */
+export interface StepInfo<E = AnySends> {
   /**
    * A UUID that is the same each time this step of this run is tried, also after a replay of the dead letter. Pass it
    * to the system that the step changes, because a step is repeated if its worker dies before the result is stored.
@@ -35,7 +36,7 @@ export interface StepInfo {
    * Adds a value to the output of this try of the step. Use it instead of the context's `emit` in the callbacks of a
    * connection or a queue that several steps share. It rejects once the try has ended.
    */
-  readonly emit: (value: unknown) => Promise<void>;
+  readonly emit: (value: E) => Promise<void>;
   /**
    * Sets the totals that this try has really used of the rates in the step's `uses`, higher or lower. For any other
    * budget, it is the context's `used`. It rejects once the try has ended.
@@ -53,9 +54,9 @@ export interface CatchUpOption {
   readonly catchUp?: boolean | undefined;
 }
 
-/** How a step or a call is undone. `V` is the type of its result. */
+/** How a step or a call is undone. `V` is the type of its result, and `E` is as in `StepInfo`. */
 // biome-ignore lint/suspicious/noExplicitAny: options without `V` must fit each step
-export interface UndoOptions<V = any> {
+export interface UndoOptions<V = any, E = AnySends> {
   /**
    * Undoes the work, if it has succeeded and the run is then cancelled, replaced, past its `finishWithinMs`, or fails for
    * good. It gets the stored result. The undos of a run are called one at a time, the latest result first, after the
@@ -67,14 +68,14 @@ export interface UndoOptions<V = any> {
    * Work without a result, as after a timeout or the loss of a worker, is not undone. The run then has
    * `isUndoIncomplete`, and its `error` names the step.
    */
-  readonly undo?: ((result: V, info: StepInfo) => unknown) | undefined;
+  readonly undo?: ((result: V, info: StepInfo<E>) => unknown) | undefined;
   /** The retries of `undo`. Default: the step's `retry`, or else `stepRetry`, or else those that a run has by default. */
   readonly undoRetry?: Retry | undefined;
 }
 
-/** The third argument of `context.step`. `V` is the type of the step's result. */
+/** The third argument of `context.step`. `V` is the type of the step's result, and `E` is as in `StepInfo`. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `UndoOptions`
-export interface StepOptions<V = any> extends UndoOptions<V>, CatchUpOption {
+export interface StepOptions<V = any, E = AnySends> extends UndoOptions<V, E>, CatchUpOption {
   /**
    * Retries of this step alone, with the same defaults as a run's. They use none of the run's attempts, and the run
    * holds no slot between them. The step's function can throw `NonRetryable`, `RetryAfter` and `Throttled`. After the
@@ -138,9 +139,9 @@ interface NoTimeLimit extends Pick<WaitOptions, 'about' | 'catchUp'> {
   readonly until?: undefined;
 }
 
-/** A signal, as `waitFor` gives it. After a wait for one name, only `value` is enumerable. */
+/** A signal, as `waitFor` gives it. After a wait for one name, only `value` is enumerable. `P` is the type of its reply. */
 // biome-ignore lint/suspicious/noExplicitAny: the value is what the sender sent; the processor says what it expects
-export interface SignalMessage<V = any, N extends string = string> {
+export interface SignalMessage<V = any, N extends string = string, P = AnySends> {
   /** The signal's name. */
   readonly name: N;
   /** What was sent. If the task has `signals`, it is the output of the signal's schema. */
@@ -151,13 +152,13 @@ export interface SignalMessage<V = any, N extends string = string> {
    * Gives `client.ask` its answer, and resolves when that is on disk. It counts as a step. It does no harm if the sender
    * awaits no reply. A second reply to a message rejects with INVALID.
    */
-  readonly reply: (value?: unknown) => Promise<void>;
+  readonly reply: (...value: undefined extends P ? [value?: P] : [value: P]) => Promise<void>;
   /** Instead of `reply`: makes `client.ask` fail with a copy of this error. The flow goes on. */
   readonly reject: (error: unknown) => Promise<void>;
 }
 
-/** The type of `waitFor`. `S` has the types of the values of signals, by their names. */
-export type WaitFor<S> = string extends keyof S ? WaitForAny : WaitForDeclared<S>;
+/** The type of `waitFor`. `S` has the types of the values of signals, by their names, and `P` those of the replies. */
+export type WaitFor<S, P = AnySends> = string extends keyof S ? WaitForAny : WaitForDeclared<S, P>;
 
 interface WaitForAny {
   // biome-ignore lint/suspicious/noExplicitAny: as in `SignalMessage`
@@ -166,14 +167,14 @@ interface WaitForAny {
   <V = any>(names: string | readonly string[], options?: WaitOptions): Cancellable<SignalMessage<V> | undefined>;
 }
 
-type MessageOf<S, N> = N extends keyof S & string ? SignalMessage<S[N], N> : never;
+type MessageOf<S, N, P> = N extends keyof S & string ? SignalMessage<S[N], N, Sent<P, N>> : never;
 
-interface WaitForDeclared<S> {
-  <N extends keyof S & string>(names: N | readonly N[], options?: NoTimeLimit): Cancellable<MessageOf<S, N>>;
+interface WaitForDeclared<S, P> {
+  <N extends keyof S & string>(names: N | readonly N[], options?: NoTimeLimit): Cancellable<MessageOf<S, N, P>>;
   <N extends keyof S & string>(
     names: N | readonly N[],
     options?: WaitOptions,
-  ): Cancellable<MessageOf<S, N> | undefined>;
+  ): Cancellable<MessageOf<S, N, P> | undefined>;
 }
 
 /** The child that `call` submits: the settings of `runs.submit`, except its idempotency key and `debounce`. */
