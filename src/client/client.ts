@@ -16,6 +16,7 @@ import type {
 } from '../model/declared-task.js';
 import type { Retry as RetryPolicy } from '../model/job-definition.js';
 import { decodePayload, type PayloadCodec } from '../model/payload.js';
+import type { AnySends } from '../model/task-sends.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import { Artifacts } from './artifacts/artifacts.js';
 import { LargePayloads } from './artifacts/large-payloads.js';
@@ -323,7 +324,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task, with the task's settings. Resolves like `runs.submit`, once the submission is on disk. Rejects
    * with INVALID if the arguments don't match the task's schema, and nothing is stored then.
    */
-  submit<A, R, L = never, M = unknown>(
+  submit<A, R, L = never, M = AnySends>(
     task: DeclaredTask<A, R, unknown, L, M>,
     ...rest: TaskArguments<A, TaskSubmitOptions>
   ): Promise<SubmittedTask<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>> {
@@ -349,7 +350,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Submits a run of a task for each entry of `list`, like `runs.submitMany`. An entry that doesn't match the task's schema
    * is rejected alone. The options apply to each run.
    */
-  submitMany<A, R, L = never, M = unknown>(
+  submitMany<A, R, L = never, M = AnySends>(
     task: DeclaredTask<A, R, unknown, L, M>,
     list: readonly NoInfer<A>[],
     options?: TaskSubmitOptions & AbortOptions,
@@ -367,7 +368,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Rejects with INVALID if the task has no key, if its `signals` lack the name, or if the value or the arguments don't match
    * their schema. Nothing is stored then. Otherwise it rejects like `runs.signal`.
    */
-  signal<A, R, S, N extends keyof S & string, L = never, M = unknown>(
+  signal<A, R, S, N extends keyof S & string, L = never, M = AnySends>(
     task: DeclaredTask<A, R, S, L, M>,
     args: NoInfer<A>,
     name: N,
@@ -375,7 +376,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     options?: TaskSignalOptions,
   ): Promise<SentSignal<TaskValue<R, T, L>, ReceivedFrom<R, M, T, L>>>;
   /** The value may be left out if the signal's type includes `undefined`. */
-  signal<A, R, S, N extends keyof S & string, L = never, M = unknown>(
+  signal<A, R, S, N extends keyof S & string, L = never, M = AnySends>(
     task: DeclaredTask<A, R, S, L, M>,
     args: NoInfer<A>,
     name: N,
@@ -390,13 +391,29 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * Sends a signal as `signal` does, and resolves with the value that the flow passes to the message's `reply`. It waits
    * and rejects like `runs.ask`. It also rejects with CONFLICT if a run of another task has the key, and has got the signal.
    */
-  ask<A, R, S, N extends keyof S & string, L = never, M = unknown>(
+  ask<A, R, S, N extends keyof S & string, L = never, M = AnySends>(
+    task: DeclaredTask<A, R, S, L, M>,
+    args: NoInfer<A>,
+    name: N,
+    value: NoInfer<S[N]>,
+    options?: TaskSignalOptions & ReplyOptions,
+  ): Promise<TaskReply<M, N, T, L>>;
+  /** The value may be left out if the signal's type includes `undefined`. */
+  ask<A, R, S, N extends keyof S & string, L = never, M = AnySends>(
     task: DeclaredTask<A, R, S, L, M>,
     args: NoInfer<A>,
     name: N,
     ...rest: SignalArguments<S[N], TaskSignalOptions & ReplyOptions>
-  ): Promise<TaskReply<M, N, T, L>> {
-    return this.#signals.ask(task, args, name, rest[0], rest[1]) as Promise<TaskReply<M, N, T, L>>;
+  ): Promise<TaskReply<M, N, T, L>>;
+  // It has two signatures for the same reason as `signal`.
+  ask(
+    task: DeclaredTask,
+    args: unknown,
+    name: string,
+    value?: unknown,
+    options?: TaskSignalOptions & ReplyOptions,
+  ): unknown {
+    return this.#signals.ask(task, args, name, value, options);
   }
 
   /**

@@ -26,7 +26,7 @@ import type { JobPolicy, JobReference, RunPolicy } from './policy.js';
 import type { Submitted } from './run.js';
 import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
 import type { StandardSchema } from './standard-schema.js';
-import type { AnySends, Receiving, Sent } from './task-sends.js';
+import type { AnySends, Received, Receiving, Sent } from './task-sends.js';
 import type { AnyTasks, ResultValue } from './tasks.js';
 import type { Classes } from './values/classes.js';
 import { asEncoded } from './values/encoded.js';
@@ -143,13 +143,10 @@ export type TaskValue<R, T = AnyTasks, L = never> = ResultValue<R, string extend
 export type TaskReply<M, N, T, L> = TaskValue<Sent<Sent<M, 'replies'>, N>, T, L>;
 
 /** What arrives from a task that returns `R` and sends `M`. Unknown for a task without `sends`. */
-export type ReceivedFrom<R, M, T, L> = unknown extends M
-  ? unknown
-  : {
-      readonly value: TaskValue<R, T, L>;
-      readonly output: TaskValue<Sent<M, 'output'>, T, L>;
-      readonly status: TaskValue<Sent<M, 'status'>, T, L>;
-    };
+export type ReceivedFrom<R, M, T, L> = ReceivedWith<R, M, string extends keyof T ? unknown : T[keyof T], L>;
+
+// With the task map or more conditions in here, the compiler wouldn't accept the client of one package for that of the other.
+type ReceivedWith<R, M, K, L> = 0 extends 1 & M ? unknown : Received<ResultValue<R, K, L>, M, K, L>;
 
 /**
  * The id of a task's run. From it, `runs.result` infers `V`, the type of the result. For a task with `sends`, `D` gives
