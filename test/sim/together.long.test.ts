@@ -3,6 +3,11 @@ import { runTogetherSeed } from './together-scenario.js';
 
 const seeds = 12;
 
+await t.test('a run whose attempt has just timed out in a batch that pays is in no deadlock with itself', async (t) => {
+  const features = ['parts', 'timeoutMs', 'jobs', 'after', 'batch', 'output', 'per', 'batch uses'];
+  t.equal((await runTogetherSeed(203, { features })).problem, undefined);
+});
+
 await t.test('features that meet keep their promises', async (t) => {
   let lastDigest = 0;
   for (let seed = 2; seed <= seeds; seed++) {

@@ -48,6 +48,8 @@ export interface KnownWaiters {
   shareOf(limit: Budget | number): Readonly<Share> | undefined;
   /** Undefined unless the run is a waiter, and still has the same lease. */
   find(state: Tables<'runs'>, shard: number, row: number): { readonly told: ToldWait | undefined } | undefined;
+  /** True if the run was a waiter, and has lost that lease since. The shares still count it. */
+  hasLeft(state: Tables<'runs'>, shard: number, row: number): boolean;
 }
 
 /** What a search for deadlocks knows beyond a shard's state. */

@@ -132,6 +132,8 @@ export function labelledHoldOf(state: ShardState, owner: Owner, row: number): Ho
 export function blockersOf(state: ShardState, owner: Owner, run: number, search: Search): Blockers | undefined {
   const row = run < 0 ? 0 : state.runs.find(run);
   if (row === 0 || !state.runs.isLive(row)) return undefined;
+  // Such a run would seem to wait for its own former share.
+  if (search.waiters.hasLeft(state, search.shard, row)) return undefined;
   if (!search.waiters.countsTimed && endsByItself(state, row)) return undefined;
   for (const hold of holds) {
     const blockers = hold.blockers?.(state, owner, row, search);

@@ -36,6 +36,10 @@ export class Waiters implements KnownWaiters {
     return waiter?.token === runs.lease.get(row) ? waiter : undefined;
   }
 
+  hasLeft(state: Tables<'runs'>, shard: number, row: number): boolean {
+    return !!this.#byShard.get(shard)?.has(state.runs.id.get(row)) && this.find(state, shard, row) === undefined;
+  }
+
   /** Ignores a lease that the worker doesn't have. */
   addTold(state: ShardState, { shard, run, token }: ToldWait['leases'][number], told: ToldWait): void {
     const { runs, queues, workers, specs, payments } = state;

@@ -88,6 +88,7 @@ export class Backlogs {
       waiters: {
         shareOf: (limit) => (shares ??= this.#shares(owner)).get(limit),
         find: () => undefined,
+        hasLeft: () => false,
         countsTimed: false,
       },
       concurrencyOf: (appId) => this.#state.queues.app(appId).limits?.concurrency ?? 0,
