@@ -86,6 +86,8 @@ export interface StepFacts {
   /** True if its failure is the cancel. */
   readonly isCancelled: boolean;
   readonly isChildCancelled: boolean;
+  /** True for a step, sleep or wait that the code has cancelled. A cancelled child may have undone its steps, so it stays. */
+  readonly isCancelledPart?: boolean;
   readonly isUnstored: boolean;
   readonly isOpenCall: boolean;
 }
@@ -197,8 +199,12 @@ export function toRedo(steps: readonly StepFacts[], thrown: StepFacts | undefine
   const isLater = ({ askNumber, firstId }: StepFacts): boolean => askNumber > keptAsks && firstId > keptId;
   const idsOf = (isChosen: (step: StepFacts) => boolean): number[] =>
     steps.filter(isChosen).map(({ firstId }) => firstId);
+  const isRedone = (step: StepFacts): boolean => step === thrown || (mayRedo(step) && isLater(step));
+  // A cancel that may be the code's reaction to such a failure would win each race of the replay.
+  const hasReacted = steps.some((step) => isRedone(step) && step.asksBefore > 0);
+  const isReaction = (step: StepFacts): boolean => hasReacted && !!step.isCancelledPart && step.asksBefore >= asks;
   return {
-    redoSteps: idsOf((step) => step === thrown || (mayRedo(step) && isLater(step))),
+    redoSteps: idsOf((step) => isRedone(step) || isReaction(step)),
     redoIfFailed: idsOf((step) => step.isOpenCall && isLater(step)),
   };
 }

@@ -139,6 +139,10 @@ export class Slot<A> implements Due {
     this.kind = kind;
   }
 
+  get isCancelledPart(): boolean {
+    return this.isOwnCancel && this.kind !== 'call';
+  }
+
   get isOpenCall(): boolean {
     return this.kind === 'call' && this.state === 'open';
   }
@@ -848,7 +852,8 @@ export class ExecutionCore<A extends Manner> {
       if (step.endsLateTry) return;
       if (step.kind === StepKind.STEP_KIND_CANCEL) {
         const slot = this.#byWait.get(step.cancels!);
-        if (slot !== undefined) slot.cancelledWait = step.cancels!;
+        // Only a call outlasts its CANCEL. Another wait is open after one if its signal came first, and was then set aside.
+        if (slot?.kind === 'call') slot.cancelledWait = step.cancels!;
         return;
       }
       if (!this.isLoaded) {

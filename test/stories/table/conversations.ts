@@ -93,6 +93,16 @@ export const conversations: readonly Story[] = [
     expect: { state: 'SUCCEEDED', did: ['book', 'undo book', 'ship', 'ship'], got: wasStopped },
   },
   {
+    name: 'a replay from the winner of a race opens the cancelled loser again',
+    code: [
+      { step: 'first' },
+      ...loses({ waitFor: 'paid' }, { step: 'answer' }).slice(0, -1),
+      { step: 'ship', fails: 1 },
+    ],
+    events: [{ hour: 1, replay: true, fromStep: 'answer' }],
+    expect: { state: 'SUCCEEDED', did: ['first', 'answer', 'ship', 'answer', 'ship'], got: wasStopped },
+  },
+  {
     name: 'a run that has cancelled a part can still be cancelled and undone',
     code: [{ step: 'charge', undo: {} }, ...loses({ waitFor: 'paid' })],
     events: [{ waitingAt: 'pause', cancel: true }],

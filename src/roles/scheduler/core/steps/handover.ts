@@ -1,12 +1,12 @@
 import { MarkState } from '../../../../model/marks.js';
-import { replayRulesDeploys, replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesConversations, replayRulesDeploys, replayRulesUndo } from '../../../../model/replay-rules.js';
 import type { Tables } from '../shard-state.js';
 import { isUndoing, notStopped } from '../stops/run-stop.js';
 import { StopFact } from '../stops/stop-facts.js';
 import { stopOf, storeStop } from '../stops/stored-stop.js';
 import type { Children } from './children.js';
 import type { Journal, ReadonlyJournal } from './journal.js';
-import { dropSteps, stepsToRedo, stepsWith } from './rewind.js';
+import { dropSteps, stepsCancelledBy, stepsToRedo, stepsWith } from './rewind.js';
 import { openCalls } from './undoing.js';
 
 type State = Tables<'runs' | 'journals' | 'compensations' | 'calls' | 'stopFacts' | 'observer' | 'appendMs' | 'rules'>;
@@ -57,7 +57,12 @@ export function handOver(state: State, children: Children, dead: number, row: nu
   }
   const beginsAgain = stop.stage === 'undone' && (fromStep !== undefined || knowsWhereToBegin(journal));
   const rewind = goesOnUndoing ? failedUndos(journal) : (beginsAgain ? afterUndoing : afterFailure)(journal, fromStep);
-  const waits = dropSteps(journal, rewind.isDropped);
+  const cancelled = stepsCancelledBy(journal, state.rules >= replayRulesConversations ? rewind.isDropped : () => false);
+  for (const id of journal.waits?.keys() ?? []) {
+    const cancelAt = calls.open.get(id)?.cancelAt;
+    if (cancelAt !== undefined && rewind.isDropped(cancelAt)) cancelled.add(id);
+  }
+  const waits = dropSteps(journal, (step) => rewind.isDropped(step) || cancelled.has(step));
   // The code comes to a kept call only after it has done the undone steps again.
   if (beginsAgain && journal.keptCalls !== undefined && state.rules >= replayRulesDeploys)
     journal.checkedFrom = journal.run;

@@ -43,6 +43,23 @@ export function stepsToRedo(journal: Journal): Set<number> {
 }
 
 /**
+ * Returns the ids of the steps whose wait was closed by a CANCEL that `isDropped` accepts. They must be dropped with it, because
+ * the replay's code has not cancelled them yet.
+ */
+export function stepsCancelledBy(journal: ReadonlyJournal, isDropped: (step: number) => boolean): Set<number> {
+  const stepOf = stepFinder(journal);
+  const dropped = new Set<number>();
+  const steps = new Set<number>();
+  for (let index = 0; index < journal.length; index++) {
+    const entry = journal.at(index);
+    // Only a CANCEL is an entry of its own, and also closes another one's wait.
+    if (entry.closes < 0 && isDropped(entry.at)) dropped.add(entry.at);
+    else if (entry.closes >= 0 && entry.closes !== entry.at && dropped.has(entry.at)) steps.add(stepOf(entry));
+  }
+  return steps;
+}
+
+/**
  * Drops the steps whose id `isDropped` accepts. The signals that they have taken return to the inbox. Returns the ids
  * of their open waits, which must have no timers.
  */
