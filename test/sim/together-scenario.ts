@@ -11,6 +11,8 @@ import { FrozenStates } from './frozen-states.js';
 import { speeds } from './scenario.js';
 import { checkNeighbours, checkTurns, checkWaiting } from './together/budget-rules.js';
 import { Cluster, roundMs } from './together/cluster.js';
+import { Forum } from './together/conversations/forum.js';
+import { checkTalks } from './together/conversations/rules.js';
 import { Fleet } from './together/deploys/fleet.js';
 import { PrintShop } from './together/deploys/print-shop.js';
 import { Shipments } from './together/deploys/shipments.js';
@@ -62,6 +64,7 @@ const checkers = [
     checkPausedWorkers,
   ],
   ...[checkPassing, checkIdleness, checkMail, checkKeptPlaces, checkChildrenStop, checkFinishes, checkTrips],
+  checkTalks,
 ];
 const worldMsMax = 900_000;
 
@@ -140,7 +143,8 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   const postOffice = ledger.has('mailbox') ? new PostOffice(...means) : undefined;
   const mail = postOffice?.act([new Sender(...means), new Sender(connect(), ledger, runtime.clock)]);
   const agency = ledger.has('undo') ? new Agency(...means) : undefined;
-  await round(12, roundMs, Promise.all([tenants.act(trouble), reads, mail, agency?.open()]));
+  const forum = ledger.has('conversations') ? new Forum(...means) : undefined;
+  await round(12, roundMs, Promise.all([tenants.act(trouble), reads, mail, agency?.open(), forum?.open()]));
   if (ledger.has('returning owner')) await cluster.bringBack(runtime);
   await observer.checkOutputs();
   if (ledger.has('retention')) await operator.expire();
@@ -149,6 +153,7 @@ async function use(runtime: Runtime, cluster: Cluster, ledger: Ledger): Promise<
   await observer.checkCounts();
   await postOffice?.collect();
   await agency?.collect();
+  await forum?.collect();
   if (ledger.has('late leases')) {
     await new LateStarts(...means).act(cluster);
     await observer.awaitEnds();

@@ -39,7 +39,7 @@ export type Feature =
   | 'pause' | 'paused worker' | 'app limits' | 'budget limits' | 'job limits' | 'retention' | 'split'
   | 'three brokers' | 'two schedulers' | 'checkpoints' | 'short memory' | 'breaks'
   | 'faults' | 'wrong clocks' | 'full disk' | 'returning owner' | 'tasks' | 'setSlots'
-  | 'reads' | 'lagging owner' | 'late leases' | 'mailbox' | 'undo' | 'deploys';
+  | 'reads' | 'lagging owner' | 'late leases' | 'mailbox' | 'undo' | 'deploys' | 'conversations';
 
 interface Row {
   /**
@@ -170,6 +170,7 @@ export const table: Readonly<Record<Feature, Row>> = {
   mailbox: { of: 'cluster', chance: 0.5 },
   undo: { of: 'cluster', chance: 0.5 },
   deploys: { of: 'cluster', chance: 0.4 },
+  conversations: { of: 'cluster', chance: 0.35 },
   'lagging owner': { of: 'cluster', chance: 0.1, needs: ['two schedulers', 'reads'] },
   'late leases': { of: 'cluster', chance: 0.12, needs: ['uses'] },
   checkpoints: { of: 'cluster', chance: 0.3 },

@@ -4,6 +4,7 @@ import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { offsetOf, shardOf } from '../budgets/notes.js';
 import { FiresOnce } from '../fires-once.js';
 import { NoDoubleStart } from '../no-double-start.js';
+import { type Talk, talksOf } from './conversations/talks.js';
 import { Dice, type Feature } from './features.js';
 import { Mail, roomsOf } from './mailbox/mail.js';
 import {
@@ -198,6 +199,7 @@ export class Ledger {
   readonly recipes: ReadonlyMap<string, Recipe>;
   readonly mail: Mail;
   readonly books: Books;
+  readonly talks: ReadonlyMap<string, Talk>;
   readonly calls: Call[] = [];
   readonly payments: Payment[] = [];
   readonly works: Work[] = [];
@@ -230,6 +232,7 @@ export class Ledger {
     this.roots = recipesOf(this.dice, features);
     this.mail = new Mail(this.has('mailbox') ? roomsOf(this.dice) : []);
     this.books = new Books(this.has('undo') ? tripsOf(this.dice) : []);
+    this.talks = this.has('conversations') ? talksOf(this.dice) : new Map();
     const withChildren = (recipe: Recipe): Recipe[] => [
       recipe,
       ...recipe.children.concat(recipe.undoer ?? []).flatMap(withChildren),

@@ -14,6 +14,8 @@ import {
   Worker,
 } from '../../../src/worker/worker.js';
 import { leaseSureMs } from '../no-double-start.js';
+import { talkTaskOf } from './conversations/flows.js';
+import { talkApps } from './conversations/talks.js';
 import type { Dice } from './features.js';
 import { type Call, described, type Ledger, type Payment, type Stay, type WorkerLife } from './ledger.js';
 import { taskOfRoom } from './mailbox/flows.js';
@@ -100,6 +102,8 @@ export function createWorkers(servers: Servers, runtime: Runtime, ledger: Ledger
   if (rooms.length > 0) workers.push(new Worker({ ...options, tasks: rooms }));
   for (const app of ledger.has('undo') ? tripApps : [])
     workers.push(new Worker({ ...options, slots: slots + 1, tasks: [tripTaskOf(app, ledger, runtime)] }));
+  for (const app of ledger.has('conversations') ? talkApps : [])
+    workers.push(new Worker({ ...options, slots: slots + 2, tasks: [talkTaskOf(app, ledger, runtime)] }));
   return workers;
 }
 
