@@ -8,6 +8,11 @@ await t.test('a run whose attempt has just timed out in a batch that pays is in 
   t.equal((await runTogetherSeed(203, { features })).problem, undefined);
 });
 
+await t.test('a second bad signal that overtakes a timer is set aside too', async (t) => {
+  const features = ['conversations', 'pause', 'two schedulers'];
+  t.equal((await runTogetherSeed(79, { features })).problem, undefined);
+});
+
 await t.test('features that meet keep their promises', async (t) => {
   let lastDigest = 0;
   for (let seed = 2; seed <= seeds; seed++) {

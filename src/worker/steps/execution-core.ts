@@ -115,6 +115,8 @@ export class Slot<A> implements Due {
   appendMs: number | undefined;
   /** Set from DONE until it is handed out. */
   outcome: Step | undefined;
+  /** The index of the entry with its signal, which may be later than its place. */
+  signalIndex: number | undefined;
   isUnstored = false;
   /** The number of requests when it was handed out. */
   asksBefore = 0;
@@ -784,7 +786,8 @@ export class ExecutionCore<A extends Manner> {
     const outcome = slot.outcome!;
     slot.outcome = undefined;
     slot.asksBefore = this.#asks;
-    this.#position = advanced(this.#start, this.#position, slot, slot.dueMs);
+    // No execution can have gone on from a signal before its entry existed, although it may overtake a timer.
+    this.#position = advanced(this.#start, this.#position, slot, slot.signalIndex ?? slot.dueMs);
     if (!slot.isAside) this.latest = Math.max(this.latest, slot.dueMs);
     this.#lastHanded = slot;
     this.#highestPlace = Math.max(this.#highestPlace, slot.dueMs);
@@ -895,7 +898,10 @@ export class ExecutionCore<A extends Manner> {
       if (slot.ask !== undefined) this.#toBegin.push(slot);
     } else {
       if (step.isCancel) this.#cancelId ||= id;
-      if (step.kind === StepKind.STEP_KIND_SIGNAL) this.#signalled?.push(slot);
+      if (step.kind === StepKind.STEP_KIND_SIGNAL) {
+        this.#signalled?.push(slot);
+        slot.signalIndex = this.known;
+      }
       this.#finish(slot, step, this.known);
     }
   }
