@@ -30,6 +30,7 @@ import {
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, silenceMutants, slowReleaseMutants } from './consume.js';
+import { conversationMutants } from './conversations.js';
 import { deadlineMutants, rareDeadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
@@ -115,6 +116,7 @@ const lists: readonly MutantList[] = [
   ...mailboxMutants,
   ...undoMutants,
   ...deployMutants,
+  ...conversationMutants,
   ...paymentMutants,
   rarePaymentMutants,
   policiesMutants,

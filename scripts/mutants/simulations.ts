@@ -14,6 +14,7 @@ import { runStandstillSeed, standstillSeed } from '../../test/sim/standstill-sce
 import { type Feature, seedWith } from '../../test/sim/together/features.js';
 import { runTogetherSeed } from '../../test/sim/together-scenario.js';
 import { worlds } from '../../test/sim/worlds.js';
+import { conversationMutants } from './conversations.js';
 import { deployMutants } from './deploys.js';
 import { mailboxMutants } from './mailbox.js';
 import { paymentMutants } from './payments.js';
@@ -37,9 +38,14 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['budgets-throttles', budgetsWith('budgets', 'plain runs', 'splits')],
   ['budgets-batches', budgetsWith('batches')],
   ['budgets-output', budgetsWith('output')],
-  ...[...togetherMutants, ...mailboxMutants, ...undoMutants, ...deployMutants, ...paymentMutants].map(
-    ({ simulation }) => [simulation, togetherWith(simulation)] as const,
-  ),
+  ...[
+    ...togetherMutants,
+    ...mailboxMutants,
+    ...undoMutants,
+    ...deployMutants,
+    ...conversationMutants,
+    ...paymentMutants,
+  ].map(({ simulation }) => [simulation, togetherWith(simulation)] as const),
   ['budgets-tests', testsIn('roles/scheduler/core/budgets/budgets.test.js')],
   ['deadlines-tests', testsIn('roles/scheduler/core/start-deadlines.test.js')],
   ['payments-tests', testsIn('roles/scheduler/core/budgets/payments.test.js')],

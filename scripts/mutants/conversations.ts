@@ -1,0 +1,70 @@
+import type { MutantList } from './mutant.js';
+import { among } from './together.js';
+
+const steps = 'roles/scheduler/core/steps';
+const execution = 'worker/steps/execution-core.js';
+
+/** The rules of flows that hold a conversation. */
+export const conversationMutants: readonly MutantList[] = [
+  among(['conversations'], 'a cancel closes a wait', [
+    `${steps}/step-machine.js`,
+    'cancelled !== undefined &&',
+    'false &&',
+  ]),
+  among(['conversations'], "a child has ended before its call's cancel resolves", [
+    `${steps}/step-machine.js`,
+    'cancelled.kind !== StepKind.STEP_KIND_CALL',
+    'true',
+  ]),
+  among(['conversations'], 'a wait is cancelled again after its signal was set aside', [
+    execution,
+    "slot?.kind === 'call'",
+    'slot !== undefined',
+  ]),
+  among(['conversations'], 'a replay opens a wait again whose cancel it drops', [
+    `${steps}/handover.js`,
+    'cancelled.has(step)',
+    'false',
+  ]),
+  among(['conversations'], 'a replay drops the cancels that have followed a failure', [
+    'model/flow-rules.js',
+    '|| isReaction(step)',
+    '',
+  ]),
+  among(['conversations'], 'a wait takes only the signals that are about its subject', [
+    'model/event-order.js',
+    'addressOf(name, wait.about)',
+    "addressOf(name, wait.about === 'b' ? 'c' : wait.about)",
+  ]),
+  among(['conversations'], 'a timely signal overtakes a timer', [
+    `${steps}/step-machine.js`,
+    'place !== undefined',
+    'false',
+  ]),
+  among(['conversations'], 'a signal that one worker refuses goes to the others', [
+    'roles/scheduler/core/runs/attempt-ends.js',
+    'refused.isFinal',
+    'true',
+  ]),
+  among(['conversations'], 'a signal that is set aside is counted', [
+    `${steps}/refused-signal.js`,
+    'countRefused(row, 1)',
+    'countRefused(row, 0)',
+  ]),
+  among(['conversations'], 'a restart waits for children', [
+    'worker/steps/restart-children.js',
+    'core.isHalfway',
+    'true',
+  ]),
+  among(['conversations'], "a child's uncaught failure stops a restart", [
+    'worker/steps/restart-children.js',
+    '!isHandled()',
+    'false',
+  ]),
+  among(['conversations'], 'no signal replaces a dead conversation', [
+    `${steps}/dead-conversations.js`,
+    'taken?.[0] === undefined',
+    'true',
+  ]),
+  among(['conversations'], 'now is a stored time', ['worker/steps/asks.js', 'slot.appendMs ?? ', '']),
+].map((list) => ({ ...list, subject: 'conversations', seeds: 80 }));
