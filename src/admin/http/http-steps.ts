@@ -144,7 +144,7 @@ export class HttpSteps {
   #lastBegun = '';
   #firstRefused: string | undefined;
   #hasSpared = false;
-  /** The ids of the waits that have a CANCEL. */
+  /** The ids of the waits that have a CANCEL. Only a call outlasts that, unless a signal was set aside. */
   readonly #cancelled = new Set<number>();
   #refusedSignal: LeftOff['refusedSignal'];
   #rules = replayRulesConversations;
@@ -349,7 +349,8 @@ export class HttpSteps {
         this.#past?.storing(entry);
         await this.#store(entry);
         this.#used.add(name);
-      } else if (!this.#cancelled.has(cancels)) await this.#store({ kind: StepKind.STEP_KIND_CANCEL, name, cancels });
+      } else if (kind !== 'call' || !this.#cancelled.has(cancels))
+        await this.#store({ kind: StepKind.STEP_KIND_CANCEL, name, cancels });
     });
   }
 
@@ -586,9 +587,17 @@ export class HttpSteps {
 
   #journalSteps(): JournalStep[] {
     return [...this.#byName].map(([name, entries]) => {
-      const outcome = this.#get(name).step.state === 'waiting' ? undefined : entries.at(-1)!.step!;
+      const { step } = this.#get(name);
+      const outcome = step.state === 'waiting' ? undefined : entries.at(-1)!.step!;
       const isOpenCall = entries.at(-1)!.step!.kind === StepKind.STEP_KIND_CALL;
-      return { name, isOpenCall, firstId: entries[0]!.id, ...this.#places.get(name)!, outcome };
+      return {
+        name,
+        isCall: step.kind === 'call',
+        isOpenCall,
+        firstId: entries[0]!.id,
+        ...this.#places.get(name)!,
+        outcome,
+      };
     });
   }
 

@@ -17,6 +17,7 @@ const patchPrefix = patchName('');
 export interface JournalStep {
   readonly name: string;
   readonly firstId: number;
+  readonly isCall: boolean;
   readonly isOpenCall: boolean;
   /** The indexes of its first and its last entry. */
   readonly first: number;
@@ -48,11 +49,15 @@ export function followed(
       mark.asksBefore = asks;
       // An outcome that the journal lacks is that of a try in this execution.
       if (step?.outcome === undefined) position = { ...position, isOnNewWork: true, asksBefore: asks };
-      else position = advanced(past, position, mark, placeOf(step.outcome, step.last));
+      else position = advanced(past, position, mark, reachOf(step.outcome, step.last));
     }
   }
   return { marks, position };
 }
+
+/** No execution can have gone on from a signal before its entry existed, although it may overtake a timer. */
+const reachOf = (outcome: Step, index: number): number =>
+  outcome.kind === taskd.StepKind.STEP_KIND_SIGNAL ? index : placeOf(outcome, index);
 
 function markOf(step: JournalStep | undefined): Draft {
   const outcome = step?.outcome;
@@ -62,6 +67,7 @@ function markOf(step: JournalStep | undefined): Draft {
     isOpenCall: step?.isOpenCall ?? false,
     hasFailed: outcome?.kind === taskd.StepKind.STEP_KIND_FAILURE && !outcome.isOwnCancel,
     isCancelled: outcome?.isCancel === true,
+    isCancelledPart: outcome?.isOwnCancel === true && !step!.isCall,
     isChildCancelled: outcome?.closes != null && outcome.errorName === childCancelled,
   };
 }

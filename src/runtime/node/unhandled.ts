@@ -19,6 +19,8 @@ export function captureUnhandled(handler: Handler): () => void {
 
 /** The errors given to `neverUnhandled`, and the promises that were rejected with them. */
 const absorbed = sharedValue('absorbedErrors', new WeakSet<object>());
+/** Those of these errors that have been an unhandled rejection. */
+const escaped = sharedValue('escapedErrors', new WeakSet<object>());
 let filter: unknown;
 
 /** Bun and Deno end the process without calling `process.emit`, unless it has a listener. */
@@ -44,6 +46,9 @@ export function neverUnhandled<E extends Error>(error: E): E {
   return error;
 }
 
+/** True if this error, which was given to `neverUnhandled`, has rejected a promise that had no handler. */
+export const wasUnhandled = (error: unknown): boolean => escaped.has(error as object);
+
 function isAbsorbed([event, subject, detail]: readonly unknown[]): boolean {
   const has = (each: unknown): boolean => absorbed.has(each as object);
   if (event === 'rejectionHandled') return has(subject);
@@ -52,6 +57,7 @@ function isAbsorbed([event, subject, detail]: readonly unknown[]): boolean {
   // `Promise.any` collects the errors of its members.
   const errors = subject instanceof AggregateError && subject.errors?.length > 0 ? subject.errors : [subject];
   if (!errors.every(has)) return false;
+  for (const each of errors) escaped.add(each);
   if (typeof detail === 'object' && detail !== null) absorbed.add(detail);
   return true;
 }

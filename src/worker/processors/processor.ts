@@ -122,8 +122,8 @@ export interface TaskContext<
    * Adds a value to the run's output, which `runs.watch` yields. It is encoded like a result. The call resolves when
    * the value is buffered, and waits while the buffer is full. All values are stored before the step or the run ends.
    *
-   * Rejects with TOO_LARGE for a value above 64 KiB, and with QUOTA when the run has emitted 16 MiB in all its
-   * attempts. Each value counts with 32 bytes more, and with the name of its step. If no code awaits a call that
+   * Rejects with TOO_LARGE for a value above 64 KiB, and with QUOTA when the run has emitted 16 MiB since its last
+   * `restart`. Each value counts with 32 bytes more, and with the name of its step. If no code awaits a call that
    * rejects, the step or the attempt fails. So it does if a buffered value is refused.
    */
   readonly emit: (value: V) => Promise<void>;

@@ -141,8 +141,6 @@ export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock'> {
   readonly unsettled: Set<Ask>;
   /** Why the execution can't go on. The attempt fails with it. */
   broken: Error | undefined;
-  /** The replay rules of the run's shard, as of the latest read. */
-  rules: number;
   /** Asks for a turn. */
   readonly plan: () => void;
 }

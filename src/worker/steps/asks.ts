@@ -261,7 +261,8 @@ export class Asks implements AskOwner {
           ? this.#tries.abortReason
           : errorOfOutcome(slot, outcome, ask.classes?.with(classes) ?? classes);
         this.verdict.handed(error, slot, ask.thrown);
-        ask.reject(error instanceof AttemptStopped ? neverUnhandled(error) : error);
+        // `restart` throws a child's failure that no code handles.
+        ask.reject(error instanceof AttemptStopped || ask.holdsRestart ? neverUnhandled(error!) : error);
       }
     } catch (error) {
       ask.reject(error);

@@ -12,7 +12,6 @@ import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { PastCheck } from '../../model/past-check.js';
-import { replayRulesNewest } from '../../model/replay-rules.js';
 import { compensationMsMax, stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -83,7 +82,6 @@ export class Execution {
       clock,
       spans,
       broken: undefined,
-      rules: replayRulesNewest,
       unsettled: new Set(),
       plan: () => this.#plan(),
     };
@@ -437,9 +435,8 @@ export class Execution {
     const core = this.#core;
     const from = core.known;
     this.#isReading = true;
-    void this.#shared.link.read(from).then(({ entries, length, refusal, rules }) => {
+    void this.#shared.link.read(from).then(({ entries, length, refusal }) => {
       this.#isReading = false;
-      this.#shared.rules = rules ?? this.#shared.rules;
       core.read(from, entries, length);
       if (entries.length > 0 && this.#state === 'running') this.suspension.stopLingering();
       if (refusal !== undefined) this.#unlink(new TaskdError(refusal.code, refusal.message));

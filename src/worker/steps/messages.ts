@@ -2,7 +2,6 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { waitMismatch } from '../../model/past-check.js';
 import { decodePayload, type PayloadFormat, plainDecoder, resultValue } from '../../model/payload.js';
-import { replayRulesConversations } from '../../model/replay-rules.js';
 import { signalSchema } from '../../model/task-signals.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
@@ -31,7 +30,7 @@ export function messageOf(shared: Shared, ask: Ask, signal: Step, leave: BadSign
   }
   const refused = (error: unknown): undefined => {
     const isBad = error instanceof Mismatched || isTaskdError(error, ErrorCode.INVALID);
-    if (!isBad || shared.rules < replayRulesConversations || !core.isFresh(slot)) {
+    if (!isBad || !core.isFresh(slot)) {
       const remedy = 'an earlier execution has gone on with it, so remove the rule that now fails';
       throw error instanceof Mismatched ? invalid(`${error.message}: ${remedy}`) : error;
     }

@@ -1,4 +1,5 @@
 /** Lets `restart` wait for the children that the code has not cancelled. */
+import { wasUnhandled } from '../../runtime/node/unhandled.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
 import { StepPromise } from './step-promise.js';
@@ -38,8 +39,9 @@ export class RestartChildren {
     this.#asks.review(call);
     return new Promise((resolve, reject) =>
       StepPromise.observe(call.promise, resolve, (error) => {
-        const isHandled = (): boolean => call.cancelling !== undefined || StepPromise.wasCaught(call.promise);
-        // The error may be on its way to a combinator.
+        const isHandled = (): boolean =>
+          call.cancelling !== undefined || (StepPromise.wasCaught(call.promise) && !wasUnhandled(error));
+        // The error may be on its way to a combinator, or through the code's async functions.
         this.#shared.clock.defer(() => (error instanceof AttemptStopped || !isHandled() ? reject(error) : resolve()));
       }),
     );

@@ -341,7 +341,7 @@ export class SessionSteps implements StepHost<Attempt> {
     return new Promise((resolve) => this.#enqueue({ lease, steps, bytes, resolve }));
   }
 
-  /** An older scheduler would store a step without the fields that it doesn't know. */
+  /** The HTTP API also works while the servers' upgrade is incomplete. An older scheduler would store a step without the fields that it doesn't know. */
   async #rulesRefusal(lease: Lease): Promise<Refusal | undefined> {
     const ask = async (): Promise<number> => {
       await this.#untilInformed(lease);

@@ -1,6 +1,7 @@
 /** What stories can't tell of conversations: schemas on several workers, outages, hanging steps, and the ways to catch a child. */
 import { z } from 'zod';
 import { ErrorCode } from '../../../src/base/errors.js';
+import { inboxSignalsMax } from '../../../src/model/steps.js';
 import { runProcessor } from '../../../src/worker/testing.js';
 import { NonRetryable, StepCancelled, type TaskContext, task } from '../../../src/worker/worker.js';
 import { onStage, type Stage } from '../../roles/scheduler/policy-world.js';
@@ -110,10 +111,33 @@ t.test("a child's failure stops a restart, unless it has reached code that handl
   t.notOk(
     await restartsAfter(async (child, context) => raced(child, context).then(() => context.sleep('long', 90_000))),
   );
+  t.notOk(await restartsAfter((child) => void (async () => await child)()));
+  t.ok(await restartsAfter((child) => void (async () => await child)().catch(ignore)));
   t.ok(await restartsAfter((child) => void child.catch(ignore)));
   t.ok(await restartsAfter((child) => void child.then(ignore).catch(ignore)));
   t.ok(await restartsAfter((child) => Promise.allSettled([child])));
 });
+
+t.test('answers that came too late make room in the inbox of a flow that restarts', (t) =>
+  onStage(async (stage) => {
+    const { client } = stage;
+    const chat = async (turn: number, { waitFor, restart }: TaskContext): Promise<unknown> => {
+      await (await waitFor('message')).reply(turn);
+      return restart(turn + 1);
+    };
+    const worker = await stage.worker({ chat });
+    const { id } = await client.runs.submit('a', { processor: 'chat', arguments: 1 });
+    await Promise.all(
+      Array.from({ length: inboxSignalsMax }, (_, i) => client.runs.signal(id, 'stop', null, { about: `${i}` })),
+    );
+    await t.rejects(client.runs.signal(id, 'other'), { code: ErrorCode.QUOTA });
+    await client.runs.ask(id, 'message');
+    await stage.elapse(1_000);
+    await worker.drain();
+    await client.runs.signal(id, 'other');
+    t.match(await client.runs.get(id), { restarts: 1, unreadSignals: 1 });
+  }),
+);
 
 t.test('about and cancel refuse what they cannot do', async (t) => {
   const errorOf = async (code: (context: TaskContext) => unknown) =>

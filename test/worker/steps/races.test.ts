@@ -54,7 +54,7 @@ t.test('no second wait can take the signal of a loser', async (t) => {
     await Promise.race([waitFor('paid'), sleep('limit', hourMs)]);
     return waitFor('paid');
   };
-  t.match(await play(again, 'limit'), /"paid" is used twice.*await that wait again/);
+  t.match(await play(again, 'limit'), /"paid" is used twice.*cancel it first/);
   t.match(await play(({ waitFor }) => waitFor('a', { signalName: 'paid' } as never)), /no option signalName/);
 });
 

@@ -77,7 +77,7 @@ t.test('each wait of a name takes the next signal, also after a timeout', async 
     t.match(await runProcessor(flow, null, { signals }), { value: [0, 1, 'none', 2] });
   }
   const { report } = await new FakeJournal().run(({ waitFor }) => Promise.all([waitFor('a'), waitFor('a')]));
-  t.match(report, { error: /is still open: await that wait again/ });
+  t.match(report, { error: /is still open: .*cancel it first/ });
 });
 
 t.test('with stepRetry, finally sees no passing error; the nearest setting counts', async (t) => {

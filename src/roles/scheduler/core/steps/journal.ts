@@ -331,10 +331,18 @@ export class Journal {
     return undefined;
   }
 
-  /** The index of the first timer from `from` on that a signal of the inbox with this arrival overtakes. */
-  overtaken(from: number, arrivalMs: number): number | undefined {
-    for (let index = from; this.lateFrom !== undefined && index < this.length; index++)
-      if (arrivalMs < (this.lateFrom.get(this.at(index).closes) ?? 0)) return index;
+  /** The place of the first timer or signal from the index `from` on that came after this signal of the inbox. */
+  overtaken(from: number, signal: Signal): number | undefined {
+    const later = new Set(
+      (from < this.length ? this.taken : undefined)
+        ?.slice(from - this.length)
+        .flatMap(({ at }) => (at > signal.at ? at : [])),
+    );
+    for (let index = from; index < this.length && (this.lateFrom !== undefined || later.size > 0); index++) {
+      const { at, closes } = this.at(index);
+      if (signal.appendMs < (this.lateFrom?.get(closes) ?? 0)) return index;
+      if (closes >= 0 && later.has(at)) return Math.max(from, this.places?.get(at) ?? index);
+    }
     return undefined;
   }
 

@@ -145,8 +145,9 @@ export class SignalMachine {
     const { runs, queues, journals, receipts, rules } = this.#state;
     const { name, value, idempotencyKey, wantsReply: isAsked } = signal;
     const { at, about, appendMs, start } = received;
+    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(journals.of(row), received);
+    if (!isAwaited && rules >= replayRulesConversations) this.#dropLateAnswer(row);
     const before = journals.of(row);
-    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(before, received);
     const problem = before === undefined ? '' : limitProblem(before, value.length, !isAwaited);
     if (problem !== '') return { code: ErrorCode.QUOTA, message: problem };
     const journal = journals.ensure(row);
@@ -172,6 +173,20 @@ export class SignalMachine {
     const { app, processor } = queues.of(row);
     const refusal = unknownSignalRefusal(this.#state, { appId: app.id, processor, policy: runs.policyOf(row) }, name);
     return refusal && !journals.awaits(row, new WantedSignal(name, '')) ? refusal : undefined;
+  }
+
+  /** Answers that came too late for their waits would fill the inbox of a long flow. So the oldest from before its restart makes room. */
+  #dropLateAnswer(row: number): void {
+    const { journals, receipts } = this.#state;
+    const { inbox, originRun } = journals.of(row) ?? {};
+    if (inbox === undefined || inbox.length < inboxSignalsMax) return;
+    const late = inbox.find(({ about, at }) => about !== undefined && at < originRun!);
+    if (late === undefined || journals.facts.restarts(row) === 0) return;
+    const journal = journals.ensure(row);
+    journal.filterInbox((each) => each.at !== late.at);
+    journal.bytes -= late.bytes ?? 0;
+    journals.facts.countUnread(row, 1);
+    receipts.update(late.at, { isClosed: true });
   }
 
   /** Returns the row of the run that takes the signal. A submission with the overlap 'skip' leads to its rival. */

@@ -174,7 +174,7 @@ export class StepMachine {
     for (const [wait, signal] of waits) {
       if (signal === undefined) this.#noteDue(journal, wait);
       else {
-        const place = beforeEntry === null ? undefined : journal.overtaken(beforeEntry, signal.appendMs);
+        const place = beforeEntry === null ? undefined : journal.overtaken(beforeEntry, signal);
         if (place !== undefined) (journal.places ??= new Map()).set(signal.at, place);
         journal.take(signal);
       }
