@@ -1,4 +1,4 @@
-"""What stories can't tell of conversations: types of signals, a worker that was away, threads, and asyncio's own cancel."""
+"""What stories can't tell of conversations: types of signals, busy code, threads, and asyncio's own cancel."""
 
 import asyncio
 import time
@@ -45,7 +45,7 @@ def test_a_loop_gets_the_bids_that_came_while_its_code_was_busy(client: taskd.Cl
             if await ctx.cancel(bid):
                 break
             bids.append(await bid)
-            time.sleep(0.05)  # noqa: ASYNC251 (Real time: the timer ends while the code gets no outcome.)
+            time.sleep(0.05)
         await ctx.sleep("again", 1.2)
         return bids
 

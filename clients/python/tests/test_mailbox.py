@@ -1,7 +1,6 @@
 """The mailbox against a real server. The stories have the rules that hold on all hosts."""
 
 import asyncio
-import contextlib
 import json
 import re
 import subprocess
