@@ -16,7 +16,7 @@ export const stepsMutants: MutantList = {
     {
       name: 'outcomes are handed out in the order of the journal',
       edits: [
-        ['model/flow-rules.js', 'outcome.afterEntries == null ? index :', 'outcome.afterEntries == null ? -index :'],
+        ['model/flow-rules.js', 'if (afterEntries == null)', 'if (afterEntries == null) return -index; if (false)'],
       ],
     },
     {

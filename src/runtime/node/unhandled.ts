@@ -21,6 +21,7 @@ export function captureUnhandled(handler: Handler): () => void {
 const absorbed = sharedValue('absorbedErrors', new WeakSet<object>());
 /** Those of these errors that have been an unhandled rejection. */
 const escaped = sharedValue('escapedErrors', new WeakSet<object>());
+const crashGuards = sharedValue('crashGuards', new WeakMap<object, () => void>());
 let filter: unknown;
 
 /** Bun and Deno end the process without calling `process.emit`, unless it has a listener. */
@@ -35,15 +36,25 @@ const listener = sharedValue('rejectionListener', (reason: unknown): void => {
  */
 export function neverUnhandled<E extends Error>(error: E): E {
   absorbed.add(error);
+  filterRejections();
+  return error;
+}
+
+/** If a promise that is rejected with `error` would end the process, because it has no listener, calls `guard` instead. */
+export function insteadOfCrash(error: Error, guard: () => void): void {
+  crashGuards.set(error, guard);
+  filterRejections();
+}
+
+function filterRejections(): void {
   if (!isNodeJs) process.off('unhandledRejection', listener).on('unhandledRejection', listener);
   // Other libraries replace `emit` too, and some put back the one that they found.
-  if (process.emit === filter) return error;
+  if (process.emit === filter) return;
   const { emit } = process;
   filter = function (this: unknown, ...details: unknown[]): boolean {
     return isAbsorbed(details) || Reflect.apply(emit, this, details);
   };
   process.emit = filter as typeof emit;
-  return error;
 }
 
 /** True if this error, which was given to `neverUnhandled`, has rejected a promise that had no handler. */
@@ -54,6 +65,11 @@ function isAbsorbed([event, subject, detail]: readonly unknown[]): boolean {
   if (event === 'rejectionHandled') return has(subject);
   // With --unhandled-rejections=strict, a rejection first becomes an uncaught exception, with this origin.
   if (event !== 'unhandledRejection' && detail !== 'unhandledRejection') return false;
+  const guard = has(subject) ? undefined : crashGuards.get(subject as object);
+  if (guard !== undefined && process.listeners('unhandledRejection').every((each) => each === listener)) {
+    absorbed.add(subject as object);
+    guard();
+  }
   // `Promise.any` collects the errors of its members.
   const errors = subject instanceof AggregateError && subject.errors?.length > 0 ? subject.errors : [subject];
   if (!errors.every(has)) return false;

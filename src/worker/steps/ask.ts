@@ -7,10 +7,11 @@ import type { EarlyThrottle, Report } from '../attempts/report.js';
 import type { Emitter } from '../output/emitter.js';
 import type { StepDefaults, StepFunction } from '../processors/processor.js';
 import type { Acceptance } from './acceptance.js';
-import type { ExecutionCore, Slot, SlotKind } from './execution-core.js';
+import type { ExecutionCore } from './execution-core.js';
 import type { JournalLink, JournalStart, LeftOff, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
 import type { ParsingAttempt } from './reparse.js';
+import type { Slot, SlotKind } from './slot.js';
 import { StepPromise } from './step-promise.js';
 import type { Undo } from './step-requests.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
@@ -141,6 +142,8 @@ export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock'> {
   readonly unsettled: Set<Ask>;
   /** Why the execution can't go on. The attempt fails with it. */
   broken: Error | undefined;
+  /** A branch has failed with this error, and no code awaits that branch. */
+  readonly fail: (error: Error) => void;
   /** Asks for a turn. */
   readonly plan: () => void;
 }

@@ -19,13 +19,14 @@ import { noClasses } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
-import { neverUnhandled } from '../../runtime/node/unhandled.js';
+import { insteadOfCrash, neverUnhandled } from '../../runtime/node/unhandled.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import { Ask, type AskOwner, type NoteKind, type Shared } from './ask.js';
-import type { Hand, Slot, SlotKind } from './execution-core.js';
+import type { Hand } from './execution-core.js';
 import type { Step } from './journal-link.js';
 import { type BadSignal, messageOf } from './messages.js';
 import { RestartChildren } from './restart-children.js';
+import type { Slot, SlotKind } from './slot.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
 import { errorOfOutcome, rejectionStep } from './step-errors.js';
 import { patchName, replyName, restartName, statusName, timeName, undoName } from './step-keys.js';
@@ -261,6 +262,7 @@ export class Asks implements AskOwner {
           ? this.#tries.abortReason
           : errorOfOutcome(slot, outcome, ask.classes?.with(classes) ?? classes);
         this.verdict.handed(error, slot, ask.thrown);
+        insteadOfCrash(error!, () => this.#shared.fail(error!));
         // `restart` throws a child's failure that no code handles.
         ask.reject(error instanceof AttemptStopped || ask.holdsRestart ? neverUnhandled(error!) : error);
       }

@@ -21,8 +21,9 @@ import { failureReport } from '../attempts/report.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, ExecutingAttempt, RequestKind, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
-import { ExecutionCore, type Hand, type Slot } from './execution-core.js';
+import { ExecutionCore, type Hand } from './execution-core.js';
 import type { Refusal, StoreAnswer } from './journal-link.js';
+import type { Slot } from './slot.js';
 import { StepAwaits } from './step-awaits.js';
 import { patchName } from './step-keys.js';
 import { StepPayments } from './step-payments.js';
@@ -83,6 +84,7 @@ export class Execution {
       spans,
       broken: undefined,
       unsettled: new Set(),
+      fail: (error) => (this.isSuspended ? this.suspension.failed(error) : this.#break(error)),
       plan: () => this.#plan(),
     };
     this.tries = new StepTries(this.#shared);

@@ -9,8 +9,8 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { copyOfThrown } from '../attempts/error-copy.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
-import type { Slot } from './execution-core.js';
 import type { Step } from './journal-link.js';
+import type { Slot } from './slot.js';
 
 /**
  * A step has used up its retries, or a child has not succeeded. The failure is stored, so if this error leaves the

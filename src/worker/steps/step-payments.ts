@@ -1,8 +1,8 @@
 /** Pays for the tries of an execution's steps. `ExecutionCore` decides when, and which payments must be withdrawn. */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Ask, Shared } from './ask.js';
-import type { Slot } from './execution-core.js';
 import type { PayingStep, Refusal } from './journal-link.js';
+import type { Slot } from './slot.js';
 import type { StepTries } from './step-tries.js';
 
 export class StepPayments {

@@ -5,7 +5,8 @@ import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
-import type { ExecutionCore, Manner, Slot } from './execution-core.js';
+import type { ExecutionCore, Manner } from './execution-core.js';
+import type { Slot } from './slot.js';
 import { StepCancelled, StepFailed } from './step-errors.js';
 
 const partsMax = 100;

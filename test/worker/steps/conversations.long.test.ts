@@ -118,6 +118,19 @@ t.test("a child's failure stops a restart, unless it has reached code that handl
   t.ok(await restartsAfter((child) => Promise.allSettled([child])));
 });
 
+t.test("a step's failure that is an unhandled rejection fails its run, and not the process", async (t) => {
+  const listeners = process.listeners('unhandledRejection');
+  process.removeAllListeners('unhandledRejection');
+  const outcome = await runProcessor(async (_, { step, sleep }) => {
+    const charge = step('charge', () => Promise.reject(new NonRetryable('declined')), { retry: { attemptsMax: 1 } });
+    void charge.finally(() => {});
+    await charge.catch(() => {});
+    await sleep('later', 1_000);
+  }, undefined);
+  for (const listener of listeners) process.on('unhandledRejection', listener);
+  t.match(outcome, { outcome: 'failed', isRetryable: false, error: { message: /declined/ } });
+});
+
 t.test('answers that came too late make room in the inbox of a flow that restarts', (t) =>
   onStage(async (stage) => {
     const { client } = stage;
