@@ -100,7 +100,7 @@ export interface ConsumerOptions {
    * Default 32 MiB.
    */
   readonly prefetchBytes?: number;
-  /** True (default): commits processed records every `commitIntervalMs`. False: only `commit()` commits. */
+  /** True (default): commits processed records every `commitIntervalMs`. False: only `commit()` commits. `records()` has no default. */
   readonly autoCommit?: boolean;
   /** Time between automatic commits. Default 1 s. */
   readonly commitIntervalMs?: number;
@@ -210,6 +210,7 @@ export interface ConsumerSettings {
   readonly batchRecords: number;
   readonly prefetchBytes: number;
   readonly autoCommit: boolean;
+  readonly isAutoCommitGiven: boolean;
   readonly commitIntervalMs: number;
   readonly handlerTimeoutMs: number;
   readonly hasRetries: boolean;
@@ -291,6 +292,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     batchRecords: count('batchRecords', 500, 1, concurrencyMax),
     prefetchBytes: count('prefetchBytes', 32 * 1024 * 1024, 64 * 1024, 4 * 1024 * 1024 * 1024),
     autoCommit: options.autoCommit ?? true,
+    isAutoCommitGiven: options.autoCommit != null,
     commitIntervalMs: count('commitIntervalMs', 1_000, 10, hourMs),
     handlerTimeoutMs: count('handlerTimeoutMs', 0, 0, dayMs),
     hasRetries,

@@ -4,7 +4,7 @@ import { checkNotMisplaced, checkOptions, isGeneratorFunction, isPromise, shown 
 import { copyable } from '../../base/signal-context.js';
 import type { BrokerNetwork } from '../../link/topic-directory.js';
 import { inScope, outsideScope } from '../../runtime/node/scope.js';
-import { isReadByStream, ShutdownPromise } from '../../runtime/node/who-awaits.js';
+import { ShutdownPromise } from '../../runtime/node/who-awaits.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
 import type { Progress } from './committer.js';
 import { ConsumerDriver } from './consumer-driver.js';
@@ -82,9 +82,6 @@ export class Consumer {
   /** When `close` was first called. */
   #closedMs = Number.POSITIVE_INFINITY;
   #isPaused = false;
-  /** True if a stream is known to read ahead from `records()`. */
-  #isReadAhead = false;
-  #hasWarnedOfReadAhead = false;
 
   /**
    * Throws INVALID for an invalid option. The message lists the allowed values. `ended` is called once the consumer has
@@ -130,7 +127,10 @@ export class Consumer {
   /**
    * Returns the records one by one, for `for await`. A record counts as processed when the loop asks for the next one.
    * Leaving the loop, or an abort, closes the consumer without committing the current record. That record will be
-   * delivered again. Streams and `pipeline` read ahead, and so commit unprocessed records: use `runBatch` instead.
+   * delivered again.
+   *
+   * In a group, it throws INVALID unless the option `autoCommit` is given. `true` is safe for a loop that finishes each
+   * record before it takes the next. Streams and `pipeline` read ahead, so give them `false`, and pass offsets to `commit`.
    */
   records(options: AbortOptions = {}): AsyncGenerator<ConsumerRecord, void, undefined> {
     return abortableIterator(options, (stop) => this.#records(options, stop));
@@ -138,8 +138,7 @@ export class Consumer {
 
   async *#records(options: AbortOptions, stop: AbortSignal): AsyncGenerator<ConsumerRecord, void, undefined> {
     checkOptions(options, 'records', { signal: true });
-    this.#checkForStream();
-    let isFirst = true;
+    if (this.#settings.group !== '' && !this.#settings.isAutoCommitGiven) throw invalid(autoCommitNeeded);
     const waiting: { handling: Handling; done: () => void }[] = [];
     let wake: () => void = () => {};
     let isOver = false;
@@ -169,9 +168,6 @@ export class Consumer {
           this.#driver!.runner.begin(next.handling);
           yield next.handling.records[0]!;
           next.done();
-          // If a generator awaits something before it starts to read, only its later requests show the stream.
-          if (isFirst) this.#checkForStream();
-          isFirst = false;
         } else if (isOver) break;
         else {
           await new Promise<void>((resolve) => {
@@ -203,8 +199,7 @@ export class Consumer {
   async commit(offsets?: readonly PartitionOffset[]): Promise<void> {
     if (this.#settings.group === '')
       throw invalid('a consumer without a group has no offsets to commit: set the option group');
-    if (offsets === undefined) this.#warnOfReadAhead();
-    else if (offsets !== null && !Array.isArray(offsets))
+    if (offsets != null && !Array.isArray(offsets))
       throw invalid("commit needs a list such as [{ topic: 'orders', partition: 0, offset: 8 }]");
     await this.#driver?.commit(offsets ? this.#steps(offsets) : undefined);
   }
@@ -323,18 +318,6 @@ export class Consumer {
     return outsideScope(() => this.#driver!.run()).finally(() => this.#ended(this));
   }
 
-  #checkForStream(): void {
-    this.#isReadAhead ||= isReadByStream();
-    if (this.#settings.autoCommit) this.#warnOfReadAhead();
-  }
-
-  #warnOfReadAhead(): void {
-    const { group } = this.#settings;
-    if (!this.#isReadAhead || this.#hasWarnedOfReadAhead || group === '') return;
-    this.#hasWarnedOfReadAhead = true;
-    this.#network.runtime.logger.warn({ group }, readAheadWarning);
-  }
-
   /** What to commit for the program's offsets. If it names a partition several times, the highest offset counts. */
   #steps(offsets: readonly PartitionOffset[]): Progress[] {
     const open = this.#partitions();
@@ -390,8 +373,10 @@ function allOf(result: unknown): unknown {
   return Promise.allSettled(result).then(() => Promise.all(result));
 }
 
-const readAheadWarning =
-  'a stream reads ahead from records(), so a failure loses the records in its buffer: use runBatch() and await the call that stores the batch, or set autoCommit: false and retry: false, and commit explicit offsets';
+const autoCommitNeeded =
+  'records() in a group needs the option autoCommit, because a stream reads ahead, and would commit records that it has not stored: ' +
+  'use run() or runBatch(); or give client.consumer() autoCommit: true if a "for await" loop finishes each record before it takes the next; ' +
+  'or give it autoCommit: false, and pass offsets to commit()';
 
 const optionsRemedy = 'give options such as autoCommit to client.consumer()';
 

@@ -106,11 +106,6 @@ function findWait(): Wait | undefined {
   return waits.get(Number(/taskd handler (\d+)/.exec(stack())?.[1]))?.deref();
 }
 
-/** True if one of Node's streams has asked the current generator for a value. Only a warning depends on this. */
-export function isReadByStream(): boolean {
-  return /\.next .*\n.*node:internal\/(web)?streams\//.test(stack());
-}
-
 /** Ignores the program's settings. Unlike an assignment, `Reflect` doesn't throw with `node --frozen-intrinsics`. */
 function stack(): string {
   const { stackTraceLimit } = Error;

@@ -1,6 +1,6 @@
 /** Programs that keep records in buffers of their own: streams, exports and manual commits. */
 import { readFileSync } from 'node:fs';
-import { PassThrough, Readable } from 'node:stream';
+import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Consumer } from '../../../src/client/consumer/consumer.js';
@@ -19,54 +19,20 @@ function runExample(path: string, text: string, scope: object): Promise<void> {
   return new Function(...Object.keys(scope), `return (async () => {${code}})()`)(...Object.values(scope));
 }
 
-t.test('records() warns if a stream reads ahead of automatic commits', async (t) => {
-  const rig = await ConsumerRig.start(t);
-  const warns = async (read: (records: AsyncIterable<unknown>) => Promise<unknown>, autoCommit = true) => {
-    const { length } = rig.log.lines;
-    const consumer = rig.consumer({ ...fast, autoCommit, onAssigned: () => void consumer.close() });
-    await read(consumer.records());
-    return rig.log.lines.slice(length).some(({ message }) => message.includes('reads ahead'));
-  };
-  const loop = async (records: AsyncIterable<unknown>) => {
-    for await (const _ of records);
-  };
-  const sink = () => new PassThrough({ objectMode: true }).resume();
-  t.ok(await warns((records) => loop(Readable.from(records))));
-  t.ok(await warns((records) => pipeline(records, sink())));
-  async function* passOn(records: AsyncIterable<unknown>) {
-    yield* records;
-  }
-  t.ok(await warns((records) => pipeline(records, passOn, sink())), 'through a generator');
-  const chain = (records: AsyncIterable<unknown>) => Array.from({ length: 20 }).reduce(passOn, records);
-  t.ok(await warns((records) => loop(Readable.from(chain(records)))), 'through many generators');
-  t.notOk(await warns((records) => loop(passOn(records))));
-  t.notOk(await warns((records) => pipeline(records, passOn, loop)));
-  t.notOk(await warns((records) => loop(Readable.from(records)), false));
-  t.notOk(await warns(loop));
-  t.notOk(await warns((records) => pipeline(records, loop)));
-});
-
-t.test('records() warns once about a stream behind an await, and about commit() without offsets', async (t) => {
+t.test('in a group, records() needs autoCommit, so a stream commits nothing that it has not stored', async (t) => {
   const rig = await ConsumerRig.start(t);
   await rig.send('a', 'b', 'c');
-  const warnings = async (group: string, autoCommit: boolean, commit: (consumer: Consumer) => unknown) => {
-    const { length } = rig.log.lines;
-    const consumer = rig.consumer({ group, autoCommit });
-    async function* texts() {
-      await nextTurn();
-      for await (const record of consumer.records()) yield record.text();
-    }
-    for await (const text of Readable.from(texts())) {
-      await commit(consumer);
-      if (text === 'c') void consumer.close();
-    }
-    return rig.log.lines.slice(length).filter(({ message }) => message.includes('reads ahead')).length;
-  };
-  t.equal(await warnings('automatic', true, () => {}), 1);
-  t.equal(await warnings('both', true, (consumer) => consumer.commit()), 1);
-  t.equal(await warnings('all', false, (consumer) => consumer.commit()), 1);
-  const first = [{ topic: 'orders', partition: 0, offset: 2 }];
-  t.equal(await warnings('explicit', false, (consumer) => consumer.commit(first)), 0);
+  const full = () => new Writable({ objectMode: true, write: (_, __, done) => done(new Error('the disk is full')) });
+  const message = /needs the option autoCommit.* run\(\) or runBatch\(\)/;
+  await t.rejects(pipeline(rig.consumer(fast).records(), full()), { codeName: 'INVALID', message });
+  const manual = rig.consumer({ ...fast, autoCommit: false });
+  await t.rejects(pipeline(manual.records(), full()), /the disk is full/);
+  await manual.close();
+  const seen: string[] = [];
+  for await (const record of rig.consumer({ ...fast, autoCommit: true }).records()) {
+    if (seen.push(record.text()) === 3) break;
+  }
+  t.same(seen, ['a', 'b', 'c']);
 });
 
 t.test('the export in docs/guide/consuming.md never appends two batches at the same time', async (t) => {

@@ -128,7 +128,7 @@ t.test('if a batch handler calls its context without a record, the error message
 
 t.test('records(): the time limit starts when the loop gets the record', async (t) => {
   const rig = await ConsumerRig.start(t);
-  const consumer = rig.consumer({ ...fast, order: 'none', handlerTimeoutMs: 200 });
+  const consumer = rig.consumer({ ...fast, autoCommit: true, order: 'none', handlerTimeoutMs: 200 });
   await rig.send(...Array.from({ length: 8 }, (_, i) => String(i)));
   const seen: string[] = [];
   for await (const record of consumer.records()) {
@@ -252,7 +252,7 @@ t.test('a batch that returns promises ends only when all of them have settled', 
 t.test('a loop over the records gets no further record after close', async (t) => {
   const rig = await ConsumerRig.start(t);
   await rig.send(...['a', 'b', 'c'].map((key) => ({ key, value: key })));
-  const consumer = rig.consumer({ ...fast, order: 'key' });
+  const consumer = rig.consumer({ ...fast, autoCommit: true, order: 'key' });
   const seen: string[] = [];
   for await (const record of consumer.records()) {
     seen.push(record.text());

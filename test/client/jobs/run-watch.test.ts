@@ -98,7 +98,7 @@ t.test('aborted calls end at once, and free their places at the scheduler', (t) 
     const drain = async (values: AsyncIterable<unknown>): Promise<void> => {
       for await (const _ of values);
     };
-    const consumer = client.consumer({ topics: ['orders'], group: 'g' });
+    const consumer = client.consumer({ topics: ['orders'], group: 'g', autoCommit: true });
     const calls: Promise<unknown>[] = [
       client.runs.result(id, { signal }),
       drain(client.runs.watch(id, { signal })),
