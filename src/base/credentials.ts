@@ -10,6 +10,9 @@ const headersName = /headers$/i;
 /** The headers by which code decides on a retry, or finds a request in another system's log. */
 const usefulHeader = /^(retry-after|content-type$|location$|(x-)?rate-?limit)|request-?id$/i;
 const urlUser = /(?<=:\/\/)[^\s/:]*:[^\s/]*@/g;
+/** The value of a secret parameter, without the punctuation of a sentence that ends there. Some errors have only a URL's path. */
+const urlSecret =
+  /([?&;](?:[\w.-]{0,40}(?:password|passwd|secret|credential|signature|token|(?:api|access|app|account|auth|license|private|secret|subscription)[-_]?key)|key|sig|auth|jwt|pwd|pass|appid)=)[^\s&#"'<>\\]*[^\s&#"'<>\\.,:;)]/gi;
 const summaryKeys = ['code', 'status', 'statusCode', 'statusText', 'method', 'url'];
 
 /** Also true for errors from another realm, for which `instanceof Error` is false. */
@@ -27,13 +30,13 @@ export function withoutCredentials(key: string, value: unknown): unknown {
   if (isError(value)) return value;
   if (secretName.test(key)) return '[redacted]';
   if (headersName.test(key)) return isObject ? usefulHeaders(value) : '[redacted]';
-  if (!isObject) return withoutUrlLogins(value as string);
+  if (!isObject) return withoutUrlSecrets(value as string);
   return isTransport(value) ? summaryOf(value) : value;
 }
 
-/** Removes `user:password@` from the URLs in a text. */
-export function withoutUrlLogins(text: string): string {
-  return text.replace(urlUser, '');
+/** Removes `user:password@` from the URLs in a text, and the values of parameters such as `api_key`. */
+export function withoutUrlSecrets(text: string): string {
+  return text.replace(urlUser, '').replace(urlSecret, '$1[redacted]');
 }
 
 function usefulHeaders(headers: object): object {

@@ -1,5 +1,5 @@
 /** What a log shows of an error: its causes, but no secrets. */
-import { isError, withoutCredentials } from './credentials.js';
+import { isError, withoutCredentials, withoutUrlSecrets } from './credentials.js';
 import { withoutTokens } from './secrets.js';
 import { fieldOf } from './thrown.js';
 
@@ -71,5 +71,5 @@ function messageOf(error: unknown): string {
 }
 
 function withoutSecrets(text: string): string {
-  return secrets.reduce((rest, secret) => rest.replace(secret, '$1…'), withoutTokens(text));
+  return secrets.reduce((rest, secret) => rest.replace(secret, '$1…'), withoutUrlSecrets(withoutTokens(text)));
 }

@@ -1,7 +1,7 @@
 /** Formats thrown values. */
 
 import { inspect } from 'node:util';
-import { isError, withoutCredentials, withoutUrlLogins } from './credentials.js';
+import { isError, withoutCredentials, withoutUrlSecrets } from './credentials.js';
 import { isPlain, isRecord } from './objects.js';
 
 const causesMax = 5;
@@ -92,7 +92,7 @@ export function partsOfDescription(text: string): { own: string; cause: string; 
 function describe(thrown: unknown, frames: number, lengthMax: number, seen: Set<unknown>, outer = ''): string {
   try {
     if (isError(thrown)) return describeError(thrown, frames, lengthMax, seen, outer);
-    if (typeof thrown === 'string' && thrown !== '') return withoutUrlLogins(thrown).slice(0, lengthMax + 1);
+    if (typeof thrown === 'string' && thrown !== '') return withoutUrlSecrets(thrown).slice(0, lengthMax + 1);
     return shown(thrown, lengthMax);
   } catch {
     return `a value of type ${typeof thrown} that can't be shown`;
@@ -103,7 +103,7 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   if (seen.has(error)) return '[the same error again]';
   seen.add(error);
   const name = textOf(error, 'name') || 'Error';
-  const message = withoutUrlLogins(textOf(error, 'message')).slice(0, lengthMax);
+  const message = withoutUrlSecrets(textOf(error, 'message')).slice(0, lengthMax);
   const lines = [message === '' ? name : `${name}: ${message}`];
   const shownFrames = framesOf(error).slice(0, frames);
   const stack = shownFrames.join('\n');

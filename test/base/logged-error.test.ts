@@ -39,6 +39,7 @@ t.test('the text of a cause has no secrets', async (t) => {
   const causes = [
     new Error('postgres://ann:hunter2@db:5432/shop is down'),
     new Error('taskd://hunter2@server:1'),
+    new Error('GET /maps?q=Oslo&key=hunter2 failed'),
     new Error('PUT https://bucket/key?X-Amz-Signature=hunter2 failed'),
     new Error("host=db password='a hunter2'"),
     new Error('Authorization: Bearer hunter2'),

@@ -1,5 +1,5 @@
 /** What travels of an error that is part of a value. worker/attempts/error-copy.ts does the same for a thrown one. */
-import { withoutCredentials, withoutUrlLogins } from '../../base/credentials.js';
+import { withoutCredentials, withoutUrlSecrets } from '../../base/credentials.js';
 import { mainErrorFields } from './built-in-errors.js';
 
 /** The fields on which code usually branches. They are copied even if they are inherited. */
@@ -43,13 +43,13 @@ export function partsOfError(error: Error, form: unknown): ErrorParts {
 /** Returns what may be stored of the field `key` at any depth in an error. `outerKey` is the key of its holder. */
 export function storablePart(key: string, part: unknown, outerKey: string): unknown {
   // Validation errors have their messages under the names of the fields, as in `errors.password`.
-  if (typeof part === 'string' && outerKey === 'errors') return withoutUrlLogins(part);
+  if (typeof part === 'string' && outerKey === 'errors') return withoutUrlSecrets(part);
   const kept = withoutCredentials(key, part);
-  if (kept instanceof URL) return new URL(withoutUrlLogins(kept.href));
-  return ArrayBuffer.isView(kept) && hasUrlLogins(kept) ? '[redacted]' : kept;
+  if (kept instanceof URL) return new URL(withoutUrlSecrets(kept.href));
+  return ArrayBuffer.isView(kept) && hasUrlSecrets(kept) ? '[redacted]' : kept;
 }
 
-export function hasUrlLogins({ buffer, byteOffset, byteLength }: ArrayBufferView): boolean {
+export function hasUrlSecrets({ buffer, byteOffset, byteLength }: ArrayBufferView): boolean {
   const text = Buffer.from(buffer, byteOffset, byteLength).toString('latin1');
-  return withoutUrlLogins(text) !== text;
+  return withoutUrlSecrets(text) !== text;
 }

@@ -1,6 +1,6 @@
 /** Turns thrown values into errors, and copies errors for another thread or process, a journal, or a run's caller. */
 
-import { isError, withoutCredentials, withoutUrlLogins } from '../../base/credentials.js';
+import { isError, withoutCredentials, withoutUrlSecrets } from '../../base/credentials.js';
 import { errorCopyLengthMax } from '../../base/limits.js';
 import { isPlain } from '../../base/objects.js';
 import { sharedErrorClasses } from '../../base/package-copies.js';
@@ -10,7 +10,7 @@ import { type ErrorCopy, errorKey, isNestedError } from '../../model/copied-erro
 import { ways } from '../../model/payload.js';
 import { builtInClassOf } from '../../model/values/built-in-errors.js';
 import type { Classes } from '../../model/values/classes.js';
-import { branchFields, errorKeys, hasUrlLogins } from '../../model/values/error-parts.js';
+import { branchFields, errorKeys, hasUrlSecrets } from '../../model/values/error-parts.js';
 import { toJson } from '../../model/values/to-json.js';
 import { errorTextMax } from './run-error.js';
 
@@ -139,7 +139,7 @@ class Copier {
       if (given === undefined || this.#parents.includes(given)) return undefined;
       // Validation errors have their messages under the names of the fields, as in `errors.password`.
       const isMessage = key === 'message' || (this.#parents.at(-2) as AggregateError | undefined)?.errors === holder;
-      const value = isMessage && typeof given === 'string' ? withoutUrlLogins(given) : withoutCredentials(key, given);
+      const value = isMessage && typeof given === 'string' ? withoutUrlSecrets(given) : withoutCredentials(key, given);
       const budget = outer ?? { length: 8 * errorCopyLengthMax };
       budget.length -= key.length + (typeof value === 'string' ? Math.min(value.length, errorTextMax) : 8);
       if (typeof value === 'string') return value.slice(0, errorTextMax);
@@ -206,7 +206,7 @@ function itemsOf<V, C>(items: Iterable<V>, budget: Budget, copyOf: (item: V) => 
 function bytesOf(bytes: ArrayBufferView | ArrayBuffer, budget: Budget): unknown {
   if (bytes.byteLength > errorCopyLengthMax) return undefined;
   budget.length -= bytes.byteLength;
-  return hasUrlLogins(ArrayBuffer.isView(bytes) ? bytes : new DataView(bytes)) ? '[redacted]' : bytes;
+  return hasUrlSecrets(ArrayBuffer.isView(bytes) ? bytes : new DataView(bytes)) ? '[redacted]' : bytes;
 }
 
 const ownKeys = (object: object): string[] => copiedKeys(Object.keys(object));

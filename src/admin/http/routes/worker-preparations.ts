@@ -1,7 +1,7 @@
 /** Lets an HTTP worker compute the key, the labels and the budgets of runs that lack them. See proto/preparations.proto. */
 
 import { z } from 'zod';
-import { withoutUrlLogins } from '../../../base/credentials.js';
+import { withoutUrlSecrets } from '../../../base/credentials.js';
 import { type Computable, computables, failureWarning } from '../../../model/lack-marks.js';
 import { type RunPolicy, runPolicyOf } from '../../../model/policy.js';
 import { payloadFields } from '../../../text/payload-fields.js';
@@ -47,7 +47,7 @@ function preparedBy(
   body: z.infer<typeof uncheckedAnswer>,
   warn: (setting: Computable, error: string) => void,
 ): Prepared {
-  if (body.refusal !== undefined) return { refusal: withoutUrlLogins(body.refusal) };
+  if (body.refusal !== undefined) return { refusal: withoutUrlSecrets(body.refusal) };
   const prepared: Prepared = {};
   for (const setting of computables) {
     let error = body.failures?.[setting];
@@ -58,7 +58,7 @@ function preparedBy(
       error = refusedItem(invalid).error.message;
       warn(setting, error);
     }
-    if (error !== undefined) (prepared.failures ??= []).push({ setting, error: withoutUrlLogins(error) });
+    if (error !== undefined) (prepared.failures ??= []).push({ setting, error: withoutUrlSecrets(error) });
   }
   return prepared;
 }

@@ -1,7 +1,7 @@
 /** The operations with which an HTTP worker stores the steps of its runs. */
 
 import { z } from 'zod';
-import { withoutUrlLogins } from '../../../base/credentials.js';
+import { withoutUrlSecrets } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
 import type { ListedStep } from '../../../client/jobs/step-list.js';
@@ -375,7 +375,7 @@ function waitRequest({
 }
 
 const errorText = (error: string): string =>
-  withoutUrlLogins(error).slice(0, errorTextMax) || 'failed without a message';
+  withoutUrlSecrets(error).slice(0, errorTextMax) || 'failed without a message';
 
 function invalidBody(remedy: string): HttpProblem {
   return new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
@@ -854,7 +854,7 @@ export const workerStepRoutes: readonly Route[] = [
     status: 204,
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, async (worker) =>
-        worker.wake(body.leaseToken, body.busyMs, withoutUrlLogins(body.warning ?? '')),
+        worker.wake(body.leaseToken, body.busyMs, withoutUrlSecrets(body.warning ?? '')),
       ),
   }),
   route({

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { withoutUrlLogins } from '../../../base/credentials.js';
+import { withoutUrlSecrets } from '../../../base/credentials.js';
 import { invalid } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
@@ -118,7 +118,7 @@ function endOf(body: ReportBody): HttpSuccess | HttpFailure {
   }
   if ((error ?? throttle) != null && result == null)
     return {
-      error: withoutUrlLogins(error ?? '') || 'failed without a message',
+      error: withoutUrlSecrets(error ?? '') || 'failed without a message',
       errorCopy: errorCopyOf(errorFields),
       ...((body.trail ?? body.failedStep) && { facts: { trail: body.trail, failedStep: body.failedStep } }),
       isFinal: final,
