@@ -70,8 +70,7 @@ function putPerTenant(client: TaskdClient): Promise<void> {
 async function submitAll(client: TaskdClient, { runOf }: Backlog, runs: number): Promise<void> {
   for (let from = 0; from < runs; from += manyRunsMax) {
     const part = Array.from({ length: Math.min(manyRunsMax, runs - from) }, (_, i) => runOf(from + i));
-    for (const outcome of await client.runs.submitMany(app, part))
-      if (outcome.status === 'rejected') throw outcome.reason;
+    await client.runs.submitMany(app, part);
   }
 }
 

@@ -25,9 +25,7 @@ try {
     async submit(items) {
       for (let from = 0; from < runs; from += manyRunsMax) {
         const part = items.slice(from, from + manyRunsMax).map((item) => ({ processor: 'work', arguments: item }));
-        for (const outcome of await client.runs.submitMany(app, part)) {
-          if (outcome.status === 'rejected') throw outcome.reason;
-        }
+        await client.runs.submitMany(app, part);
       }
     },
     start(work) {

@@ -23,6 +23,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import { locateCgroups } from '../../src/runtime/cgroups.js';
 import { task, Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { freePort, Program, root } from '../support/programs.js';
@@ -124,14 +125,14 @@ async function play(all: readonly LimitedServer[], hasParts: boolean): Promise<v
   const submit = async (): Promise<string | undefined> => {
     const numbers = Array.from({ length: 5_000 }, () => next++);
     const runs = numbers.map((n) => ({ processor: 'p', arguments: n, idempotencyKey: crypto.randomUUID() }));
-    const outcomes = await client.runs.submitMany('backlog', runs);
+    const outcomes = await outcomesOf(client.runs.submitMany('backlog', runs));
     for (const [i, { status }] of outcomes.entries()) if (status === 'fulfilled') open.add(numbers[i]!);
     return outcomes.find((outcome) => outcome.status === 'rejected')?.reason.message;
   };
   let partsLeft = hasParts ? 600_000 : 0;
   if (hasParts) {
     const parent = { processor: 'part', parts: 10_000 };
-    await client.runs.submitMany('backlog', Array(partsLeft / parent.parts).fill(parent));
+    await outcomesOf(client.runs.submitMany('backlog', Array(partsLeft / parent.parts).fill(parent)));
     await reach('the parts fill the memory', async () => (await all[0]!.metric('memory_low')) === 1);
   }
   let refusal: string | undefined;

@@ -3,6 +3,7 @@
  * 256 MiB. Each load gets new servers. They must stay alive, keep their own pages (RssAnon) below the limit, and cancel a
  * run meanwhile. With `--full`, waiting runs first fill the memory budget.
  */
+
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -13,6 +14,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { TaskdClient } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import { Worker } from '../../src/worker/worker.js';
 import { freePort, startTaskd } from '../support/programs.js';
 
@@ -102,7 +104,8 @@ class Rig {
   async fill(): Promise<void> {
     for (let round = 0; round < 400; round++) {
       const runs = Array.from({ length: 5_000 }, () => ({ processor: 'p', idempotencyKey: text(120) }));
-      if ((await this.client.runs.submitMany('backlog', runs)).some(({ status }) => status === 'rejected')) return;
+      if ((await outcomesOf(this.client.runs.submitMany('backlog', runs))).some(({ status }) => status === 'rejected'))
+        return;
     }
     throw new Error('no run was refused for lack of memory');
   }

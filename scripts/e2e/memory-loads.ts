@@ -1,5 +1,7 @@
 /** For each record type that grows the state: a load that makes a server store it. See e2e-memory.ts. */
+
 import type { TaskdClient } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import type { TaskSettings } from '../../src/model/declared-task.js';
 import type { GrowingType } from '../../src/model/state-growth.js';
 import { type ProcessorContext, Throttled, type WorkerOptions } from '../../src/worker/worker.js';
@@ -32,7 +34,7 @@ const times = async <T>(count: number, send: (i: number) => Promise<T>): Promise
 
 function submits(count: number, options: () => object = () => ({})): Load['send'] {
   const run = () => ({ processor: 'p', ...options() });
-  return async ({ runs }, _, app) => valuesOf(await runs.submitMany(app(), list(count, run)));
+  return async ({ runs }, _, app) => valuesOf(await outcomesOf(runs.submitMany(app(), list(count, run))));
 }
 
 function fanOut(begin: (context: ProcessorContext, name: string) => Promise<unknown>): Load {

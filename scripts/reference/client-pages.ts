@@ -33,7 +33,7 @@ export const clientSubjects: readonly Subject[] = [
     file: 'client-errors.md',
     title: 'Client: errors',
     introduction: 'Begin with [`TaskdError`](#taskderror). A run that did not succeed is a [`RunFailed`](#runfailed).',
-    names: /Error|^Retry$|^RunFailed$|^AskRejected$/,
+    names: /Error|^Retry$|^RunFailed$|^AskRejected$|^SubmitManyFailed$/,
   },
   {
     file: 'client-runs.md',

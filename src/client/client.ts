@@ -178,6 +178,7 @@ export type {
   TaskMapOptions,
 } from './jobs/runs.js';
 export type { KeyedRun, ReplyOptions, SignalOptions, TaskSignalOptions } from './jobs/signal-message.js';
+export { SubmitManyFailed } from './jobs/submit-many.js';
 export type { DeclaredSettings, TaskInfo, TaskListOptions, TaskWorker } from './jobs/task-list.js';
 export { RunFailed } from './jobs/task-runs.js';
 export type { SentSignal, SignalArguments } from './jobs/task-signals.js';
@@ -348,7 +349,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Submits a run of a task for each entry of `list`, like `runs.submitMany`. An entry that doesn't match the task's schema
-   * is rejected alone. The options apply to each run.
+   * doesn't stop the others, and the call then rejects with `SubmitManyFailed`. The options apply to each run.
    */
   submitMany<A, R, L = never, M = AnySends>(
     task: DeclaredTask<A, R, unknown, L, M>,

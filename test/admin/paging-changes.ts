@@ -1,8 +1,10 @@
 /** The rows of paging.long.test.ts for operations that change many items, chunk by chunk. */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Selection } from '../../src/client/jobs/bulk.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import type { Run } from '../../src/model/run.js';
 import { range } from '../roles/scheduler/policy-world.js';
 import { follow, type Json } from '../support/paging-rig.js';
@@ -60,7 +62,9 @@ export const changes: Readonly<Record<string, Change>> = {
     ways: {
       async 'runs.submitMany'(scene, items) {
         const runs = submissions(items);
-        const ids = pluck(await scene.client.runs.submitMany(scene.app, runs), 'value').map((value) => value?.id);
+        const ids = pluck(await outcomesOf(scene.client.runs.submitMany(scene.app, runs)), 'value').map(
+          (value) => value?.id,
+        );
         return submitted(scene, runs, ids);
       },
       async 'HTTP submitRuns'(scene, items) {

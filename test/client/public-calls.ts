@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { digestBytes, digestOf, formatDigest } from '../../src/base/digest.js';
 import { TaskdClient, type TaskdError, type TopicProducer } from '../../src/client/client.js';
 import { connect } from '../../src/client/client-network.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js';
 import { delayedIdText } from '../../src/model/delay-level.js';
 import { RpcServer } from '../../src/net/rpc/server.js';
@@ -48,7 +49,7 @@ export const chosen: Calls = {
   'runs.submit': (c) => c.runs.submit(app, work),
   'runs.submit keyed': (c) => c.runs.submit(app, { ...work, idempotencyKey: 'k' }),
   'runs.submit large': (c) => c.runs.submit(app, { ...work, arguments: large }),
-  'runs.submitMany': (c) => c.runs.submitMany(app, [work, work]).then(last),
+  'runs.submitMany': (c) => outcomesOf(c.runs.submitMany(app, [work, work])).then(last),
   'runs.map': (c) => c.runs.map(app, { ...work, items: [1, 2] }),
   'runs.cancel': (c, { id }) => c.runs.cancel(id),
   'runs.erase': (c, { id }) => c.runs.erase(id),
@@ -59,7 +60,7 @@ export const chosen: Calls = {
   'runs.result': (c, { id, limitMs }) => c.runs.result(id, limitMs),
   'client.submit': (c) => c.submit(task({ app, name: 'p' })),
   'client.signal': (c) => c.signal(task({ app, name: 'p', idempotencyKey: 'k' }), undefined, 'go'),
-  'client.submitMany': (c) => c.submitMany(task<number>({ app, name: 'p' }), [1, 2]).then(last),
+  'client.submitMany': (c) => outcomesOf(c.submitMany(task<number>({ app, name: 'p' }), [1, 2])).then(last),
   'jobs.put': (c) => c.jobs.put(app, 'job', work),
   'jobs.update': (c) => c.jobs.update(app, 'job', { priority: 1, paused: true }),
   'jobs.restore': (c) => c.jobs.restore(app, 'job', 1),

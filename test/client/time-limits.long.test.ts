@@ -1,6 +1,7 @@
 /** Every public call ends at its time limit. `docs/reference/rules/call-time-limits.md` lists the limits. */
 
 import { ErrorCode } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import t from '../support/tap.js';
 import { app, type Calls, Cluster, chosen, fixed, last, record, work } from './public-calls.js';
@@ -150,7 +151,7 @@ t.test("the bucket refuses: each upload fails at its limit, with the bucket's re
     const given = (fill: number) => ({ arguments: Buffer.alloc(size, fill) });
     const calls: Calls = {
       submit: (c) => c.runs.submit(app, { ...work, ...given(1) }),
-      submitMany: (c) => c.runs.submitMany(app, [{ ...work, ...given(2) }]).then(last),
+      submitMany: (c) => outcomesOf(c.runs.submitMany(app, [{ ...work, ...given(2) }])).then(last),
       map: (c) => c.runs.map(app, { ...work, items: [given(3).arguments] }),
       signal: (c, { id }) => c.runs.signal(id, 'go', given(4).arguments),
       put: (c) => c.jobs.put(app, 'job', { ...work, ...given(5) }),

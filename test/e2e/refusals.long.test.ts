@@ -2,6 +2,7 @@
  * Takes each reason for which replay refuses a submission through each client. Clients find most of these faults
  * themselves, so the test adds the fault to the record just before replay reads it. The processor selects the fault.
  */
+
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,6 +13,7 @@ import { runProgram } from '../../scripts/support/programs.js';
 import { runArgumentsBytesMax } from '../../src/base/limits.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import { Outbox } from '../../src/client/outbox/outbox.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { RunCreator } from '../../src/roles/scheduler/core/runs/run-creator.js';
@@ -87,11 +89,10 @@ t.test('the library', async (t) => {
     await t.rejects(runs.map('a', { ...run, items: [1] }), error);
     const { processor, idempotencyKey } = run;
     await t.rejects(runs.signal({ app: 'a', idempotencyKey }, 's', 1, { submit: { processor } }), error);
-    t.match(await runs.submitMany('a', [{ processor: 'good' }, run, { processor: 'good', uses: { small: 1 } }]), [
-      { status: 'fulfilled' },
-      { reason: error },
-      { status: 'fulfilled' },
-    ]);
+    t.match(
+      await outcomesOf(runs.submitMany('a', [{ processor: 'good' }, run, { processor: 'good', uses: { small: 1 } }])),
+      [{ status: 'fulfilled' }, { reason: error }, { status: 'fulfilled' }],
+    );
   }
   const { run, message } = rows[0]!;
   const waiting = [

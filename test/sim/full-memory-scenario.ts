@@ -6,9 +6,11 @@
  * - *fires are late, not lost*: none happens at the limit, and each planned time gets a run afterwards.
  * - *work resumes*: the worker gets each of its acknowledged runs, and new runs are accepted while others still wait.
  */
+
 import { MetricSet } from '../../src/base/counters.js';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
@@ -121,7 +123,7 @@ class FullMemory {
     this.#small.garbageBytes += this.#world.random.below(100 * MIB);
     const processor = this.#next < 1_100 ? 'absent' : 'task';
     const runs = Array.from({ length: 100 }, () => ({ processor, arguments: this.#next++ }));
-    for (const [i, outcome] of (await client.runs.submitMany('backlog', runs)).entries()) {
+    for (const [i, outcome] of (await outcomesOf(client.runs.submitMany('backlog', runs))).entries()) {
       if (outcome.status === 'fulfilled') {
         this.counts.accepted++;
         if (processor === 'task' && this.step === 'fill the memory') this.#open.add(runs[i]!.arguments);

@@ -1,7 +1,9 @@
 /** Tasks, from their declaration to their result. */
+
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
 import { ErrorCode, RunFailed } from '../../src/client/client.js';
+import { outcomesOf } from '../../src/client/jobs/submit-many.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type DeclaredTask, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import { onStage, Peak, range, type Stage } from '../roles/scheduler/policy-world.js';
@@ -126,11 +128,13 @@ t.test('client.run rejects with the run, and its signal ends only the wait', (t)
   }),
 );
 
-t.test('submitMany rejects only the wrong entries, with any kind of schema', (t) =>
+t.test('submitMany stores the right entries and rejects for the wrong ones, with any kind of schema', (t) =>
   onStage(async ({ client }) => {
     for (const schema of [z.number(), z3.number()]) {
       const count = task({ app, name: 'count', schema, key: (n) => `k${n}` });
-      const outcomes = await client.submitMany(count, [1, 'two' as never, 3], { priority: 4 });
+      const submitting = client.submitMany(count, [1, 'two' as never, 3], { priority: 4 });
+      await t.rejects(submitting, { name: 'SubmitManyFailed', message: /^2 of 3 .* index 1 .*schema/s });
+      const outcomes = await outcomesOf(submitting);
       t.match(outcomes, [{ status: 'fulfilled' }, { reason: invalid(/schema/) }, { status: 'fulfilled' }]);
       const { id } = (outcomes[2] as PromiseFulfilledResult<{ id: string }>).value;
       t.match(await client.runs.get(id), { key: 'k3', priority: 4 });

@@ -1,5 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { Body, Controller, Post } from '@nestjs/common';
+import { SubmitManyFailed } from 'taskd/client';
 import * as v from 'valibot';
 import { app, email, minute, Taskd } from './tasks.js';
 
@@ -24,7 +25,7 @@ export class MailController {
   /** Each recipient gets a run, so a bad address stops nobody else's mail. The keys make the request safe to repeat. */
   @Post('newsletter')
   async sendNewsletter(@Body({ schema: newsletter }) { subject, recipients }: v.InferOutput<typeof newsletter>) {
-    const outcomes = await this.taskd.runs.submitMany(
+    const submitting = this.taskd.runs.submitMany(
       app,
       recipients.map((to) => ({
         processor: 'sendMail',
@@ -33,6 +34,10 @@ export class MailController {
         retry: { attemptsMax: 3, delaysMs: [60 * minute] },
       })),
     );
+    const outcomes = await submitting.catch((error: unknown) => {
+      if (error instanceof SubmitManyFailed) return error.outcomes;
+      throw error;
+    });
     return outcomes.map((each) => (each.status === 'fulfilled' ? each.value : { error: each.reason.message }));
   }
 }

@@ -1,4 +1,5 @@
 /** Submits runs that are given as JSON, for the HTTP API and for `taskctl runs submit-many`. */
+import { outcomesOf } from '../../client/jobs/submit-many.js';
 import type { Submission } from '../../model/job-definition.js';
 import type { Submitted } from '../../model/run.js';
 import type { ControlClient } from '../operations/control-client.js';
@@ -30,7 +31,7 @@ export async function submitEach<I>(
       return refusedItem(error);
     }
   });
-  const outcomes = await client.runs.submitMany(app, valid);
+  const outcomes = await outcomesOf(client.runs.submitMany(app, valid));
   let next = 0;
   return refusals.map((refusal) => {
     if (refusal !== undefined) return refusal;

@@ -86,7 +86,7 @@ import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 import { type KeyedRun, type ReplyOptions, replyNames, type SignalOptions, signalNames } from './signal-message.js';
 import { Signals } from './signals.js';
-import { checkManyRuns, submitMany } from './submit-many.js';
+import { allStored, checkManyRuns, submitMany } from './submit-many.js';
 import { Submitter } from './submitter.js';
 
 interface ByHand {
@@ -292,13 +292,13 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Submits up to 100,000 runs, and resolves with an outcome for each, in the form of `Promise.allSettled`. It is no
-   * transaction: each run succeeds or fails as it would with `submit`. The runs are stored in the order given; in a
-   * split app, that holds within each shard. They are encoded 1,000 at a time, so don't change them during the call.
+   * Submits up to 100,000 runs, and resolves with an outcome for each, in the form of `Promise.allSettled`. The runs
+   * are stored in the order given; in a split app, that holds within each shard. They are encoded 1,000 at a time, so
+   * don't change them during the call.
    *
-   * If the servers fail, the runs that were not yet sent get NOT_SENT. So they do if `signal` is aborted: the call then
-   * waits for the runs that are under way, and resolves. It rejects only if an argument is invalid, and nothing is
-   * stored then.
+   * It is no transaction: each run succeeds or fails as it would with `submit`. If one fails, the others go on, and the
+   * call rejects with `SubmitManyFailed`, which has all outcomes. If the servers fail or `signal` is aborted, the runs
+   * that were not yet sent get NOT_SENT there. After any other error, nothing is stored.
    */
   async submitMany<P extends ProcessorName<T>>(
     appName: string,
@@ -317,7 +317,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       this.#schedulers,
       options.signal,
     );
-    return this.#schedulers.command(outcomes) as Promise<PromiseSettledResult<Submitted<P>>[]>;
+    return allStored(await this.#schedulers.command(outcomes)) as PromiseSettledResult<Submitted<P>>[];
   }
 
   /**

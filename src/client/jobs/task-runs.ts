@@ -23,7 +23,7 @@ import { noClasses } from '../../model/values/classes.js';
 import type { Decoding, KnownClasses } from './known-classes.js';
 import type { Runs } from './runs.js';
 import { keyTaken } from './shared-keys.js';
-import { checkManyRuns, type Outcome } from './submit-many.js';
+import { allStored, checkManyRuns, type Outcome, outcomesOf } from './submit-many.js';
 
 /** `client.run` rejects with this error if the run ends without a result. */
 export class RunFailed extends Error {
@@ -127,15 +127,12 @@ export class TaskRuns {
       }
     });
     const all = made.some((each) => each instanceof Promise) ? Promise.all(made) : (made as (Submission | undefined)[]);
-    const sent = await this.#inOrder(all, (checked) =>
-      this.#runs.submitMany(
-        task.app,
-        checked.filter((each) => each !== undefined),
-        { signal },
-      ),
-    );
+    const sent = await this.#inOrder(all, (checked) => {
+      const valid = checked.filter((each) => each !== undefined);
+      return outcomesOf(this.#runs.submitMany(task.app, valid, { signal }));
+    });
     let next = 0;
-    return made.map((_, index) => refusals.get(index) ?? sent[next++]!);
+    return allStored(made.map((_, index) => refusals.get(index) ?? sent[next++]!));
   }
 
   /** Calls `send` in the order of the calls, also if a schema is asynchronous. Runs with a key depend on that order. */

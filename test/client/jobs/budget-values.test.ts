@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
 import { ownValuesPageMax } from '../../../src/model/budget-rules.js';
 import { type ProcessorContext, Throttled } from '../../../src/worker/worker.js';
 import { onStage, Peak, range } from '../../roles/scheduler/policy-world.js';
@@ -179,7 +180,10 @@ t.test("a run, job, child or replay that lacks its budget's label is refused", (
     const message = /"plan".*"tenant"|"tenant".*"plan"/;
     await t.rejects(runs.submit('a', work), { code: INVALID, message });
     await t.rejects(runs.map('a', { ...work, items: [1] }), { code: INVALID, message });
-    t.match(await runs.submitMany('a', [workOf('acme'), work]), [{ status: 'fulfilled' }, { reason: { message } }]);
+    t.match(await outcomesOf(runs.submitMany('a', [workOf('acme'), work])), [
+      { status: 'fulfilled' },
+      { reason: { message } },
+    ]);
     await t.rejects(jobs.put('a', 'j', work), { code: INVALID, message });
     await jobs.put('a', 'j', workOf('acme'));
     await t.rejects(jobs.update('a', 'j', { labels: null }), { code: INVALID, message });

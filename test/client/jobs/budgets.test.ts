@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 import { onStage, Peak, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -48,7 +49,7 @@ t.test('bad input is refused by name', (t) =>
     await refuses(runs.submit('a', work({ apu: 1 })), /no budget "apu"/);
     await refuses(runs.map('a', { ...work({ apu: 1 }), items: [1] }), /no budget "apu"/);
     await refuses(jobs.put('a', 'j', work({ api: 11 })), /above its rate of 10 per 1000 ms/);
-    const outcomes = await runs.submitMany('a', [work({ api: 1 }), work({ api: 11 }), work({})]);
+    const outcomes = await outcomesOf(runs.submitMany('a', [work({ api: 1 }), work({ api: 11 }), work({})]));
     t.match(outcomes, [{ status: 'fulfilled' }, { reason: { message: /cost 11/ } }, { status: 'fulfilled' }]);
     await worker({
       p() {},

@@ -1,4 +1,5 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
 import { parseRunId } from '../../../src/model/run-id.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -6,7 +7,7 @@ import { open } from './fake-network.js';
 
 t.test('each run has its outcome, and runs of all kinds are stored in order', (t) =>
   onStage(async ({ client }) => {
-    const outcomes = await client.runs.submitMany('a', [
+    const submitting = client.runs.submitMany('a', [
       { processor: 'p', arguments: 'x'.repeat(100_000) },
       { processor: 'p', idempotencyKey: 'once' },
       { processor: 'p', priority: 99 },
@@ -15,6 +16,9 @@ t.test('each run has its outcome, and runs of all kinds are stored in order', (t
       { processor: 'q' },
       { processor: 'p', idempotencyKey: 'once' },
     ]);
+    const message = /^5 of 7 runs are stored, .* index 2 has failed: .*priority/;
+    await t.rejects(submitting, { name: 'SubmitManyFailed', message, cause: { code: ErrorCode.INVALID } });
+    const outcomes = await outcomesOf(submitting);
     const shown = outcomes.map((each) => (each.status === 'fulfilled' ? 'stored' : each.reason.codeName));
     t.same(shown, ['stored', 'stored', 'INVALID', 'stored', 'INVALID', 'stored', 'stored']);
     const submitted = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
@@ -45,7 +49,7 @@ t.test('only two windows are in memory, and none is sent after an outage', async
     );
   };
   const run = { processor: 'p', arguments: new Uint8Array(32 * 1024) };
-  const outcomes = await client.runs.submitMany('a', new Array(640).fill(run));
+  const outcomes = await outcomesOf(client.runs.submitMany('a', new Array(640).fill(run)));
   t.same(
     outcomes.map((each) => (each.status === 'fulfilled' ? 'stored' : each.reason.codeName)),
     range(640).map((i) => (i < 256 ? 'stored' : i < 512 ? 'DEADLINE' : 'NOT_SENT')),
@@ -74,7 +78,7 @@ t.test('each run of a series has its own outcome, and is sent again if its data 
     new TaskdError(ErrorCode.QUOTA, 'full'),
     new TaskdError(ErrorCode.NOT_FOUND, 'no such topic'),
   ];
-  const outcomes = await client.runs.submitMany('a', new Array(3).fill({ processor: 'p' }));
+  const outcomes = await outcomesOf(client.runs.submitMany('a', new Array(3).fill({ processor: 'p' })));
   t.same(
     outcomes.map((each) => (each.status === 'fulfilled' ? parseRunId(each.value.id).run : each.reason.codeName)),
     [7, 'QUOTA', 41],
@@ -93,8 +97,8 @@ t.test('an abort stops the sending, and each run still has its true outcome', (t
     const runs = [{ processor: 'p' }, last, { processor: 'p' }];
     const unsent = { status: 'rejected', reason: { code: ErrorCode.NOT_SENT, message: /aborted/, cause: 'enough' } };
     const stored = { status: 'fulfilled' };
-    t.match(await client.runs.submitMany('a', runs, { signal: stop.signal }), [stored, stored, unsent]);
-    t.match(await client.runs.submitMany('a', runs, { signal: stop.signal }), [unsent, unsent, unsent]);
+    t.match(await outcomesOf(client.runs.submitMany('a', runs, { signal: stop.signal })), [stored, stored, unsent]);
+    t.match(await outcomesOf(client.runs.submitMany('a', runs, { signal: stop.signal })), [unsent, unsent, unsent]);
     await t.rejects(client.runs.submitMany('a', runs, { signal: stop as never }), { message: /give an AbortSignal/ });
     await t.rejects(client.runs.submitMany('a', runs, { priority: 1 } as never), { code: ErrorCode.INVALID });
     t.equal((await client.runs.list('a')).length, 2);

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { ErrorCode } from '../../../src/base/errors.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { task } from '../../../src/worker/task.js';
 import t from '../../support/tap.js';
@@ -81,7 +82,9 @@ t.test('a submission has the same outcome alone and among many, in a known app a
       for (const app of ['new', 'known']) {
         network.nextOffset = 40;
         const outcome = (
-          await finish(isMany ? runs.submitMany('shop', [run]) : Promise.allSettled([runs.submit('shop', run)]))
+          await finish(
+            isMany ? outcomesOf(runs.submitMany('shop', [run])) : Promise.allSettled([runs.submit('shop', run)]),
+          )
         )[0]!;
         const got = outcome.status === 'fulfilled' ? outcome.value : outcome.reason.codeName;
         t.strictSame(got, expected, JSON.stringify({ settings, isMany, app }));

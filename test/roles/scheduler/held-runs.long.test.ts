@@ -1,4 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { criticalMib, fullMib, withBacklog } from './memory-world.js';
@@ -97,7 +98,9 @@ t.test('a burst from many clients stops near the budget', (t) =>
     const clients = range(30).map(() => newClient());
     for (const client of clients) await client.runs.submit('a', { processor: 'p' });
     memory.liveBytes = () => 84 * 2 ** 20 + 1_024 * runs();
-    await Promise.all(clients.map((client) => client.runs.submitMany('a', Array(1_000).fill({ processor: 'p' }))));
+    await Promise.all(
+      clients.map((client) => outcomesOf(client.runs.submitMany('a', Array(1_000).fill({ processor: 'p' })))),
+    );
     t.ok(runs() > 4_000 && runs() < 13_000, `${runs()} runs, where 4,096 fill the budget`);
   }),
 );

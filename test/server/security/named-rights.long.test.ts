@@ -7,6 +7,7 @@ import { appOwners } from '../../../src/admin/operations/apps.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
 import { formatConnectionString } from '../../../src/discovery/connection-string.js';
 import { control } from '../../../src/programs/taskctl/control.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
@@ -276,5 +277,5 @@ t.test('a client that has already looked the app up is told the same right', asy
   const needs = (right: string) => ({ code: ErrorCode.FORBIDDEN, message: new RegExp(`this needs ${right}$`) });
   await t.rejects(viewer.jobs.pause('shop', 'kept'), needs('manage:shop'));
   await t.rejects(viewer.runs.submit('shop', work), needs('submit:shop'));
-  t.match(await viewer.runs.submitMany('shop', [work]), [{ reason: needs('submit:shop') }]);
+  t.match(await outcomesOf(viewer.runs.submitMany('shop', [work])), [{ reason: needs('submit:shop') }]);
 });

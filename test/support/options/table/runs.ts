@@ -1,4 +1,5 @@
 /** The operations that submit runs, or work on one run. */
+import { outcomesOf } from '../../../../src/client/jobs/submit-many.js';
 import { except, mentions, no, type Operation, omits, type Row, type Rows, within } from '../row.js';
 import { budget, deadRun, succeededRun, waitingRun } from './hooks.js';
 import { args, labels, notInPython, pagesItself, payload, traceparent } from './samples.js';
@@ -107,7 +108,7 @@ export const runOperations: readonly Operation[] = [
     at: 'RunSubmit',
     before: budget,
     given: { 'runs.0.processor': 'p' },
-    library: ({ runs }, options, { app }) => runs.submitMany(app, options.runs),
+    library: ({ runs }, options, { app }) => outcomesOf(runs.submitMany(app, options.runs)),
     taskctl: 'runs submit-many {app} {file}',
     file: 'runs',
     isRefused: mentions('"code":'),
