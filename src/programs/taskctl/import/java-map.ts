@@ -1,92 +1,55 @@
-/** Reads a map of strings in Java's serialization format, as Quartz stores a JobDataMap. */
+/** Reads a map in Java's serialization format, as Quartz stores a JobDataMap. */
 import { payloadBytesMax } from '../../../model/artifact-limits.js';
-import { utf8Text } from '../../../text/json.js';
+import { JavaObject, type JavaValue, readJavaStream } from './java-stream.js';
+import { exactNumber, type JobData, type JobValue } from './quartz-values.js';
 
-const tags = { reference: 0x71, classDescription: 0x72, string: 0x74, longString: 0x7c };
-/** Each class description, object and string of a stream gets the next handle, starting with this one. */
-const firstHandle = 0x7e_0000;
+const boxes = /^java\.lang\.(?:Boolean|Character|Byte|Short|Integer|Long|Float|Double)$/;
+/** Bounds the time spent on a BigInteger, and the length of a BigDecimal's text. */
+const digitsMax = 1_000;
 
-/**
- * Returns undefined unless all keys and values are strings.
- *
- * The entries are in a HashMap, which is serialized in this order: the class description, which ends with the field
- * name `threshold`; the bytes "xp"; two field values of 4 bytes each; the bytes "w\x08"; the capacity and the size, of
- * 4 bytes each; then alternating keys and values.
- */
-export function readJavaMap(bytes: Buffer): Map<string, string> | undefined {
-  const marker = 'thresholdxp';
-  const found = bytes.indexOf(marker);
-  const start = found + marker.length + 18;
-  if (found === -1 || bytes.toString('latin1', start - 10, start - 8) !== 'w\x08') return undefined;
-  try {
-    return entriesAt(bytes, start, firstHandle + handlesBefore(bytes, found));
-  } catch (error) {
-    // The stream is cut off.
-    if (error instanceof RangeError) return undefined;
-    throw error;
-  }
-}
-
-/** `handle` is that of the first string. A string that occurs again is written as a reference to its handle. */
-function entriesAt(bytes: Buffer, start: number, handle: number): Map<string, string> | undefined {
-  const strings: (string | undefined)[] = [];
-  let at = start;
-  const number = (size: number): number => bytes.readUIntBE((at += size) - size, size);
-  const next = (): string | undefined => {
-    const tag = number(1);
-    if (tag === tags.reference) return strings[number(4) - handle];
-    if (tag !== tags.string && tag !== tags.longString) return undefined;
-    const length = tag === tags.string ? number(2) : number(4) * 2 ** 32 + number(4);
-    at += length;
-    strings.push(at > bytes.length ? undefined : javaText(bytes.subarray(at - length, at)));
-    return strings.at(-1);
-  };
-  const data = new Map<string, string>();
+/** Returns undefined unless the stream has a map whose keys are strings. */
+export function readJavaMap(bytes: Buffer): JobData | undefined {
+  const root = readJavaStream(bytes);
+  // A JobDataMap wraps a HashMap.
+  const map = root instanceof JavaObject ? (root.fields.get('map') ?? root) : undefined;
+  if (!(map instanceof JavaObject) || !/^java\.util\.(?:Linked)?HashMap$/.test(map.className)) return undefined;
+  const data = new Map<string, JobValue>();
   let length = 0;
-  for (let left = bytes.readUInt32BE(at - 4); left > 0; left--) {
-    const [key, value] = [next(), next()];
-    if (key === undefined || value === undefined) return undefined;
+  for (let at = 0; at < map.extras.length; at += 2) {
+    const [key, value] = [map.extras[at], jobValue(map.extras[at + 1])];
+    if (typeof key !== 'string') return undefined;
     // With references, a small stream can stand for more text than fits in memory.
-    length += key.length + value.length;
+    length += key.length + (JSON.stringify(value)?.length ?? 0);
     if (length > payloadBytesMax) return undefined;
     data.set(key, value);
   }
   return data;
 }
 
-/** Counts the handles of the objects that begin before `end`: the HashMap, and the objects that wrap it. */
-function handlesBefore(bytes: Buffer, end: number): number {
-  const behindName = (from: number): number => from + 2 + bytes.readUInt16BE(from);
-  let count = 0;
-  // "sr" begins an object of a new class. The descriptions of the class and its superclasses follow.
-  for (let at = bytes.indexOf('sr'); at !== -1 && at < end; at = bytes.indexOf('sr', at)) {
-    count++;
-    for (at++; bytes[at] === tags.classDescription; at++) {
-      count++;
-      // After the name come 8 bytes of version, 1 of flags, and 2 with the number of fields.
-      at = behindName(at + 1) + 11;
-      for (let fields = bytes.readUInt16BE(at - 2); fields > 0; fields--) {
-        const hasTypeName = 'L['.includes(String.fromCharCode(bytes.readUInt8(at)));
-        at = behindName(at + 1);
-        if (!hasTypeName) continue;
-        const isNew = bytes[at] === tags.string;
-        if (isNew) count++;
-        at = isNew ? behindName(at + 1) : at + 5;
-      }
-    }
+function jobValue(value: JavaValue | undefined): JobValue {
+  if (value === null || typeof value === 'string') return value;
+  if (!(value instanceof JavaObject)) return undefined;
+  if (boxes.test(value.className)) {
+    const inner = value.fields.get('value');
+    if (typeof inner === 'bigint') return exactNumber(String(inner));
+    return typeof inner === 'object' || (typeof inner === 'number' && !Number.isFinite(inner)) ? undefined : inner;
   }
-  return count;
+  const isDecimal = value.className === 'java.math.BigDecimal';
+  const integer = bigInteger(isDecimal ? value.fields.get('intVal') : value);
+  const scale = isDecimal ? Number(value.fields.get('scale')) : 0;
+  return integer === undefined || !(Math.abs(scale) <= digitsMax) ? undefined : exactNumber(decimal(integer, scale));
 }
 
-/** Decodes Java's modified UTF-8. It has two bytes for NUL, and encodes each half of a surrogate pair by itself. */
-function javaText(bytes: Buffer): string | undefined {
-  const unitAt = (text: string, at: number): number =>
-    0xd000 | ((text.charCodeAt(at + 1) & 0x3f) << 6) | (text.charCodeAt(at + 2) & 0x3f);
-  const standard = bytes
-    .toString('latin1')
-    .replaceAll('\xc0\x80', '\0')
-    .replace(/\xed[\xa0-\xaf][\x80-\xbf]\xed[\xb0-\xbf][\x80-\xbf]/g, (pair) =>
-      Buffer.from(String.fromCharCode(unitAt(pair, 0), unitAt(pair, 3))).toString('latin1'),
-    );
-  return utf8Text(Buffer.from(standard, 'latin1'));
+function bigInteger(value: JavaValue | undefined): bigint | undefined {
+  if (!(value instanceof JavaObject) || value.className !== 'java.math.BigInteger') return undefined;
+  const magnitude = value.fields.get('magnitude');
+  if (!Buffer.isBuffer(magnitude) || magnitude.length > digitsMax) return undefined;
+  return BigInt(`0x0${magnitude.toString('hex')}`) * (value.fields.get('signum') === -1 ? -1n : 1n);
+}
+
+/** Writes `integer` with `scale` digits after the point. */
+function decimal(integer: bigint, scale: number): string {
+  if (scale <= 0) return String(integer * 10n ** BigInt(-scale));
+  const digits = String(integer < 0n ? -integer : integer).padStart(scale + 1, '0');
+  return `${integer < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
 }

@@ -1,16 +1,30 @@
 /** Parses the JOB_DATA column of Quartz's database tables. */
+import { isLosslessNumber, parse } from 'lossless-json';
+import { utf8Text } from '../../../text/json.js';
 import { readJavaMap } from './java-map.js';
+import { exactNumber, type JobData, type JobValue } from './quartz-values.js';
 
-export type JobData = ReadonlyMap<string, string>;
-
-/**
- * Parses one JOB_DATA cell. Returns undefined if it can't be read, for example a serialized map with non-string values.
- */
+/** Parses one JOB_DATA cell. Returns undefined if it can't be read. */
 export function readJobData(cell: Buffer): JobData | undefined {
   const text = byteaText(cell.toString('latin1'));
   if (text.startsWith('\xac\xed')) return readJavaMap(Buffer.from(text, 'latin1'));
+  if (text.startsWith('{')) return jsonData(Buffer.from(text, 'latin1'));
   // With `useProperties`, Quartz writes a file of Java properties, which starts with a comment.
   return text === '' || text.startsWith('#') ? properties(text) : undefined;
+}
+
+/** Reads what the JSON serializers of Quartz.NET write. */
+function jsonData(bytes: Buffer): JobData | undefined {
+  const jobValue = (value: unknown): JobValue => {
+    if (isLosslessNumber(value)) return exactNumber(value.value);
+    return value === null || typeof value === 'string' || typeof value === 'boolean' ? value : undefined;
+  };
+  try {
+    const entries = Object.entries(parse(utf8Text(bytes) ?? '') as object).filter(([key]) => key !== '$type');
+    return new Map(entries.map(([key, value]) => [key, jobValue(value)]));
+  } catch {
+    return undefined;
+  }
 }
 
 /** Decodes the two text forms of PostgreSQL's bytea. Returns other data unchanged. */

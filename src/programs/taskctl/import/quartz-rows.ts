@@ -1,5 +1,5 @@
 import type { Finding } from './draft.js';
-import type { JobData } from './quartz-data.js';
+import type { JobData } from './quartz-values.js';
 import type { Row } from './row.js';
 
 /** A job or a trigger. `row` uses the column names of Quartz's tables, even if the source is XML. */

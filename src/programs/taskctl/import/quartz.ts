@@ -7,6 +7,7 @@ import type { InputFile } from './export-file.js';
 import type { Stored, Trigger } from './quartz-rows.js';
 import { keyOf, readStore } from './quartz-store.js';
 import { setSchedule } from './quartz-trigger.js';
+import { setArguments } from './quartz-values.js';
 import { quoted, type Row } from './row.js';
 
 const defaultPriority = 5;
@@ -71,11 +72,7 @@ function setWork(draft: Draft, { row, data, differences = [] }: Stored, trigger:
   job.processor = row.text('job_class_name').trim();
   job.priority ??= defaultPriority;
   for (const { reason, remedy } of [...differences, ...(trigger?.differences ?? [])]) draft.differs(reason, remedy);
-  const merged = new Map([...(data ?? []), ...(trigger?.data ?? [])]);
-  if (merged.size > 0) job.arguments = Object.fromEntries(merged);
-  if (data === undefined || (trigger !== undefined && trigger.data === undefined)) {
-    draft.hold("its job data has Java objects that can't be read", 'set the arguments with --args');
-  }
+  setArguments(draft, trigger === undefined ? [data] : [data, trigger.data]);
   // In Quartz 1, `is_stateful` stands for both `is_nonconcurrent` and `is_update_data`.
   const isStateful = row.flag('is_stateful');
   const isKnown = row.has('is_nonconcurrent') || row.has('is_stateful');

@@ -177,7 +177,10 @@ t.test('a dump of Quartz from PostgreSQL', async (t) => {
     'billing/quarter': { processor: 'com.acme.Quarter', ...plain, ...quartzCron('20 13 7 15 2-11/3 ?', 'Asia/Tokyo') },
     'billing/desk': { processor: 'com.acme.Desk', ...plain, ...quartzCron('0 30 8-16/2 ? * MON,TUE') },
   });
-  t.same(missing(report, [/^invoice.night: .*"holidays"/m, /^invoice.night: .*20 became 9/m, /^manual: .*Java/m]), []);
+  t.same(
+    missing(report, [/^invoice.night: .*"holidays"/m, /^invoice.night: .*20 became 9/m, /^manual: .*job data/m]),
+    [],
+  );
 });
 
 t.test('an ambiguous zone of Quartz needs --zone', async (t) => {

@@ -73,11 +73,10 @@ t.test('any bytes survive the escapes of mysqldump', async (t) => {
 });
 
 t.test('job data is read from properties and from serialized strings', async (t) => {
+  const hex = (text: string): string => Buffer.from(text).toString('hex');
+  const hashMap = `73720011${hex('java.util.HashMap')}0507dac1c31660d103000246000a${hex('loadFactor')}490009`;
   const map = (size: string, entries: string): Buffer =>
-    Buffer.from(
-      `aced0005${Buffer.from('thresholdxp').toString('hex')}3f4000000000000c770800000010${size}${entries}7800`,
-      'hex',
-    );
+    Buffer.from(`aced0005${hashMap}${hex('thresholdxp')}3f4000000000000c770800000010${size}${entries}7800`, 'hex');
   t.same(readJobData(map('00000000', '')), new Map());
   t.same(readJobData(map('00000001', '740002746f740003e5bca0')), new Map([['to', '张']]));
   t.equal(readJobData(map('00000001', '7400016e737200116a617661')), undefined);
@@ -185,7 +184,7 @@ t.test('serialized job data can repeat a string, and can have any character', as
   t.same(Object.fromEntries(readJobData(bytes)!), { eu: 'from', e: '😀\0张', from: 'eu', to: 'eu', map: 'map' });
   const edited = (from: string, to: string): Buffer => Buffer.from(bytes.toString('hex').replace(from, to), 'hex');
   t.equal(readJobData(edited('740002746f', '7c0000000000000002746f'))!.get('to'), 'eu', 'a long string');
-  t.equal(readJobData(edited('71007e000c', '71007e0006')), undefined, 'a reference to the map itself');
+  t.equal(readJobData(edited('71007e000c', '71007e0006'))!.get('map'), undefined, 'a reference to the map itself');
   const cuts = Array.from({ length: bytes.length - 3 }, (_, at) => readJobData(bytes.subarray(0, at + 1)));
   t.same([...new Set(cuts)], [undefined]);
 });
