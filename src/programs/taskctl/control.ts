@@ -188,7 +188,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addRunErase(runs, withSession);
   addTasks(program, withSession);
   addBudgets(program, withSession);
-  addCalendars(program, withSession);
+  addCalendars(program, withSession, withOffline);
   addDeadLetters(program, withSession);
   addProblems(program, withSession);
   addAlarms(program, withSession);

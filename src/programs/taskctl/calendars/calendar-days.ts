@@ -16,6 +16,8 @@ export interface CalendarFile {
 /** What becomes of a holiday feed's make-up working days: they are left out, or stored as days off or as working days. */
 export type MakeUpDays = 'omitted' | 'off' | 'working';
 
+export const isWeekend = (date: string): boolean => [0, 6].includes(new Date(date).getUTCDay());
+
 /** Collects the two lists of a calendar. */
 export class DayLists {
   readonly off: Set<string> = new Set();

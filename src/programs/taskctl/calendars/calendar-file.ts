@@ -7,6 +7,7 @@ import { cut } from '../../../text/output.js';
 import { decodeText, inputName, readFileBytes } from '../../../text/text-file.js';
 import { plainText } from '../../../text/typed-text.js';
 import { type CalendarFile, DayLists, type MakeUpDays } from './calendar-days.js';
+import { type ChoiceFlags, DayChoice } from './day-choice.js';
 import { icsDays } from './ics-days.js';
 import { jsonDays } from './json-days.js';
 
@@ -19,17 +20,24 @@ const marks = [workdayMark, '补班'];
  * Reads files, or standard input for the path `-`, and joins their days. A recurrence rule without an end date is expanded
  * through the year of `nowMs` plus `yearsAhead` (see ics-days.ts).
  */
-export function readCalendarFiles(paths: readonly string[], nowMs: number, makeUpDays: MakeUpDays): CalendarFile {
+export function readCalendarFiles(
+  paths: readonly string[],
+  nowMs: number,
+  makeUpDays: MakeUpDays,
+  flags: ChoiceFlags,
+): CalendarFile {
+  const choice = new DayChoice(flags);
   const lists = new DayLists();
   const files = [...new Set(paths)].map((path) => {
     const name = inputName(path);
-    const file = parseCalendarFile(readFileBytes(path, bytesMax), name, nowMs, makeUpDays);
+    const file = parseCalendarFile(readFileBytes(path, bytesMax), name, nowMs, makeUpDays, choice);
     for (const day of file.days) lists.add('off', day, name);
     for (const day of file.workdays) lists.add('working', day, name);
     const both = [...lists.working].find((day) => lists.off.has(day));
     if (both === undefined) return file;
     throw new InputError(`${name}: ${both} is both a day off and a working day: remove one entry`);
   });
+  choice.checkAllUsed();
   return lists.file(
     files.flatMap(({ notes }) => notes),
     files.flatMap(({ unsupported }) => unsupported),
@@ -41,12 +49,13 @@ export function parseCalendarFile(
   path: string,
   nowMs: number,
   makeUpDays: MakeUpDays = 'omitted',
+  choice: DayChoice = new DayChoice(),
 ): CalendarFile {
   const text = decodeText(withWholeCharacters(bytes), path);
   if (text.trim() === '') throw new InputError(`${path} is empty: write one date on each line`);
-  if (/^\s*BEGIN:VCALENDAR/i.test(text)) return icsDays(text, path, nowMs, makeUpDays);
+  if (/^\s*BEGIN:VCALENDAR/i.test(text)) return icsDays(text, path, nowMs, makeUpDays, choice);
   // An array of dates is read as a list.
-  if (/^[\s[]*\{/.test(text)) return jsonDays(text, path, makeUpDays);
+  if (/^[\s[]*\{/.test(text)) return jsonDays(text, path, makeUpDays, choice);
   const lists = listedDays(text, path);
   if (makeUpDays !== 'working' || lists.working.size > 0) return lists.file();
   return lists.file([`${path} marks no working days: in a list, write "${workdayMark}" after the date, before any #`]);

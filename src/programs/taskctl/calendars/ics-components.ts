@@ -22,6 +22,15 @@ export interface Component {
   readonly children: Component[];
 }
 
+export const allOf = ({ properties }: Component, name: string): Property[] =>
+  properties.filter((each) => each.name === name);
+export const firstOf = (component: Component, name: string): Property | undefined => allOf(component, name)[0];
+export const has = (component: Component, name: string, value: string): boolean =>
+  firstOf(component, name)?.value.toUpperCase() === value;
+export const unescaped = (text: string): string =>
+  text.replace(/\\([,;\\n])/gi, (_, sign) => (/n/i.test(sign) ? '\n' : sign));
+export const textOf = (component: Component, name: string): string => unescaped(firstOf(component, name)?.value ?? '');
+
 /** Thrown for an event that is invalid, or that can't be expressed as whole days. */
 export class Unsupported extends Error {
   readonly line: number;

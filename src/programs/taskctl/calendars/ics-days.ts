@@ -3,25 +3,37 @@
 import { InputError } from '../../../text/input-error.js';
 import { wallTime } from '../../../text/shown-instants.js';
 import { civilFromDays, daysFromCivil } from '../../../timer/civil-date.js';
-import { type CalendarFile, DayLists, type MakeUpDays } from './calendar-days.js';
-import { type Component, dateValue, type Property, parseComponents, Unsupported } from './ics-components.js';
+import { type CalendarFile, DayLists, isWeekend, type MakeUpDays } from './calendar-days.js';
+import type { DayChoice } from './day-choice.js';
+import {
+  allOf,
+  type Component,
+  dateValue,
+  firstOf,
+  has,
+  type Property,
+  parseComponents,
+  textOf,
+  Unsupported,
+} from './ics-components.js';
+import { feedEntries } from './ics-entries.js';
 import { isAnniversary, occurrences, parseRule, type Rule } from './recurrence.js';
-import { dayKind, isCalledOff } from './working-days.js';
 
 /** Recurrence rules (RRULEs) are expanded through December 31, this many years after the current year. */
 export const yearsAhead = 20;
 /** Maximum number of RRULEs in a file. Bounds the time spent expanding them. */
 const rulesMax = 1_000;
 const daySeconds = 86_400;
-const specialDay = 'X-APPLE-SPECIAL-DAY';
 
-const allOf = ({ properties }: Component, name: string): Property[] => properties.filter((each) => each.name === name);
-const firstOf = (component: Component, name: string): Property | undefined => allOf(component, name)[0];
-const has = (component: Component, name: string, value: string): boolean =>
-  firstOf(component, name)?.value.toUpperCase() === value;
 const dayText = (day: number): string => new Date(day * daySeconds * 1_000).toISOString().slice(0, 10);
 
-export function icsDays(text: string, path: string, nowMs: number, makeUpDays: MakeUpDays): CalendarFile {
+export function icsDays(
+  text: string,
+  path: string,
+  nowMs: number,
+  makeUpDays: MakeUpDays,
+  choice: DayChoice,
+): CalendarFile {
   const calendars = parseComponents(text, path);
   const entries = calendars.flatMap(({ children }) => children).filter(({ name }) => name !== 'VTIMEZONE');
   if (entries.flatMap((entry) => allOf(entry, 'RRULE')).length > rulesMax) {
@@ -31,39 +43,35 @@ export function icsDays(text: string, path: string, nowMs: number, makeUpDays: M
   const replaced = replacedInstances(entries);
   const today = Math.floor(nowMs / 1_000 / daySeconds);
   const lastDay = daysFromCivil(civilFromDays(today).year + yearsAhead, 12, 31);
-  // Apple's feed marks its days off. Its other events are festivals and solar terms, on which people work.
-  const marksDaysOff = makeUpDays === 'working' && entries.some((entry) => has(entry, specialDay, 'WORK-HOLIDAY'));
-  let hasUnmarked = false;
   const lists = new DayLists();
   const notes: string[] = [];
   const unsupported: string[] = [];
-  for (const entry of entries) {
-    const title = firstOf(entry, 'SUMMARY')?.value.replace(/\\([,;\\])/g, '$1');
-    const place = (line: number): string => `${path}:${line}${title ? `, "${title.slice(0, 60)}"` : ''}`;
-    if (withdrawn.has(entry) || has(entry, 'STATUS', 'CANCELLED')) {
-      notes.push(`${place(entry.line)}: left out, because it is cancelled`);
-      continue;
-    }
-    const kind = makeUpDays === 'off' ? 'off' : dayKind(title ?? '', firstOf(entry, specialDay)?.value);
+  const placeOf = (entry: Component, line: number): string => {
+    const title = textOf(entry, 'SUMMARY');
+    return `${path}:${line}${title ? `, "${title.slice(0, 60)}"` : ''}`;
+  };
+  const isCancelled = (entry: Component): boolean => withdrawn.has(entry) || has(entry, 'STATUS', 'CANCELLED');
+  for (const entry of entries.filter(isCancelled)) {
+    notes.push(`${placeOf(entry, entry.line)}: left out, because it is cancelled`);
+  }
+  const live = entries.filter((entry) => !isCancelled(entry));
+  const decided = choice.decide(feedEntries(live), path);
+  notes.push(...decided.notes);
+  for (const [index, entry] of live.entries()) {
+    const place = (line: number): string => placeOf(entry, line);
+    const kind = decided.kinds[index]!;
+    if (kind === 'ordinary' || (kind === 'short' && makeUpDays !== 'working')) continue;
     if (kind === 'working' && makeUpDays === 'omitted') {
       const remedy = '--make-up-days stores it as one, and --with-working-days keeps it as a day off';
       notes.push(`${place(entry.line)}: left out, because it is a working day; ${remedy}`);
       continue;
     }
-    if (marksDaysOff && kind === 'off' && !has(entry, specialDay, 'WORK-HOLIDAY') && !isCalledOff(title ?? '')) {
-      if (!hasUnmarked)
-        notes.push(`${place(entry.line)}: left out with all other events that the feed doesn't mark as days off`);
-      hasUnmarked = true;
-      continue;
-    }
-    if (kind === 'unclear') {
-      notes.push(`${place(entry.line)}: read as a day off, but it mentions a working day; if it is one, remove it`);
-    }
+    const list = kind === 'off' || makeUpDays === 'off' ? 'off' : 'working';
     try {
       const isInstance = firstOf(entry, 'RECURRENCE-ID') !== undefined;
       const instances = isInstance ? undefined : replaced.get(firstOf(entry, 'UID')?.value);
-      const event = eventDays(kind === 'working' ? withoutHours(entry) : entry, instances ?? [], today, lastDay);
-      for (const day of event.days) lists.add(kind === 'working' ? kind : 'off', day, place(entry.line));
+      const event = eventDays(list === 'working' ? withoutHours(entry) : entry, instances ?? [], today, lastDay);
+      for (const day of event.days) if (kind !== 'short' || isWeekend(day)) lists.add(list, day, place(entry.line));
       if (event.isCut) {
         notes.push(
           `${place(entry.line)}: it recurs, and was expanded only through ${dayText(lastDay)}; load the file again before that date to add later days`,

@@ -13,19 +13,14 @@ const working = new RegExp(
   ].join('|'),
   'iu',
 );
-const resting = /放假|休假|[([【「]休[)\]】」]|day off|выходной|pihenőnap/iu;
+const resting = /(?<![不无無])(?:放假|休假)|[([【「]休[)\]】」]|day off|выходной|pihenőnap/iu;
 
 export const isCalledOff = (title: string): boolean => resting.test(title.normalize('NFKC'));
 
 /** `unclear`: the text calls the event a day off, and then mentions a working day. */
-export type DayKind = 'working' | 'off' | 'unclear';
-
-/** `mark` is the event's X-APPLE-SPECIAL-DAY, which Apple's feeds and their imitations have. */
-export function dayKind(title: string, mark: string | undefined): DayKind {
-  if (mark?.toUpperCase() === 'ALTERNATE-WORKDAY') return 'working';
-  if (mark?.toUpperCase() === 'WORK-HOLIDAY') return 'off';
+export function titleKind(title: string): 'working' | 'unclear' | undefined {
   const plain = title.normalize('NFKC');
   const workingAt = plain.search(working);
-  if (workingAt === -1) return 'off';
+  if (workingAt === -1) return undefined;
   return resting.test(plain.slice(0, workingAt)) ? 'unclear' : 'working';
 }

@@ -5,13 +5,16 @@ import { parseName } from '../../../text/job-settings.js';
 import type { Output } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
 import { counted } from '../../../text/quantities.js';
+import { ExitCode } from '../../exit-codes.js';
 import { gathering } from '../../flag-rules.js';
 import { readCalendarFiles, workdayMark } from '../calendars/calendar-file.js';
+import type { ChoiceFlags } from '../calendars/day-choice.js';
 import { yearsAhead } from '../calendars/ics-days.js';
 import { appName, newName } from '../new-names.js';
+import type { WithOffline } from './logs.js';
 import type { WithSession } from './session.js';
 
-interface PutFlags {
+interface PutFlags extends ChoiceFlags {
   readonly file: readonly string[];
   readonly makeUpDays?: true;
   readonly skipUnsupported?: true;
@@ -28,7 +31,7 @@ function printCalendar(output: Output, { days, workdays = [] }: CalendarDays, em
   else output.lines([...days, ...workdays.map((day) => `${day} ${workdayMark}`)].sort(), empty);
 }
 
-export function addCalendars(program: Command, withSession: WithSession): void {
+export function addCalendars(program: Command, withSession: WithSession, withOffline: WithOffline): void {
   const calendars = program
     .command('calendars')
     .description("calendars: days on which jobs don't fire, and extra working days");
@@ -37,6 +40,7 @@ export function addCalendars(program: Command, withSession: WithSession): void {
       .command(verb)
       .argument('<app>', 'the app whose jobs can use the calendar')
       .argument('<name>', 'the name of the calendar', parseName);
+  const texts = gathering((text: string, before: string[] = []) => [...before, text]);
 
   onCalendar('put')
     .description('create a calendar, or replace all its days; the change applies to its jobs at once')
@@ -45,6 +49,10 @@ export function addCalendars(program: Command, withSession: WithSession): void {
       'a list of dates, an .ics file, or a holiday feed in JSON; "-" reads standard input; may be repeated',
       gathering((text: string, before: string[] = []) => [...before, parsePath(text)]),
     )
+    .option('--off <title>', "a title or category of a feed's entries that are days off; may be repeated", texts)
+    .option('--not-off <title>', "a title or category of a feed's entries that are not; may be repeated", texts)
+    .option('--all-off', "store a feed's observances, shortened days and regional holidays as days off too")
+    .option('--region <name>', 'the region whose holidays count; "none" takes only the national ones')
     .addOption(
       new Option(
         '--make-up-days',
@@ -53,13 +61,15 @@ export function addCalendars(program: Command, withSession: WithSession): void {
     )
     .option('--skip-unsupported', "list the events that can't be stored and leave them out, instead of failing")
     .option('--with-working-days', "store a feed's make-up days as days off")
-    .option('--dry-run', 'only print the days')
+    .option('--dry-run', 'only print the days; needs no server')
     .addHelpText(
       'after',
       `
 Examples:
   taskctl calendars put reports holidays --file holidays.ics
   taskctl jobs put reports nightly --calendars holidays
+  taskctl calendars put reports uk --file bank-holidays.json --region scotland
+  taskctl calendars put reports us --file us.ics --off 'Christmas Eve' --not-off 'Columbus Day'
   taskctl calendars put reports china --file 2030.json --file 2031.json --make-up-days
   taskctl jobs put reports daily --cron '0 9 * * *' --calendars china --only-workdays
 
@@ -71,22 +81,29 @@ A list has one date on each line:
 From an .ics file, all-day events are read, with RRULE, RDATE, EXDATE and moved or cancelled instances.
 An event that repeats forever on the same date applies to every year, even years before the event's start.
 Other rules are expanded for the next ${yearsAhead} years. Only working days may have a time of day.
+Observances and shortened days are left out. If a feed mixes them in unmarked, choose with --off or --not-off.
 Without --make-up-days, a feed's make-up working days, such as 补班 in a Chinese one, are left out.`,
     )
     .action((app: string, name: string, flags: PutFlags) => {
       const makeUpDays = flags.makeUpDays ? 'working' : flags.withWorkingDays ? 'off' : 'omitted';
-      const { days, workdays, notes, unsupported } = readCalendarFiles(flags.file, Date.now(), makeUpDays);
+      const { days, workdays, notes, unsupported } = readCalendarFiles(flags.file, Date.now(), makeUpDays, flags);
       if (unsupported.length > 0 && !flags.skipUnsupported) {
         const more = unsupported.length > shownMax ? `; and ${unsupported.length - shownMax} more` : '';
         const remedy = 'Nothing was stored: correct the file, or leave these out with --skip-unsupported';
         throw new InputError(`${unsupported.slice(0, shownMax).join('; ')}${more}. ${remedy}`);
       }
-      return withSession(async ({ client, output }) => {
+      const printNotes = (output: Output): void => {
         for (const note of [...notes, ...unsupported.map((each) => `left out: ${each}`)]) output.note(note);
-        if (flags.dryRun) {
+      };
+      if (flags.dryRun) {
+        return withOffline(async ({ output }) => {
+          printNotes(output);
           printCalendar(output, { days, workdays }, 'the file has no days');
-          return undefined;
-        }
+          return ExitCode.OK;
+        });
+      }
+      return withSession(async ({ client, output }) => {
+        printNotes(output);
         await client.calendars.put(await appName(client, app), newName('the calendar', name), { days, workdays });
         const more = workdays.length === 0 ? '' : ` off and ${counted(workdays.length, 'working day')}`;
         const counts = { days: days.length, ...(workdays.length > 0 && { workdays: workdays.length }) };

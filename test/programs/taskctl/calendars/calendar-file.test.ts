@@ -117,7 +117,7 @@ t.test('make-up working days are listed and left out', async (t) => {
   ]) {
     t.same(read(feed(title)), { days: ['2031-09-28'], workdays: [], notes: [], unsupported: [] }, title);
   }
-  t.match(read(feed('国庆节放假，11日上班')), { days: ['2031-09-28'], notes: [/mentions a working day/] });
+  t.throws(() => read(feed('国庆节放假，11日上班')), /doesn't say which of these are days off: "国庆节放假/);
   t.same(parseCalendarFile(Buffer.from(feed('补班')), 'f', 0, 'off').days, ['2031-09-28']);
 });
 
@@ -155,8 +155,8 @@ t.test('with --make-up-days, the working days of an iCalendar feed are stored', 
   const working = 'SUMMARY:国庆节（班） DTSTART:20301012';
   const apple = ics(`${holiday} X-APPLE-SPECIAL-DAY:WORK-HOLIDAY`, working, 'SUMMARY:寒露 DTSTART:20301008');
   t.same({ ...makeUp(apple), notes: [] }, both);
-  t.match(makeUp(apple).notes, [/^f:\d+, "寒露": left out with all other events that the feed doesn't mark/]);
-  t.same(read(apple).days, [...both.days, '2030-10-08'], 'without the flag, each event is a day off');
+  t.match(makeUp(apple).notes, [/^f: left out, because they are not days off: "寒露"/]);
+  t.same(read(apple).days, both.days, 'without the flag too');
   const clash = makeUp(ics(holiday, 'SUMMARY:重阳节 DTSTART:20301012', working));
   t.same({ ...clash, notes: [] }, both);
   t.match(clash.notes, [/2030-10-12 is a working day, although another event covers it/]);
@@ -203,14 +203,15 @@ t.test('a feed in JSON that could be misread is refused', async (t) => {
   const day = { date: '2030-10-01', isOffDay: true };
   for (const [feed, problem] of [
     [{ year: 2031, days: [] }, /f has no days/],
-    [{ days: [day, { date: '2030-10-02', name: 'a' }] }, /f, days\[1\]: it doesn't say whether the day is off/],
+    [{ days: [day, { date: '2030-10-02', name: 'a' }] }, /f doesn't say which of these are days off: "a"/],
     [[{ ...day, isOffDay: 2 }], /isOffDay is 2/],
     [[{ ...day, isWorkday: true }], /contradict/],
     [[day, { isOffDay: false, day: '2030-10-12' }], /f, \[1\]: it has no date/],
     [[{ ...day, date: '10-01' }], /"10-01" is not a date that begins with its year/],
     [[{ ...day, date: '2030-09-30T16:00:00Z' }], /is not a date/],
-    [{ holidays: ['2030-10-01'], makeUp: ['2030-10-12'] }, /f, makeUp: it doesn't say whether/],
-    [{ '2030-10-01': 'a holiday' }, /doesn't say whether/],
+    [{ holidays: ['2030-10-01'], makeUp: ['2030-10-12'] }, /days off: "2030-10-12" \(makeUp\)/],
+    [[{ start: '2030-10-01', end: '2030-10-03' }], /whether its end is off too/],
+    [{ '01/10/2030': 'a holiday' }, /not a date that begins with its year/],
     [{ holidays: { '2030-10-01': true, '2030-10-12': false } }, /holidays.2030-10-12: it doesn't say whether/],
     [[{ StartDate: '2030-10-02', EndDate: '2030-10-01', CompDays: [] }], /ends before it begins/],
     [[{ StartDate: '2030-10-02', EndDate: '9030-10-01', CompDays: [] }], /more than 10000 days/],
