@@ -6,6 +6,7 @@ import { InputError } from '../../../text/input-error.js';
 import { cut } from '../../../text/output.js';
 import { decodeText, inputName, readFileBytes } from '../../../text/text-file.js';
 import { plainText } from '../../../text/typed-text.js';
+import { unwrapped } from '../wrapping.js';
 import { type CalendarFile, DayLists, type MakeUpDays } from './calendar-days.js';
 import { type ChoiceFlags, DayChoice } from './day-choice.js';
 import { icsDays } from './ics-days.js';
@@ -51,7 +52,7 @@ export function parseCalendarFile(
   makeUpDays: MakeUpDays = 'omitted',
   choice: DayChoice = new DayChoice(),
 ): CalendarFile {
-  const text = decodeText(withWholeCharacters(bytes), path);
+  const text = unwrapped(decodeText(withWholeCharacters(bytes), path), path);
   if (text.trim() === '') throw new InputError(`${path} is empty: write one date on each line`);
   if (/^\s*BEGIN:VCALENDAR/i.test(text)) return icsDays(text, path, nowMs, makeUpDays, choice);
   // An array of dates is read as a list.

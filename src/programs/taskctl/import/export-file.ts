@@ -5,10 +5,10 @@ import { InputError } from '../../../text/input-error.js';
 import { foreignValue } from '../../../text/json.js';
 import { tooDeep } from '../../../text/json-numbers.js';
 import { decodeText, notText } from '../../../text/text-file.js';
+import { unwrapped } from '../wrapping.js';
 import { isObject, Row } from './row.js';
 import type { SqlDialect, Tables } from './sql-dialect.js';
 import { type DumpFile, readDump, rowsMax } from './sql-dump.js';
-import { unwrapped } from './wrapping.js';
 import { readXml, type XmlElement } from './xml.js';
 
 export const dumpBytesMax: number = 256 * 1024 * 1024;

@@ -261,6 +261,9 @@ class DumpReader {
     sql.line();
     for (let line = sql.line(); line !== '\\.'; line = sql.line()) {
       if (line === undefined) sql.failCutOff();
+      // In COPY, a space at the end of a row is data, so it can't be removed.
+      if (line.trimEnd() === '\\.')
+        sql.fail('spaces were added to the ends of the lines: use the dump as pg_dump wrote it');
       if (table === undefined) continue;
       const cells = line.split('\t', columnsMax).map((each) => (each === '\\N' ? null : bytesOf(postgresText(each))));
       this.#add(table, columns, cells);

@@ -222,6 +222,12 @@ t.test('a feed in JSON that could be misread is refused', async (t) => {
   t.throws(() => makeUp('{"days": [{"date": '), /f is not valid JSON/);
 });
 
+t.test('a feed is read inside a code fence, and after comments', async (t) => {
+  const json = '[{ "date": "2030-01-01" }]';
+  const fenced = [json, ics('DTSTART:20300101'), '2030-01-01'].map((text) => `~~~text\n${text}\n~~~\n`);
+  for (const text of [...fenced, `// Holidays\n${json}`]) t.same(read(text).days, ['2030-01-01'], text);
+});
+
 t.test('a file in another format is refused with its first wrong word', async (t) => {
   t.throws(() => read('date,name\n2031-01-01,New Year'), /f:1: "date" is not a date/);
   t.throws(() => read('01-01,02-30\n03-01,03-02'), /f:1: "02-30" is not a date/);

@@ -100,6 +100,7 @@ t.test('a file that cannot be read is refused with the cause', async (t) => {
     ['xxl-job', ' \n', /is empty/],
     ['xxl-job', gzipSync(xxl), /f is not text/],
     ['xxl-job', xxl.slice(0, xxl.indexOf(',\n(3,2')), /line 25: .*cut off/],
+    ['quartz', sample('quartz.sql').toString().replaceAll('\n', ' \n'), /spaces were added to the ends/],
     ['xxl-job', xxl + xxl, /two rows with the id 1/],
     ['xxl-job', 'INSERT INTO xxl_job_info VALUES (1);', /order of the columns/],
     ['xxl-job', 'INSERT INTO xxl_job_info (id) VALUES (1, 2);', /2 values for 1 columns/],

@@ -1,5 +1,5 @@
 /** Removes what surrounds an export that was copied from a wiki or a chat: comments before it, and a code fence. */
-import { InputError } from '../../../text/input-error.js';
+import { InputError } from '../../text/input-error.js';
 
 const fenceLine = /^[ \t]*(?:```|~~~)/m;
 
