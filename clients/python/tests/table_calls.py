@@ -42,11 +42,16 @@ def parameters_of(method: Any) -> Iterator[str]:
             yield name
 
 
+def whole(item: Any) -> Any:
+    """An event's `repr` leaves fields out."""
+    return vars(item) if isinstance(item, taskd.RunEvent) else item
+
+
 async def completed(answer: Any) -> Any:
     if isinstance(answer, AsyncIterator):
-        return [each async for each in answer]
+        return [whole(each) async for each in answer]
     if isinstance(answer, Iterator):
-        return list(answer)
+        return [whole(each) for each in answer]
     return await answer if inspect.isawaitable(answer) else answer
 
 
