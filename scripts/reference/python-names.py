@@ -136,7 +136,7 @@ def members_of(found, used):
         for name, (doc, nodes) in members_in(constructor.body, of_self=True).items():
             given = [each.annotation for each in ast.walk(constructor.args) if getattr(each, "arg", None) == name]
             if isinstance(nodes[0], ast.Assign) and given and ast.unparse(nodes[0].value) == name:
-                nodes = [ast.AnnAssign(annotation=given[0])]
+                nodes = [ast.AnnAssign(target=ast.Name(name), annotation=given[0], simple=1)]
             own.setdefault(name, (doc, nodes))
         required = constructor.args.args[: -len(constructor.args.defaults) or None]
         if found not in exported or any(map(is_internal, module.found_in(*required).values())):
