@@ -47,6 +47,8 @@ for (const [where, sum] of Object.entries({ inline: summing(), 'in a thread': in
 
     const { id: wrong } = await client.submit(sum, { sum: 0 });
     await client.runs.signal(wrong, 'add', 'one');
-    t.match(await client.runs.result(wrong), { state: 'DEAD', error: /signal "add" don't match the schema/ });
+    await client.runs.signal(wrong, 'add', 5);
+    await client.runs.signal(wrong, 'stop', null);
+    t.match(await client.runs.result(wrong), { value: { total: 5 }, refusedSignals: 1 });
   });
 }
