@@ -42,6 +42,7 @@ export interface TypedJson {
 
 /** Throws INVALID, with the path of the part that is refused. `what` names the value. */
 export function toJson(value: unknown, what: string, classes: Classes, rules: LossRules): TypedJson {
+  if (isPlainScalar(value)) return { json: JSON.stringify(value), types: '', hasOnlyDates: true };
   const writer = new Writer(classes, rules);
   try {
     const tree = writer.write(value);

@@ -55,14 +55,14 @@ const { StepKind } = taskd;
 const taskCallNames = { ...submitNames, cancellable: true, keep: true, catchUp: true, ...undoNames } as const;
 
 export class Asks implements AskOwner {
-  readonly children: RestartChildren;
-  readonly verdict: Verdict<Ask>;
   /** Gets each request once it has its slot. It is called in the async context of the request. */
   onEntered: ((ask: Ask) => void) | undefined;
   readonly #shared: Shared;
   readonly #tries: StepTries;
   readonly #onAwaited: (ask: Ask) => void;
   readonly #names = new Set<string>();
+  #children: RestartChildren | undefined;
+  #verdict: Verdict<Ask> | undefined;
   /** The latest wait for each address, and for each signal the number of the waits for that signal alone. */
   #signalWaits: { readonly latest: Map<string, Ask>; readonly numbers: Map<string, number> } | undefined;
   #listWaits = 0;
@@ -76,8 +76,14 @@ export class Asks implements AskOwner {
     this.#shared = shared;
     this.#tries = tries;
     this.#onAwaited = onAwaited;
-    this.children = new RestartChildren(shared, this);
-    this.verdict = new Verdict(shared.core, shared.attempt);
+  }
+
+  get children(): RestartChildren {
+    return (this.#children ??= new RestartChildren(this.#shared, this));
+  }
+
+  get verdict(): Verdict<Ask> {
+    return (this.#verdict ??= new Verdict(this.#shared.core, this.#shared.attempt));
   }
 
   /**
