@@ -12,9 +12,11 @@ from collections.abc import Callable, Sequence
 from typing import Any, Literal, Protocol
 
 from ._errors import Interrupted, TaskdError
+from ._log_secrets import remove_secrets
 from ._model import Json
 
 logger = logging.getLogger("taskd")
+logger.addFilter(remove_secrets)
 
 _LINES_MAX = 10_000
 _LINE_LENGTH_MAX = 8_192
