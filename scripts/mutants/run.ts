@@ -30,11 +30,9 @@ import {
 import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants, suspensionMutants } from './clocks.js';
 import { consumeMutants, silenceMutants, slowReleaseMutants } from './consume.js';
-import { conversationMutants } from './conversations.js';
 import { deadlineMutants, rareDeadlineMutants } from './deadlines.js';
 import { debounceMutants } from './debounce.js';
 import { delayMutants } from './delay.js';
-import { deployMutants } from './deploys.js';
 import { detachedMutants } from './detached.js';
 import { erasureMutants } from './erasure.js';
 import { foldersMutants } from './folders.js';
@@ -47,10 +45,9 @@ import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
 import { lingeringMutants } from './lingering.js';
 import { logMutants } from './log.js';
-import { mailboxMutants } from './mailbox.js';
 import type { Mutant, MutantList } from './mutant.js';
 import { pauseMutants } from './pauses.js';
-import { paymentMutants, rarePaymentMutants } from './payments.js';
+import { rarePaymentMutants } from './payments.js';
 import { policiesMutants } from './policies.js';
 import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
@@ -60,15 +57,13 @@ import { growthMutants, leadersMutants, replicasMutants } from './replicas.js';
 import { restoreMutants } from './restore.js';
 import { schedulerCoreMutants } from './scheduler-core.js';
 import { schedulerOutagesMutants } from './scheduler-outages.js';
-import { simulations } from './simulations.js';
+import { simulations, togetherWorldMutants } from './simulations.js';
 import { splitMutants } from './split.js';
 import { standstillMutants } from './standstill.js';
 import { stepsMutants } from './steps.js';
 import { stopsMutants } from './stops.js';
 import { takeoverMutants } from './takeover.js';
-import { togetherMutants } from './together.js';
 import { topicsMutants } from './topics.js';
-import { undoMutants } from './undo.js';
 import { sparedUndoingMutants, summaryMutants } from './whole-work.js';
 import { wipeMutants } from './wipe.js';
 
@@ -112,12 +107,7 @@ const lists: readonly MutantList[] = [
   batchMutants,
   outputMutants,
   stepsMutants,
-  ...togetherMutants,
-  ...mailboxMutants,
-  ...undoMutants,
-  ...deployMutants,
-  ...conversationMutants,
-  ...paymentMutants,
+  ...togetherWorldMutants,
   rarePaymentMutants,
   policiesMutants,
   badWorkersMutants,

@@ -17,9 +17,20 @@ import { worlds } from '../../test/sim/worlds.js';
 import { conversationMutants } from './conversations.js';
 import { deployMutants } from './deploys.js';
 import { mailboxMutants } from './mailbox.js';
+import type { MutantList } from './mutant.js';
 import { paymentMutants } from './payments.js';
 import { togetherMutants } from './together.js';
 import { undoMutants } from './undo.js';
+
+/** Each of these names the features of the world `together` that catch it. */
+export const togetherWorldMutants: readonly MutantList[] = [
+  ...togetherMutants,
+  ...mailboxMutants,
+  ...undoMutants,
+  ...deployMutants,
+  ...conversationMutants,
+  ...paymentMutants,
+];
 
 /** Runs one seed. Resolves with what went wrong, or with undefined. */
 export type Simulation = (seed: number) => Promise<string | undefined>;
@@ -38,14 +49,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['budgets-throttles', budgetsWith('budgets', 'plain runs', 'splits')],
   ['budgets-batches', budgetsWith('batches')],
   ['budgets-output', budgetsWith('output')],
-  ...[
-    ...togetherMutants,
-    ...mailboxMutants,
-    ...undoMutants,
-    ...deployMutants,
-    ...conversationMutants,
-    ...paymentMutants,
-  ].map(({ simulation }) => [simulation, togetherWith(simulation)] as const),
+  ...togetherWorldMutants.map(({ simulation }) => [simulation, togetherWith(simulation)] as const),
   ['budgets-tests', testsIn('roles/scheduler/core/budgets/budgets.test.js')],
   ['deadlines-tests', testsIn('roles/scheduler/core/start-deadlines.test.js')],
   ['payments-tests', testsIn('roles/scheduler/core/budgets/payments.test.js')],
