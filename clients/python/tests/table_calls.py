@@ -42,16 +42,18 @@ def parameters_of(method: Any) -> Iterator[str]:
             yield name
 
 
-def whole(item: Any) -> Any:
+def whole(answer: Any) -> Any:
     """An event's `repr` leaves fields out."""
-    return vars(item) if isinstance(item, taskd.RunEvent) else item
+    if isinstance(answer, list):
+        return [vars(each) if isinstance(each, taskd.RunEvent) else each for each in answer]
+    return answer
 
 
 async def completed(answer: Any) -> Any:
     if isinstance(answer, AsyncIterator):
-        return [whole(each) async for each in answer]
+        return [each async for each in answer]
     if isinstance(answer, Iterator):
-        return [whole(each) for each in answer]
+        return list(answer)
     return await answer if inspect.isawaitable(answer) else answer
 
 
@@ -66,7 +68,7 @@ async def main(client: str, url: str) -> None:
         try:
             if undeclared := keywords.keys() - declared:
                 raise TypeError(f"the types of {name} lack {undeclared}")
-            outcome = {"answer": repr(await completed(methods[name](*args, **keywords)))}
+            outcome = {"answer": repr(whole(await completed(methods[name](*args, **keywords))))}
         except Exception as error:
             outcome = {"error": repr(error)}
         print(json.dumps(outcome), flush=True)
