@@ -23,7 +23,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { locateCgroups } from '../../src/runtime/cgroups.js';
 import { task, Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { freePort, Program, root } from '../support/programs.js';

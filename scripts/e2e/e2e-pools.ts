@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { TaskdClient } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { Worker } from '../../src/worker/worker.js';
 import { freePort, startTaskd } from '../support/programs.js';
 

@@ -1,7 +1,7 @@
 /** For each record type that grows the state: a load that makes a server store it. See e2e-memory.ts. */
 
 import type { TaskdClient } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import type { TaskSettings } from '../../src/model/declared-task.js';
 import type { GrowingType } from '../../src/model/state-growth.js';
 import { type ProcessorContext, Throttled, type WorkerOptions } from '../../src/worker/worker.js';

@@ -178,7 +178,7 @@ export type {
   TaskMapOptions,
 } from './jobs/runs.js';
 export type { KeyedRun, ReplyOptions, SignalOptions, TaskSignalOptions } from './jobs/signal-message.js';
-export { SubmitManyFailed } from './jobs/submit-many.js';
+export { SubmitManyFailed } from './jobs/submit-outcomes.js';
 export type { DeclaredSettings, TaskInfo, TaskListOptions, TaskWorker } from './jobs/task-list.js';
 export { RunFailed } from './jobs/task-runs.js';
 export type { SentSignal, SignalArguments } from './jobs/task-signals.js';

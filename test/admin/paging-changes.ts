@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Selection } from '../../src/client/jobs/bulk.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import type { Run } from '../../src/model/run.js';
 import { range } from '../roles/scheduler/policy-world.js';
 import { follow, type Json } from '../support/paging-rig.js';

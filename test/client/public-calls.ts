@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { digestBytes, digestOf, formatDigest } from '../../src/base/digest.js';
 import { TaskdClient, type TaskdError, type TopicProducer } from '../../src/client/client.js';
 import { connect } from '../../src/client/client-network.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { fixedBrokers, TopicDirectory } from '../../src/link/topic-directory.js';
 import { delayedIdText } from '../../src/model/delay-level.js';
 import { RpcServer } from '../../src/net/rpc/server.js';

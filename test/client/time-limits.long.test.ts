@@ -1,7 +1,7 @@
 /** Every public call ends at its time limit. `docs/reference/rules/call-time-limits.md` lists the limits. */
 
 import { ErrorCode } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { elapse } from '../../src/runtime/waiting.js';
 import t from '../support/tap.js';
 import { app, type Calls, Cluster, chosen, fixed, last, record, work } from './public-calls.js';

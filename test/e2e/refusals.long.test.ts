@@ -13,7 +13,7 @@ import { runProgram } from '../../scripts/support/programs.js';
 import { runArgumentsBytesMax } from '../../src/base/limits.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { Outbox } from '../../src/client/outbox/outbox.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
 import { RunCreator } from '../../src/roles/scheduler/core/runs/run-creator.js';

@@ -10,7 +10,7 @@
 import { MetricSet } from '../../src/base/counters.js';
 import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import type { Address } from '../../src/runtime/net.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';

@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { z as z3 } from 'zod/v3';
 import { ErrorCode, RunFailed } from '../../src/client/client.js';
-import { outcomesOf } from '../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type DeclaredTask, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import { onStage, Peak, range, type Stage } from '../roles/scheduler/policy-world.js';

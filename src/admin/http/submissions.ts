@@ -1,5 +1,5 @@
 /** Submits runs that are given as JSON, for the HTTP API and for `taskctl runs submit-many`. */
-import { outcomesOf } from '../../client/jobs/submit-many.js';
+import { outcomesOf } from '../../client/jobs/submit-outcomes.js';
 import type { Submission } from '../../model/job-definition.js';
 import type { Submitted } from '../../model/run.js';
 import type { ControlClient } from '../operations/control-client.js';

@@ -86,7 +86,8 @@ import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 import { type KeyedRun, type ReplyOptions, replyNames, type SignalOptions, signalNames } from './signal-message.js';
 import { Signals } from './signals.js';
-import { allStored, checkManyRuns, submitMany } from './submit-many.js';
+import { checkManyRuns, submitMany } from './submit-many.js';
+import { allStored } from './submit-outcomes.js';
 import { Submitter } from './submitter.js';
 
 interface ByHand {

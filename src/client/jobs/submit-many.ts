@@ -4,56 +4,18 @@
  * at a time, so that the client encodes one while the broker stores the other.
  */
 import { ErrorCode, invalid, isTaskdError, mayRepeat, Retry, TaskdError } from '../../base/errors.js';
-import { shown } from '../../base/options.js';
-import { shareErrorClass } from '../../base/package-copies.js';
 import type { App } from '../../link/schedulers.js';
 import type { Submitted } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { type Paging, pageSize } from '../../runtime/paging.js';
+import type { Outcome } from './submit-outcomes.js';
 
 /** Maximum number of runs in one call of `runs.submitMany`. */
 export const manyRunsMax = 100_000;
 const windowRunsMax = 1_000;
 const windowBytesMax = 4 * 1024 * 1024;
 
-export type Outcome = PromiseSettledResult<Submitted>;
 type Window = (Outcome | Promise<Outcome | Outcome[]>)[];
-
-/** `submitMany` rejects with this error unless it knows that all runs are stored. Its `cause` is the first run's error. */
-export class SubmitManyFailed extends Error {
-  override readonly name = 'SubmitManyFailed';
-  /** An outcome for each run, in the order given, in the form of `Promise.allSettled`. */
-  declare readonly outcomes: PromiseSettledResult<Submitted>[];
-
-  /** @internal */
-  constructor(outcomes: Outcome[], first: number) {
-    const cause: unknown = (outcomes[first] as PromiseRejectedResult).reason;
-    const stored = outcomes.filter(({ status }) => status === 'fulfilled').length;
-    super(
-      `${stored} of ${outcomes.length} runs are stored, and this error's "outcomes" says which. ` +
-        `The run at index ${first} has failed: ${cause instanceof Error ? cause.message : shown(cause)}`,
-      { cause },
-    );
-    // Not enumerable, so that a log or a run's error doesn't list 100,000 outcomes.
-    Object.defineProperty(this, 'outcomes', { value: outcomes });
-  }
-}
-shareErrorClass('SubmitManyFailed', SubmitManyFailed);
-
-/** Throws `SubmitManyFailed` if an outcome is a failure. */
-export function allStored(outcomes: Outcome[]): Outcome[] {
-  const first = outcomes.findIndex(({ status }) => status === 'rejected');
-  if (first >= 0) throw new SubmitManyFailed(outcomes, first);
-  return outcomes;
-}
-
-/** The outcomes of a call of `submitMany`, also if some are failures. */
-export function outcomesOf(submitting: Promise<Outcome[]>): Promise<Outcome[]> {
-  return submitting.catch((error: unknown) => {
-    if (error instanceof SubmitManyFailed) return error.outcomes;
-    throw error;
-  });
-}
 
 /** A record that has its place in the order of the log. */
 export interface Queued {

@@ -22,7 +22,8 @@ import type { RunSources } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
 import { keyTaken, type SharedKeyWarnings } from './shared-keys.js';
 import { Spreader } from './spreader.js';
-import type { Outcome, Queued, RunQueue } from './submit-many.js';
+import type { Queued, RunQueue } from './submit-many.js';
+import type { Outcome } from './submit-outcomes.js';
 
 /** Maximum number of `runs.map` items that are written concurrently. */
 const itemsInFlightMax = 2_000;

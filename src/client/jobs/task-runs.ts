@@ -23,7 +23,8 @@ import { noClasses } from '../../model/values/classes.js';
 import type { Decoding, KnownClasses } from './known-classes.js';
 import type { Runs } from './runs.js';
 import { keyTaken } from './shared-keys.js';
-import { allStored, checkManyRuns, type Outcome, outcomesOf } from './submit-many.js';
+import { checkManyRuns } from './submit-many.js';
+import { allStored, type Outcome, outcomesOf } from './submit-outcomes.js';
 
 /** `client.run` rejects with this error if the run ends without a result. */
 export class RunFailed extends Error {

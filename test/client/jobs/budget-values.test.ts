@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-outcomes.js';
 import { ownValuesPageMax } from '../../../src/model/budget-rules.js';
 import { type ProcessorContext, Throttled } from '../../../src/worker/worker.js';
 import { onStage, Peak, range } from '../../roles/scheduler/policy-world.js';

@@ -1,5 +1,5 @@
 import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
-import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-outcomes.js';
 import { parseRunId } from '../../../src/model/run-id.js';
 import { onStage, range } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { ErrorCode } from '../../../src/base/errors.js';
-import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-outcomes.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { task } from '../../../src/worker/task.js';
 import t from '../../support/tap.js';

@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../src/base/errors.js';
-import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-outcomes.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 import { criticalMib, fullMib, withBacklog } from './memory-world.js';

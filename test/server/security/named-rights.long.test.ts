@@ -7,7 +7,7 @@ import { appOwners } from '../../../src/admin/operations/apps.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
-import { outcomesOf } from '../../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../../src/client/jobs/submit-outcomes.js';
 import { formatConnectionString } from '../../../src/discovery/connection-string.js';
 import { control } from '../../../src/programs/taskctl/control.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';

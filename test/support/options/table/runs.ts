@@ -1,5 +1,5 @@
 /** The operations that submit runs, or work on one run. */
-import { outcomesOf } from '../../../../src/client/jobs/submit-many.js';
+import { outcomesOf } from '../../../../src/client/jobs/submit-outcomes.js';
 import { except, mentions, no, type Operation, omits, type Row, type Rows, within } from '../row.js';
 import { budget, deadRun, succeededRun, waitingRun } from './hooks.js';
 import { args, labels, notInPython, pagesItself, payload, traceparent } from './samples.js';
