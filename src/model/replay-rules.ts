@@ -84,8 +84,10 @@ export const replayRulesStopping = 32;
 export const replayRulesDeploys = 33;
 /** Code can cancel a part, a signal can be about one wait or be set aside, and output counts from the last restart. */
 export const replayRulesConversations = 34;
+/** A key belongs to one task and reaches runs by name, a declaration brings its schedule, and old fires aren't mixed. */
+export const replayRulesDefaults = 35;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
 export const replayRulesFloor: number = replayRulesCentre;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesConversations;
+export const replayRulesNewest: number = replayRulesDefaults;
