@@ -79,7 +79,7 @@ export type Dialect = 'cron' | 'quartz' | 'spring';
 export interface JobDefinition extends Work, JobAbout, JobPolicy<number | DateLike> {
   /** A cron expression of 5 or 6 fields. A job without any schedule runs only when `jobs.run` is called. */
   readonly cron?: string;
-  /** Syntax of `cron`. Default 'cron', with a warning if Spring would read the expression differently. */
+  /** Syntax of `cron`. Default 'cron'. Required for a new expression that Spring would read differently. */
   readonly dialect?: Dialect;
   /** IANA time zone in which `cron` is evaluated. Default UTC. */
   readonly zone?: string;
@@ -362,6 +362,7 @@ export function jobPut(
     cron,
     zone,
     dialect: format1 in job ? taskd.CronDialect.CRON_DIALECT_FORMAT_1 : dialects[dialect]!,
+    ...(cron !== '' && job.dialect === undefined && { isDialectUnnamed: true }),
     paused: job.paused ?? false,
     expectedVersion: job.expectedVersion ?? null,
     policy: runPolicyOf(job, 'job'),

@@ -1,15 +1,13 @@
-/** Warnings for the author of a job. The job doesn't store them, or whether its dialect was named. */
+/** Warnings for the author of a job. The job doesn't store them. */
 
-import { dialectWarning, weekendWarning } from '../timer/cron-warnings.js';
+import { weekendWarning } from '../timer/cron-warnings.js';
 import type { JobDefinition } from './job-definition.js';
 
 type Schedule = Pick<JobDefinition, 'cron' | 'dialect' | 'onlyWorkdays' | 'calendars'>;
 
 /** Returns '' if there is nothing to warn about. @internal */
 export function scheduleWarning({ cron, dialect, onlyWorkdays, calendars }: Schedule): string {
-  if (!cron) return '';
-  const ofDialect = dialect === undefined ? dialectWarning(cron) : '';
-  return ofDialect || (onlyWorkdays && calendars?.length ? weekendWarning(cron, dialect ?? 'cron') : '');
+  return cron && onlyWorkdays && calendars?.length ? weekendWarning(cron, dialect ?? 'cron') : '';
 }
 
 /** The warnings about several jobs, each with its job's name. @internal */

@@ -2,6 +2,7 @@
 
 import { isTaskdError } from '../base/errors.js';
 import { CronFields, type CronRules } from './cron-fields.js';
+import type { CronDialect } from './cron-plan.js';
 import { readCron, weekdayNames } from './cron-reader.js';
 import { splitCron } from './cron-text.js';
 
@@ -20,10 +21,16 @@ function tryRead(expression: string, dialect: Dialect): CronRules | undefined {
 }
 
 /**
- * Returns a warning if the dialects `cron` and `spring` both accept the expression, and give it different fires.
- * Otherwise returns ''. Quartz needs no warning, because `cron` refuses what Quartz would read differently.
+ * Says why the expression needs a named dialect, or returns ''. It needs one if `cron` and `spring` both accept it, and
+ * give it different fires. Quartz needs no check, because `cron` refuses what Quartz would read differently.
+ *
+ * `stored` is the job's schedule so far. A job that has the expression as `cron` would read it may keep it.
  */
-export function dialectWarning(expression: string): string {
+export function ambiguity(
+  expression: string,
+  stored?: { readonly cron: string; readonly dialect: CronDialect },
+): string {
+  if (stored?.cron === expression && (stored.dialect === 'cron' || stored.dialect === 'format-1')) return '';
   const spring = tryRead(expression, 'spring');
   const cron = spring && tryRead(expression, 'cron');
   if (spring === undefined || cron === undefined || new CronFields(cron).equals(new CronFields(spring))) return '';
@@ -34,8 +41,8 @@ export function dialectWarning(expression: string): string {
   });
   const cause =
     here === there
-      ? 'it fires on days that match either day field, as in crontab, but Spring fires only on days that match both'
-      : `day-of-week "${weekdays}" is ${here} here, as in crontab, but ${there} in Spring`;
+      ? 'crontab fires on days that match either day field, but Spring fires only on days that match both'
+      : `day-of-week "${weekdays}" is ${here} in crontab, but ${there} in Spring`;
   const remedy = "name the dialect that you mean: spring or cron, as in --dialect spring or dialect: 'spring'";
   return `cron "${expression}": ${cause}; ${remedy}`;
 }

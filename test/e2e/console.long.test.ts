@@ -157,6 +157,8 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await shown(page, /cron "61 \* \* \* \*"/);
   await page.getByLabel('Cron expression').fill('0 0 8 1-7 * MON');
   await shown(page, /Spring fires only on days that match both/);
+  await page.getByLabel('Syntax').selectOption('cron');
+  await page.locator('.fires').waitFor();
   await page.getByLabel('Cron expression').fill('0 8 * * 1');
   await page.getByLabel('Time zone').fill('Europe/Berlin');
   await shown(page, / 08:00:00 Mon$/);

@@ -165,19 +165,36 @@ def test_a_sync_names_a_lost_schedule(client: taskd.Client, app: str, caplog: py
     assert client.sync_jobs(app, later, set="web", prune=True) == taskd.Synced([], [], [], ["send"])
 
 
-def test_an_ambiguous_schedule_is_logged(
-    server: Taskd, client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_an_ambiguous_schedule_needs_a_dialect(server: Taskd, client: taskd.Client, app: str) -> None:
     cron = "0 0 9 1-7 1 MON"
     job = client.put_job(app, "named", "p", cron=cron, dialect="spring", only_workdays=True, paused=True)
     assert (job.dialect, job.only_workdays, job.warning) == ("spring", True, None)
-    assert "Spring" in (client.put_job(app, "plain", "p", cron=cron, paused=True).warning or "")
-    client.update_job(app, "plain", cron=cron)
+    client.put_job(app, "plain", "p", cron=YEARLY)
     worker = taskd.Worker(app, url=server.url, job_set="web")
     worker.task(send, cron=cron, arguments="ops")
+    stores: list[Callable[[], object]] = [
+        lambda: client.put_job(app, "plain", "p", cron=cron),
+        lambda: client.update_job(app, "plain", cron=cron),
+        lambda: client.sync_jobs(app, worker.tasks, set="web"),
+        worker.__enter__,
+    ]
+    for store in stores:
+        with pytest.raises(taskd.TaskdError, match="name the dialect"):
+            store()
+
+
+def test_a_doubtful_schedule_is_logged(
+    server: Taskd, client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    server.put(f"/apps/{app}/calendars/cn", {"days": ["2040-01-02"]})
+    cron = "0 9 * 1 MON-FRI"
+    assert client.put_job(app, "plain", "p", cron=cron, only_workdays=True, calendars=["cn"], paused=True).warning
+    client.update_job(app, "plain", cron=cron)
+    worker = taskd.Worker(app, url=server.url, job_set="web")
+    worker.task(send, cron=cron, only_workdays=True, calendars=["cn"], arguments="ops")
     assert len(client.sync_jobs(app, worker.tasks, set="web").warnings) == 1
     with worker:
-        assert caplog.text.count("name the dialect") == 4
+        assert caplog.text.count("working weekend") == 4
 
 
 def test_the_list_shows_outdated_workers(server: Taskd, client: taskd.Client, app: str) -> None:

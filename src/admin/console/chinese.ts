@@ -453,6 +453,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   triggerAfterNote: '自上次触发以来，这些任务全部成功后，此任务才会触发。',
   triggerNoneNote: '任务仅在手动或由程序启动时运行。',
   savedWithWarning: '任务已保存，但请注意：',
+  dialectDefault: '默认（cron）',
   dialectCron: 'cron',
   dialectQuartz: 'Quartz',
   dialectSpring: 'Spring',

@@ -457,6 +457,7 @@ export const english = {
   triggerAfterNote: 'The job fires when each of these jobs has succeeded since its last fire.',
   triggerNoneNote: 'The job runs only when you or a program start it.',
   savedWithWarning: 'The job is saved, with a warning:',
+  dialectDefault: 'Default (cron)',
   dialectCron: 'cron',
   dialectQuartz: 'Quartz',
   dialectSpring: 'Spring',

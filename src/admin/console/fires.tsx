@@ -14,14 +14,17 @@ const quietMs = 250;
 interface FiresProps {
   readonly app: string;
   readonly fields: Fields;
+  /** What the job has now. */
+  readonly before: Fields;
 }
 
 /** Shows the next fire times of a form's cron expression, or the error if the server rejects its schedule. */
-export function Fires({ app, fields }: FiresProps): VNode {
-  const [cron, zone, { dialect, onlyWorkdays }] = [fields.cron.trim(), fields.zone.trim(), fields];
+export function Fires({ app, fields, before }: FiresProps): VNode {
+  const [cron, zone, { onlyWorkdays }] = [fields.cron.trim(), fields.zone.trim(), fields];
   const calendars = (parseField('calendars', fields.calendars) ?? []) as string[];
-  // The form has `cron` before the user chooses, so that dialect doesn't count as named.
-  const query = { cron, zone, dialect: dialect === 'cron' ? '' : dialect, onlyWorkdays };
+  // A job may keep its expression without naming a dialect.
+  const dialect = fields.dialect || (cron === before.cron && before.dialect === '' ? 'cron' : '');
+  const query = { cron, zone, dialect, onlyWorkdays };
   const path = pathOf(['fires'], calendars.length > 0 && app !== '' ? { ...query, app, calendars } : query);
   const [answer, setAnswer] = useState<Partial<FireList> & { zone?: string; cron?: string; problem?: string }>({});
   useEffect(() => {
@@ -49,7 +52,7 @@ export function Fires({ app, fields }: FiresProps): VNode {
   if (answer.fires.length === 0) return <p class="problem">{text('noFires')}</p>;
   return (
     <section class="fires">
-      <p class="words">{cronInWords(answer.cron!, dialect as CronDialect)}</p>
+      <p class="words">{cronInWords(answer.cron!, (dialect || 'cron') as CronDialect)}</p>
       {answer.warning !== undefined && <p class="why">{messageText(answer.warning)}</p>}
       <h2>{text('fires')}</h2>
       <ol>

@@ -187,7 +187,7 @@ export function JobForm({ app, job: loaded }: { app: string; job?: Job }): VNode
             dialect={fields.dialect}
             onChoose={(cron) => setFields((old) => ({ ...old, cron }))}
           />
-          <Fires app={names.app} fields={fields} />
+          <Fires app={names.app} fields={fields} before={before} />
         </>
       )}
       {(trigger === 'everyMs' || trigger === 'afterEndMs') && row([trigger, 'zone'])}

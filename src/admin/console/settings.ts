@@ -194,6 +194,7 @@ const extras: Readonly<Partial<Record<SettingName, Partial<Setting>>>> = {
   delaysMs: { hint: 'delaysNote' },
   timeoutMs: { hint: 'noTimeout' },
   cron: { example: '0 3 * * *' },
+  dialect: { choices: { '': 'dialectDefault', cron: 'dialectCron', quartz: 'dialectQuartz', spring: 'dialectSpring' } },
   everyMs: { example: '15m' },
   afterEndMs: { example: '30s' },
   afterWithinMs: { hint: 'noLimit' },
@@ -300,7 +301,8 @@ export function fieldsOf(values: Partial<Job>): Fields {
   return {
     ...(Object.fromEntries(settingNames.map((name) => [name, textOf(name)])) as Fields),
     attemptsMax: String(values.attemptsMax || ''),
-    dialect: values.dialect === 'format-1' ? 'cron' : (values.dialect ?? 'cron'),
+    // For a new expression, `cron` counts as named only if the user chooses it.
+    dialect: values.dialect === 'quartz' || values.dialect === 'spring' ? values.dialect : '',
     priority: String(values.priority ?? 0),
   };
 }

@@ -221,7 +221,12 @@ const jobShape = {
     .optional()
     .describe('A cron expression. A job has at most one of cron, everyMs, afterEndMs and after'),
   zone: text.nullable().optional().describe('IANA time zone of the cron expression and of the calendars. Default UTC'),
-  dialect: cronDialect.nullable().optional().describe('Syntax of the cron expression. Default cron'),
+  dialect: cronDialect
+    .nullable()
+    .optional()
+    .describe(
+      'Syntax of the cron expression. Default cron. Required for a new expression that Spring would read differently',
+    ),
   ...nullable<JobPolicyJson>(jobPolicy),
   paused: z.boolean().optional().describe('True: the job does not fire'),
   expectedVersion: z

@@ -16,7 +16,6 @@ import {
 } from '../../model/job-definition.js';
 import { encodePayload, type Payload, type PayloadCodec } from '../../model/payload.js';
 import { type JobPolicy, policyOf, type RunPolicy } from '../../model/policy.js';
-import { scheduleWarning } from '../../model/schedule-warning.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from '../../model/tasks.js';
@@ -132,13 +131,6 @@ export async function changedToTask(
   return withDialect(job, change, await jobWithTask(job.app, task, ownPart(changedSettings(job, change)), codec));
 }
 
-/** The warning about the schedule of `changed`. For a new expression, the dialect `cron` counts only if `change` names it. */
-export function changeWarning(change: DefinitionChange, changed: JobDefinition): string {
-  const { dialect, ...unnamed } = changed;
-  const isUnnamed = change.cron !== undefined && change.dialect === undefined && dialect === 'cron';
-  return scheduleWarning(isUnnamed ? unnamed : changed);
-}
-
 function changedSettings(shown: Job, change: DefinitionChange): JobDefinition {
   const job = { ...storedJob(shown), arguments: shown.arguments };
   const { attemptsMax, delaysMs } = job;
@@ -148,7 +140,8 @@ function changedSettings(shown: Job, change: DefinitionChange): JobDefinition {
     processor: job.processor,
     ...(change.arguments === undefined && change.argumentsArtifact === undefined ? argumentsOf(job) : {}),
     cron: job.cron,
-    dialect: job.dialect === 'format-1' ? 'cron' : job.dialect,
+    // `cron` may be only the default, so it doesn't count as named for a new expression.
+    ...((job.dialect === 'quartz' || job.dialect === 'spring') && { dialect: job.dialect }),
     zone: job.zone,
     retry: { ...(attemptsMax === 0 ? {} : { attemptsMax }), ...(delaysMs.length === 0 ? {} : { delaysMs }) },
     timeoutMs: job.timeoutMs,

@@ -169,7 +169,7 @@ function isSame(declared: taskd.JobPut.$Properties, job: Job): boolean {
   return Buffer.compare(comparable(declared), comparable(stored)) === 0;
 }
 
-function comparable({ retry, ...record }: taskd.JobPut.$Properties): Uint8Array {
+function comparable({ retry, isDialectUnnamed: _, ...record }: taskd.JobPut.$Properties): Uint8Array {
   const explicit = { attemptsMax: retry?.attemptsMax || attemptsDefault, delaysMs: retry?.delaysMs ?? [] };
   return taskd.JobPut.encode({ ...record, retry: explicit, paused: false, expectedVersion: null }).finish();
 }

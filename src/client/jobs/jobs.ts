@@ -31,7 +31,6 @@ import type { Controls } from './controls.js';
 import {
   changedJob,
   changedToTask,
-  changeWarning,
   type JobChange,
   type JobChangeFor,
   jobChange,
@@ -137,7 +136,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Creates a job or replaces its definition. Omitted settings get their defaults, but a job that was paused by `pause`
-   * stays paused. Rejects with INVALID if the cron expression or time zone is invalid, and with CONFLICT if the job's
+   * stays paused. Rejects with INVALID if the cron expression or time zone is invalid, or needs a `dialect`, and with CONFLICT if the job's
    * version is not `expectedVersion`. If the schedule may not mean what you meant, the call logs a warning, and returns it
    * in the job's `warning`.
    *
@@ -292,7 +291,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
         try {
           const changed = task ? await changedToTask(job, definition, task, this.#codec) : changedJob(job, definition);
           const record = jobPut(0, name, changed, this.#codec);
-          warning = changeWarning(definition, changed);
+          warning = scheduleWarning(changed);
           return await this.#put(app, name, { ...record, isPausedCopied: true }, deadline);
         } catch (error) {
           if (!isTaskdError(error, ErrorCode.CONFLICT) || tries === updateTriesMax) throw error;

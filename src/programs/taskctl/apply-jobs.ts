@@ -13,6 +13,7 @@ import { policyOf } from '../../model/policy.js';
 import { splitPayload } from '../../model/values/trailer.js';
 import { withOrigins } from '../../model/work-origins.js';
 import { planCron } from '../../timer/cron-plan.js';
+import { ambiguity } from '../../timer/cron-warnings.js';
 import { ExitCode, exitCodeOf } from '../exit-codes.js';
 import type { JobFileEntry } from './job-file.js';
 import { type JobAddress, jobKey, upstreamFirst, upstreamOf } from './job-order.js';
@@ -93,6 +94,8 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
   }
   if (cron === undefined) checkZone(zone);
   else planCron(cron, zone, job.dialect ?? 'cron');
+  const problem = cron !== undefined && job.dialect === undefined ? ambiguity(cron, before) : '';
+  if (problem !== '') throw new TaskdError(ErrorCode.INVALID, problem);
   return { ...step, apply: () => client.jobs.put(app, name, { ...job, processor }) };
 }
 

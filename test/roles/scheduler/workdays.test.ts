@@ -86,7 +86,7 @@ t.test('a job keeps the dialect spring and onlyWorkdays through changes, syncs a
     t.equal(await daysOf(client, settings), '7');
     const { version } = await jobs.get('a', 'j');
     t.match(await jobs.update('a', 'j', { priority: 1 }), settings);
-    t.match(await jobs.update('a', 'j', { dialect: null }), { dialect: 'cron' });
+    t.match(await jobs.update('a', 'j', { dialect: 'cron' }), { dialect: 'cron' });
     t.match(await jobs.restore('a', 'j', version), settings);
     const tasks = [task({ app: 'a', name: 'monthly', ...settings })];
     await jobs.sync('a', tasks);

@@ -14,6 +14,7 @@ import { rawJobJson } from '../../../text/job-views.js';
 import { onAllowedDays } from '../../../timer/allowed-days.js';
 import { Calendar } from '../../../timer/calendar.js';
 import { planCron } from '../../../timer/cron-plan.js';
+import { ambiguity } from '../../../timer/cron-warnings.js';
 import { keepTypes, keepTypesOfRun, payloadIn } from '../given-payload.js';
 import { instant } from '../instant-shape.js';
 import { namedObject } from '../named-shapes.js';
@@ -234,7 +235,7 @@ export const jobRoutes: readonly Route[] = [
     query: z.strictObject({
       cron: z.string(),
       zone: z.string().default('UTC'),
-      dialect: cronDialect.optional().describe('Default cron'),
+      dialect: cronDialect.optional().describe('As in a job'),
       onlyWorkdays: z.enum(['true', 'false']).optional().describe('As in a job'),
       calendars: z.array(z.string()).max(catalogue.calendars.max!).optional().describe('As in a job; may be repeated'),
       app: z.string().optional().describe('The app that has the calendars'),
@@ -247,6 +248,8 @@ export const jobRoutes: readonly Route[] = [
     }),
     handle: async ({ client, query: { cron, zone, dialect, count, app, calendars: names = [], ...query } }) => {
       const times = planCron(cron, zone, dialect ?? 'cron');
+      const problem = dialect === undefined ? ambiguity(cron) : '';
+      if (problem !== '') throw invalid(problem);
       if (names.length > 0 && app === undefined) throw invalid('calendars belong to an app: add "app"');
       const lists = await Promise.all(names.map((name) => client.calendars.describe(app!, name)));
       const calendars = lists.map(

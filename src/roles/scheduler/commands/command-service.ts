@@ -174,7 +174,7 @@ export class CommandService {
         const job = put.name!;
         const prepared = await this.#forApp(request, call, true, RecordType.JOB_PUT, (appId, shard) => {
           const dialect = dialectFor(put, driverOf(shard).core.views.job(appId, job));
-          return taskd.JobPut.encode({ ...put, appId, dialect }).finish();
+          return taskd.JobPut.encode({ ...put, appId, dialect, isDialectUnnamed: !put.dialect }).finish();
         });
         return { ...prepared, job };
       }

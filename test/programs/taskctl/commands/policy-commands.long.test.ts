@@ -426,8 +426,11 @@ t.test('working days come from feeds, and survive an export of the calendar and 
     t.same(out.match(/^\w{3}(?= 2030)/gm), ['Thu', 'Sat', 'Mon']);
     t.match((await taskctl(stage, 'calendars ls a')).out, /WORKDAYS.*\ncn +1 +1 +j$/m);
 
-    writeFileSync(saved!, '- { app: a, name: k, processor: p, cron: "0 0 9 1-7 * MON" }');
-    t.match((await taskctl(stage, `jobs put --file ${saved}`)).err, /WARNING: a\/k: cron .* --dialect spring/);
+    const weekdays = '- { app: a, name: k, processor: p, cron: "0 9 * * 1-5", calendars: [cn], onlyWorkdays: true }\n';
+    writeFileSync(saved!, `${weekdays}- { app: a, name: l, processor: p, cron: "0 0 9 1-7 * MON" }`);
+    t.match((await taskctl(stage, `jobs put --file ${saved}`)).err, /--dialect spring.*nothing was changed/s);
+    writeFileSync(saved!, weekdays);
+    t.match((await taskctl(stage, `jobs put --file ${saved}`)).err, /WARNING: a\/k: cron .* working weekend/);
   });
 });
 

@@ -463,7 +463,7 @@ t.test('nothing is left of a run and a removed job with all their settings', (t)
     ...fullSettings,
     ...{ name: 'j', description: secret, owner: secret, externalId: secret, jobPolicy: { sharedWith: [secret] } },
     ...{ cron: '', zone: '', dialect: 0, paused: false, expectedVersion: null },
-    ...{ isPausedCopied: false, knowsLabels: true, knowsRules: 0 },
+    ...{ isPausedCopied: false, isDialectUnnamed: false, knowsLabels: true, knowsRules: 0 },
   };
   for (const isWholeApp of [false, true]) {
     const h = new Shard();

@@ -11,6 +11,7 @@ import { areOfCodec } from '../../../../model/values/detached.js';
 import { splitPayload } from '../../../../model/values/trailer.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { planCron } from '../../../../timer/cron-plan.js';
+import { ambiguity } from '../../../../timer/cron-warnings.js';
 import { runSpec } from '../runs/retry-policy.js';
 import type { Tables } from '../shard-state.js';
 import { returnMs } from './job-batches.js';
@@ -254,7 +255,12 @@ export class JobPlanner {
         ErrorCode.INVALID,
         `this client is older than ${ownRelease.name}, and would change the job's large arguments: upgrade it`,
       );
-    const problem = putProblem(put) || aboutProblem(put) || newNames(job, put) || this.#policyProblem(job, put);
+    const problem =
+      putProblem(put) ||
+      aboutProblem(put) ||
+      newNames(job, put) ||
+      dialectProblem(job, put) ||
+      this.#policyProblem(job, put);
     if (problem !== '') return refuse(ErrorCode.INVALID, problem);
     const plan = hasDialects ? this.#firstOf(job, put, wallMs) : this.#firstByOldRules(job, put, wallMs);
     return plan.accepted && (put.paused || (hasDialects && job.isHeld)) ? { ...plan, nextFireMs: undefined } : plan;
@@ -373,6 +379,11 @@ function putProblem(put: taskd.JobPut): string {
   if (put.priority > priorityMax) return `priority ${put.priority} is outside the range 0 to ${priorityMax}`;
   const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();
   return runSpec(retry, put.timeoutMs).problem;
+}
+
+function dialectProblem(job: Job, { cron, isDialectUnnamed }: taskd.JobPut): string {
+  if (!isDialectUnnamed) return '';
+  return ambiguity(cron, job.isInForce ? { cron: job.put!.cron, dialect: dialectNames[job.dialect] } : undefined);
 }
 
 function dropsAllowFailures(job: Job, { knowsRules, expectedVersion, policy }: taskd.JobPut): boolean {

@@ -492,6 +492,7 @@ export class JobTable {
     knowsRules: _knowsRules,
     expectedVersion: _version,
     isPausedCopied: _copied,
+    isDialectUnnamed: _unnamed,
     ...settings
   }: taskd.JobPut): taskd.JobPut {
     const key = JSON.stringify(settings);

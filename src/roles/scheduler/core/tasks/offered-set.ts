@@ -27,13 +27,15 @@ export function offeredSet(
   const twice = jobs.find(({ name }, i) => name === jobs[i + 1]?.name);
   if (twice !== undefined) throw invalid(`job ${twice.name}: the set has it twice: list it once`);
   const bytes = taskd.JobSet.encode({ name: jobSet.name!, jobs }).finish();
-  const stable = jobs.map((put) => withSortedTags(jobSet.argumentsDigest?.length ? { ...put, arguments: null } : put));
+  const stable = jobs
+    .map(meaningOf)
+    .map((put) => withSortedTags(jobSet.argumentsDigest?.length ? { ...put, arguments: null } : put));
   const named = taskd.JobSet.encode({ ...jobSet, jobs: stable }).finish();
   const hash = Buffer.from(digestOf(named)).toString('hex', 0, 8);
   return { hash, declaration: taskd.JobSet.decode(bytes), author, isStarting: !isReconnecting };
 }
 
-/** What `put` says about its job, as a member of `set`. Equal definitions have equal encodings. */
+/** What `put` says about its job, as a member of `set`. */
 export function definitionOf(put: taskd.JobPut.$Properties, set: string): taskd.JobPut {
   const { retry, policy } = put;
   const jobPolicy = new taskd.JobPolicy({ ...put.jobPolicy, set });
@@ -49,8 +51,14 @@ export function definitionOf(put: taskd.JobPut.$Properties, set: string): taskd.
     owner: put.owner ?? '',
     externalId: put.externalId ?? '',
     dialect: put.dialect || taskd.CronDialect.CRON_DIALECT_CRON,
+    isDialectUnnamed: put.isDialectUnnamed || !put.dialect,
     retry: retry && taskd.RetryPolicy.encode(retry).len > 0 ? retry : null,
     policy: policy && taskd.RunPolicy.encode(policy).len > 0 ? policy : null,
     jobPolicy: taskd.JobPolicy.encode(jobPolicy).len > 0 ? jobPolicy : null,
   });
+}
+
+/** A result of `definitionOf` without what only its check needs. Equal jobs then have equal encodings. */
+export function meaningOf(definition: taskd.JobPut): taskd.JobPut.$Properties {
+  return { ...definition, isDialectUnnamed: null };
 }

@@ -21,7 +21,7 @@ import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
 import { Elections, type Office } from './elections.js';
-import { definitionOf, type OfferedSet } from './offered-set.js';
+import { definitionOf, meaningOf, type OfferedSet } from './offered-set.js';
 import type { Offered } from './ranks.js';
 import type { SetEntry } from './set-table.js';
 import { unusedMs } from './task-office.js';
@@ -281,5 +281,5 @@ export class SetOffice implements Office<taskd.JobSet> {
 const namesOf = (set: taskd.JobSet | undefined): Set<string> => new Set(set?.jobs.map(({ name }) => name!));
 
 function isSame(a: taskd.JobPut, b: taskd.JobPut): boolean {
-  return Buffer.compare(taskd.JobPut.encode(a).finish(), taskd.JobPut.encode(b).finish()) === 0;
+  return Buffer.compare(taskd.JobPut.encode(meaningOf(a)).finish(), taskd.JobPut.encode(meaningOf(b)).finish()) === 0;
 }
