@@ -40,7 +40,7 @@ export async function withThreeBrokers<T>(
   const ports = [await freePort(), await freePort(), await freePort()];
   const list = ports.map((port) => `127.0.0.1:${port}`).join(',');
   const common = [`--role=${['nameserver', 'broker', ...moreRoles].join(',')}`, '--brokers', list, '--admin-port', '0'];
-  if (isProtected) common.push('--security', 'on');
+  if (isProtected) common.push('--security', 'on', '--print-tokens', 'on');
   const dataOf = (port: number): string => join(folder, String(port));
   const start = (port: number, environment: Record<string, string> = {}): Program =>
     new Program('taskd', script, [...common, '--port', String(port), '--data', dataOf(port)], environment);

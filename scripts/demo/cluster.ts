@@ -70,7 +70,7 @@ export class Cluster {
       this.#servers = listen;
     } else {
       this.#hosts = new Hosts();
-      const { program } = await this.#addHost('names', ['--role=nameserver', '--data', names]);
+      const { program } = await this.#addHost('names', ['--role=nameserver', '--data', names, '--print-tokens=on']);
       const [, TASKD_JOIN = ''] = /TASKD_JOIN='(.*)'/.exec(program.lastLines.join('\n')) ?? [];
       await this.#addHost('broker', ['--role=broker', '--data', data], { TASKD_JOIN });
       await this.#addHost('scheduler', ['--role=scheduler'], { TASKD_JOIN });

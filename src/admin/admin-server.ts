@@ -1,9 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { MetricSet } from '../base/counters.js';
+import { ErrorCode, type TaskdError } from '../base/errors.js';
 import { type Logger, silentLogger } from '../base/logger.js';
 import { thrownMessage } from '../base/thrown.js';
 import type { AccessControl } from '../net/rpc/access.js';
-import { type Address, isLoopback, type ServerIdentity } from '../runtime/net.js';
+import { type AccountCheck, type Address, isLoopback, type ServerIdentity } from '../runtime/net.js';
+import { endsOf } from '../runtime/node/accounts/local-users.js';
 import { NodeClock } from '../runtime/node/node-clock.js';
 import { AdminPort } from './admin-port.js';
 import type { HttpApi } from './http/api.js';
@@ -29,11 +32,14 @@ export interface AdminOptions {
   readonly identity?: () => ServerIdentity | undefined;
   /** The value of `--public-url`. */
   readonly publicUrl?: string | undefined;
+  /** Which accounts of this machine get more than the probes. Default: all. */
+  readonly accounts?: AccountCheck | undefined;
   readonly logger?: Logger;
 }
 
 const noTokens =
   'this port requires a token because other machines can reach it, but no token can be checked. If taskd is still starting, try again. If security is off, start taskd with --security on or with --admin-listen 127.0.0.1:7401';
+const probes = ['/livez', '/readyz', '/healthz'];
 const paths = 'available paths: /, /api/v1/openapi.json, /metrics, /livez, /readyz and /healthz';
 
 /**
@@ -59,6 +65,8 @@ export class AdminServer {
   readonly #health: () => Health;
   readonly #access: () => AccessControl | undefined;
   readonly #api: () => HttpApi | undefined;
+  /** The check of each connection's account, from its first request that is no probe. */
+  readonly #checks = new WeakMap<Socket, Promise<TaskdError | undefined> | 'admitted'>();
   #isReachable = false;
   #page: MetricsPage | undefined;
   #metricsCode: typeof import('./metrics-page.js') | undefined;
@@ -110,10 +118,31 @@ export class AdminServer {
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
-    const source = sourceOf(request, this.#options.publicUrl);
     request.url = withoutPublicPath(request.url ?? '/', this.#options.publicUrl);
     const path = request.url.split('?')[0]!;
-    if (path === '/api' || path.startsWith('/api/')) {
+    const { socket } = request;
+    const { accounts } = this.#options;
+    // Without tokens, a port that other machines can reach serves no data at all.
+    const check =
+      accounts === undefined || this.#isReachable || probes.includes(path)
+        ? 'admitted'
+        : (this.#checks.get(socket) ?? accounts.refusal(endsOf(socket)));
+    if (check === 'admitted') {
+      this.#route(request, response, path);
+      return;
+    }
+    this.#checks.set(socket, check);
+    void check.then((refusal) => {
+      if (socket.destroyed) return;
+      if (refusal !== undefined) return refuseAccount(response, path, refusal);
+      this.#checks.set(socket, 'admitted');
+      this.#route(request, response, path);
+    });
+  }
+
+  #route(request: IncomingMessage, response: ServerResponse, path: string): void {
+    const source = sourceOf(request, this.#options.publicUrl);
+    if (isApi(path)) {
       this.#answerApi(request, response, source);
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
       answer(response, 405, 'text/plain', `only GET and HEAD are allowed${pathAdvice(path, source)}\n`);
@@ -206,6 +235,17 @@ function notEncrypted(source: RequestSource, hasTokens: boolean): string {
 function pathAdvice(path: string, { isProxied }: RequestSource): string {
   if (!isProxied && !path.includes('/api/v1/')) return '';
   return '. If a proxy serves taskd under a path, start taskd with that address, such as --public-url https://example.org/taskd/';
+}
+
+function isApi(path: string): boolean {
+  return path === '/api' || path.startsWith('/api/');
+}
+
+/** Not with 401, which would make the console ask for a token. */
+function refuseAccount(response: ServerResponse, path: string, { code, codeName, message }: TaskdError): void {
+  const [status, name] = code === ErrorCode.UNAUTHENTICATED ? [403, 'FORBIDDEN'] : [503, codeName];
+  if (isApi(path)) refuse(response, status, name, message);
+  else answer(response, status, 'text/plain', `${message}\n`);
 }
 
 /** Answers a request for the API with an error in the API's format. */

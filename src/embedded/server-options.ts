@@ -22,6 +22,11 @@ export interface ServerOptions {
   /** The port on 127.0.0.1 for the console, the HTTP API and `/metrics`. Default: none. */
   readonly adminPort?: number | undefined;
   /**
+   * On Linux, the accounts that the server answers besides its own and root: user names or uids, or `'all'`. Default:
+   * none.
+   */
+  readonly localUsers?: string | number | readonly (string | number)[] | undefined;
+  /**
    * The previous release: `'0.5.0'`. The server writes only what that release reads, so that you can go back to it.
    * Default: none.
    */
@@ -86,6 +91,15 @@ const onOrOff: Kind = {
 };
 
 const kinds: Record<Exclude<keyof ServerOptions, 'data' | 'port' | 'adminPort'>, Kind> = {
+  localUsers: {
+    wanted: "a user name or uid, a list of them, or 'all'",
+    textOf: (value) => {
+      const users = [value].flat();
+      // Root is always admitted, so it can stand for an empty list.
+      if (users.length === 0) return '0';
+      return users.every((user) => typeof user === 'string' || Number.isInteger(user)) ? users.join() : undefined;
+    },
+  },
   compatibleWith: { ...text, textOf: String },
   minFree: { ...size, wanted: `${size.wanted} or '5%'` },
   memoryMax: size,

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { checkInteger, integerIn } from '../base/option-values.js';
 import { checkOptions } from '../base/options.js';
 import { aheadMsMax } from '../model/job-definition.js';
+import { flagsOf, type ServerOptions } from './server-options.js';
 import { ServerThread } from './server-thread.js';
 
 /** A server whose time a test can move, as `startTestServer` returns it. */
@@ -44,19 +45,27 @@ function removeFolders(): void {
 /**
  * Starts a real server whose time a test can move. It has a temporary folder and a free port on 127.0.0.1. It runs on a
  * thread of its own, where fake timers don't apply. Its retries have no jitter. With `adminPort`, it also serves the
- * HTTP API.
+ * HTTP API. `localUsers` is that of `startServer`.
  */
-export async function startTestServer(options: { readonly adminPort?: number } = {}): Promise<TestServer> {
+export async function startTestServer(
+  options: { readonly adminPort?: number; readonly localUsers?: ServerOptions['localUsers'] } = {},
+): Promise<TestServer> {
   const remedy = 'for a fixed folder or port, use startServer';
-  checkOptions(options, 'the argument of startTestServer', { adminPort: true }, { data: remedy, port: remedy });
-  const { adminPort } = options;
+  checkOptions(
+    options,
+    'the argument of startTestServer',
+    { adminPort: true, localUsers: true },
+    { data: remedy, port: remedy },
+  );
+  const { adminPort, localUsers } = options;
   checkInteger(adminPort, 'adminPort', 1, 65_535);
+  const flags = flagsOf({ data: '', localUsers });
   const dataFolder = await mkdtemp(join(tmpdir(), 'taskd-test-'));
   const thread = new ServerThread({
     dataFolder,
     port: 0,
     adminPort,
-    flags: {},
+    flags,
     workingDirectory: dataFolder,
     isForTests: true,
   });

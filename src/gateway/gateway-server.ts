@@ -5,7 +5,8 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { addCount } from '../base/counts.js';
 import type { Clock } from '../runtime/clock.js';
-import type { Address } from '../runtime/net.js';
+import type { AccountCheck, Address } from '../runtime/net.js';
+import { endsOf } from '../runtime/node/accounts/local-users.js';
 import { admitBody, createHttpServer } from '../runtime/node/http-server.js';
 import type { Warnings } from './warnings.js';
 import {
@@ -47,12 +48,14 @@ export class GatewayServer {
   readonly #warnings: Warnings;
   readonly #token: string;
   readonly #tokenDigest: Buffer | undefined;
+  readonly #accounts: AccountCheck | undefined;
   readonly #server: Server;
   readonly #connections = new Map<string, number>();
   #bodiesBytes = 0;
 
-  /** An empty `token` admits every caller. */
-  constructor(clock: Clock, calls: AdminCalls, token: string, warnings: Warnings) {
+  /** An empty `token` admits every caller that `accounts` admits. */
+  constructor(clock: Clock, calls: AdminCalls, token: string, warnings: Warnings, accounts?: AccountCheck) {
+    this.#accounts = accounts;
     this.#clock = clock;
     this.#calls = calls;
     this.#warnings = warnings;
@@ -92,6 +95,9 @@ export class GatewayServer {
   /** Resolves with the reason if the call has failed. */
   async #answer(request: IncomingMessage): Promise<string | undefined> {
     const peer = request.socket.remoteAddress ?? '';
+    // Each connection has only one call.
+    const refusal = await this.#accounts?.refusal(endsOf(request.socket));
+    if (refusal !== undefined) return refusal.message;
     if (!this.#isAdmitted(request)) {
       this.#warnings.warn('a call has a wrong access token: give the executor the value of TASKD_XXL_TOKEN', peer);
       return "the access token is wrong: it must equal the gateway's TASKD_XXL_TOKEN";

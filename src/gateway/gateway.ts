@@ -10,7 +10,7 @@ import { ClusterNetwork } from '../client/client-network.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import { checkName } from '../model/job-definition.js';
 import type { Timer } from '../runtime/clock.js';
-import type { Address } from '../runtime/net.js';
+import type { AccountCheck, Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { AdoptedLeases } from '../worker/adopted-leases.js';
 import type { Report } from '../worker/attempts/report.js';
@@ -37,6 +37,8 @@ export interface GatewayOptions {
   readonly cluster: ClusterEntry;
   /** The executors' access token. Empty for none. */
   readonly token: string;
+  /** Which accounts of this machine may call. Default: all. */
+  readonly accounts?: AccountCheck | undefined;
   readonly hosts: ExecutorHosts;
   /** For each executor. */
   readonly slots: number;
@@ -93,6 +95,7 @@ export class Gateway {
       },
       options.token,
       this.#warnings,
+      options.accounts,
     );
   }
 

@@ -64,6 +64,11 @@ export class ByHost<T> {
 export function networkOf(host: string): string {
   if (!host.includes(':')) return host;
   if (host.startsWith('::ffff:') && host.includes('.')) return host.slice('::ffff:'.length);
+  return ipv6Groups(host).slice(0, 4).join(':');
+}
+
+/** The eight groups of an IPv6 address, with `::` written out. */
+export function ipv6Groups(host: string): string[] {
   const [head = '', tail] = host.split('::');
   const groups = head === '' ? [] : head.split(':');
   if (tail !== undefined) {
@@ -71,5 +76,5 @@ export function networkOf(host: string): string {
     while (groups.length + after.length < 8) groups.push('0');
     groups.push(...after);
   }
-  return groups.slice(0, 4).join(':');
+  return groups;
 }

@@ -1,3 +1,4 @@
+import type { TaskdError } from '../base/errors.js';
 import type { Piece, RegionStats } from './file-region.js';
 
 /** Where a process accepts connections. */
@@ -66,6 +67,15 @@ export interface Connection {
    */
   pause(): void;
   resume(): void;
+}
+
+/** The two addresses of a connection. */
+export type Ends = Pick<Connection, 'local' | 'remote'>;
+
+/** Decides by the account that owns the other end of a connection within this machine. */
+export interface AccountCheck {
+  /** Resolves with undefined if the connection is admitted. Never rejects. Ask only once for each connection. */
+  refusal(ends: Ends): Promise<TaskdError | undefined>;
 }
 
 export interface Listener {

@@ -19,7 +19,7 @@ import type { taskd } from '../net/wire/generated/messages.js';
 import { listConnections, serverHealth } from '../net/wire/methods.js';
 import type { ShardSet } from '../roles/scheduler/shard-set.js';
 import type { MemoryGauge } from '../runtime/memory.js';
-import { type Address, plainAddress } from '../runtime/net.js';
+import { type AccountCheck, type Address, plainAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { pinsName } from '../storage/log/data-folder.js';
 import { refuseAbsentRoles } from './absent-roles.js';
@@ -53,6 +53,8 @@ export interface RolesOptions extends NameServerSettings, BrokerSettings, Schedu
    * unless `needsTokens` is false.
    */
   readonly protection?: Protection | undefined;
+  /** Which accounts of this machine a server without tokens answers. Default: all. */
+  readonly accounts?: AccountCheck | undefined;
   /** True if every client needs TLS and a token. */
   readonly needsTokens?: boolean;
   /** Absolute path. */
@@ -317,7 +319,7 @@ function newHost(
   const identity = { nodeId, incarnation, roles, clusterId: '', authority: protection?.authority, advertised };
   const isNameServerOnly = roles.length === 1 && roles[0] === 'nameserver';
   const clientsMax = isNameServerOnly ? nameServerConnectionsMax : connectionsMax;
-  const rpc = new RpcServer(runtime, identity, clientsMax, protection?.access);
+  const rpc = new RpcServer(runtime, identity, clientsMax, protection?.access, options.accounts);
   const client = {
     clientId: nodeId,
     kind: roles.join('+'),

@@ -364,12 +364,9 @@ export class Server {
     // `taskctl tokens add` needs a majority of the brokers, so it can't issue the token with which they join.
     if (!invites && brokers !== undefined) await keeper?.inviteBrokers(servers);
     if (!keeper?.isNew) return;
-    if (!invites) {
-      const join = brokers === undefined ? '' : '; the other brokers need the file security/join as TASKD_JOIN';
-      return this.#runtime.logger.info({}, `the cluster has no tokens: issue them with "taskctl tokens add"${join}`);
-    }
-    const clients = await keeper.invite(servers, 'clients and workers', ['submit:*', 'work:*']);
     const hasNodes = (roles.length < roleNames.length || brokers !== undefined) && kafka === undefined;
+    if (!invites) return this.#runtime.logger.info({}, noTokensText(this.#config, hasNodes));
+    const clients = await keeper.invite(servers, 'clients and workers', ['submit:*', 'work:*']);
     const http = keeper.httpString((parseConnectionString(clients) as ClusterEntry).credentials!.token);
     this.#owner.invite({
       clients,
@@ -377,4 +374,17 @@ export class Server {
       nodes: hasNodes ? await keeper.invite(servers, 'nodes', ['node']) : undefined,
     });
   }
+}
+
+/** Says how to get the connection strings that were not printed. */
+function noTokensText({ dataFolder, brokers }: ServerConfig, hasNodes: boolean): string {
+  const forClients = `set TASKD_DATA to ${dataFolder}, and run: taskctl tokens add NAME --submit '*' --work '*'`;
+  const forServers =
+    brokers === undefined
+      ? 'Other servers need TASKD_JOIN from: taskctl tokens add NAME --node'
+      : 'First start the other brokers, with the content of security/join in that folder as TASKD_JOIN';
+  return (
+    'the cluster has no tokens yet. taskd prints the first ones only to a terminal, or with --print-tokens on. ' +
+    `To issue one on this machine, ${forClients}${hasNodes ? `. ${forServers}` : ''}`
+  );
 }

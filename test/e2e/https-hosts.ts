@@ -81,7 +81,7 @@ const curl = (flags: string): Promise<string> => shell(`curl -sS -w ' %{http_cod
 /** Starts the server with a command of the manual. Returns its output, and the connection string of its administrator. */
 async function serve(command: string): Promise<{ output: string; servers: string; stop(): Promise<unknown> }> {
   const argv = command.trim().split(' ').slice(1);
-  const { output, stop } = await start([...program('server', 'taskd'), ...argv], /taskd is ready/);
+  const { output, stop } = await start([...program('server', 'taskd'), ...argv, '--print-tokens=on'], /taskd is ready/);
   const admin = readFileSync(join(folder, 'taskd-data', 'security', 'admin'), 'utf8');
   return { output, servers: admin.trim().replace('127.0.0.1', server), stop };
 }

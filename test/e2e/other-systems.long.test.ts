@@ -86,10 +86,11 @@ for (const system of ['linux', 'darwin', 'win32']) {
     await client.close();
     t.same(await program.stop(), { code: 0, signal: null });
     t.same(
-      // The scheduler of the killed process causes the only warning.
-      program.lastLines.filter((line) => !/"level":"info"|session_timeout/.test(line)),
+      // The scheduler of the killed process causes the only other warning.
+      program.lastLines.filter((line) => !/"level":"info"|session_timeout|answers every account/.test(line)),
       [],
     );
+    t.equal(program.lastLines.filter((line) => line.includes('answers every account')).length, 1);
     t.same(
       readdirSync(folder).filter((name) => name.startsWith('lock.')),
       [],

@@ -31,7 +31,7 @@ const address = hosts.add('server');
 hosts.add('python');
 const data = join(folder, 'data');
 const flags = ['standalone', '--data', data, '--listen', '0.0.0.0:7400', '--admin-listen', '0.0.0.0:7401'];
-const server = hosts.start('server', join(root, 'bin', 'taskd.cjs'), flags);
+const server = hosts.start('server', join(root, 'bin', 'taskd.cjs'), [...flags, '--print-tokens=on']);
 children.add(server.process);
 const [TASKD_HTTP] = await Promise.all([
   server.waitFor('it printed the HTTP string', (line) => /TASKD_HTTP='(https:.*)'/.exec(line)?.[1]),

@@ -19,7 +19,7 @@ t.test('tokens work after the first of three servers has lost its disk, and it j
     ...shared,
     ...['--listen', addresses[i]!, '--admin-port', String(adminPorts[i]), '--data', dataOf(i)],
   ];
-  const first = new Program('taskd', join(root, 'bin', 'taskd.cjs'), argvOf(0));
+  const first = new Program('taskd', join(root, 'bin', 'taskd.cjs'), argvOf(0), { TASKD_PRINT_TOKENS: 'on' });
   const programs = [first];
   const clients: NameServerClient[] = [];
   t.teardown(async () => {

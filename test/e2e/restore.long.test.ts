@@ -17,7 +17,7 @@ async function newHosts(t: Test, length: number) {
   const hosts = [];
   for (let i = 0; i < length; i++) {
     const [address, data] = [`127.0.0.1:${await freePort()}`, `${folder}/data-${i}`];
-    const argv = ['--listen', address, '--data', data, '--security', 'on', '--admin-port', '0'];
+    const argv = ['--listen', address, '--data', data, '--security', 'on', '--print-tokens', 'on', '--admin-port', '0'];
     let program: Program;
     const start = (words: readonly string[], environment: Record<string, string> = {}) => {
       program = new Program('taskd', join(root, 'bin', 'taskd.cjs'), [...words, ...argv], environment);

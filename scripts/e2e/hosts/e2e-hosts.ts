@@ -35,7 +35,7 @@ function start(...options: Parameters<Hosts['start']>): Program {
 /** Starts a server and returns the values of the variables that it prints for other hosts. */
 async function serve(host: string, argv: readonly string[], environment = {}): Promise<Record<string, string>> {
   const admin = argv.includes('--admin-listen') ? [] : ['--admin-port', '0'];
-  const server = start(host, taskd, [...argv, ...admin, '--log-level', 'info'], environment);
+  const server = start(host, taskd, [...argv, ...admin, '--log-level', 'info', '--print-tokens', 'on'], environment);
   const lines: Record<string, string> = {};
   await server.waitFor('it was ready', (line) => {
     const [, name, value] = /export (\w+)='(.*)'/.exec(line) ?? [];

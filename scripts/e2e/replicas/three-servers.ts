@@ -103,7 +103,7 @@ export class ThreeServers {
       // All hosts have the same host name.
       ...['--node-id', `server${id}`, '--admin-port', '0', ...more],
     ];
-    const environment = id === 1 ? {} : { TASKD_JOIN: this.printed['TASKD_JOIN']! };
+    const environment = id === 1 ? { TASKD_PRINT_TOKENS: 'on' } : { TASKD_JOIN: this.printed['TASKD_JOIN']! };
     const program = this.#hosts.start(`host${id}`, join(this.tree, 'bin', 'taskd.cjs'), argv, environment);
     this.#programs.set(id, program);
     this.#starting.add(id);

@@ -178,7 +178,7 @@ export async function createProject(folder: string, packedFile?: string): Promis
 export async function tryToolchain(name: string, folder: string): Promise<{ seen: unknown; expected: object }> {
   const toolchain = toolchains[name]!;
   const flags = ['--data', join(folder, `${name}.server`), '--port', '0', '--admin-port', '0', '--security', 'on'];
-  const server = new Program('taskd', join(root, 'bin/taskd.cjs'), ['standalone', ...flags]);
+  const server = new Program('taskd', join(root, 'bin/taskd.cjs'), ['standalone', ...flags, '--print-tokens=on']);
   const out = join(folder, name);
   try {
     const [servers] = await Promise.all([

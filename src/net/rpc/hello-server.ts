@@ -3,8 +3,8 @@
  *
  * States: hello → (checking →) open | refused.
  * - hello: the server waits for the hello, and refuses any other frame. The hello must arrive within `helloDeadlineMs`.
- * - checking: the client's token is being checked. The check must end before that same deadline. Servers without access
- *   control skip this state.
+ * - checking: the client's token or its account is being checked. The check must end before that same deadline. Servers
+ *   that admit everyone skip this state.
  * - open: frames pass through to the rest of the pipeline.
  * - refused: the handshake failed. Either an error was sent and the server waits for the peer to disconnect, or the
  *   connection is already closed.
@@ -47,7 +47,7 @@ export interface NodeIdentity {
 export interface AdmissionEvents {
   /** The hello completed. `principal` is undefined without access control. */
   admitted(request: taskd.Hello, principal: Principal | undefined): void;
-  /** The peer has no valid token. */
+  /** The peer has no valid token, or its account is not admitted. */
   unauthenticated(request: taskd.Hello, error: TaskdError): void;
   /** The peer does not speak taskd's protocol and is being disconnected. `guess` is the likely protocol. */
   wrongProtocol(guess: string): void;
@@ -60,6 +60,7 @@ export class HelloServer extends Handler {
   readonly #heartbeat: Heartbeat;
   readonly #events: AdmissionEvents;
   readonly #access: AccessControl | undefined;
+  readonly #accountRefusal: (() => Promise<TaskdError | undefined>) | undefined;
   readonly #deadlineMs: number;
   #state: 'hello' | 'checking' | 'open' | 'refused' = 'hello';
 
@@ -70,8 +71,10 @@ export class HelloServer extends Handler {
     heartbeat: Heartbeat,
     events: AdmissionEvents,
     access: AccessControl | undefined,
+    accountRefusal?: () => Promise<TaskdError | undefined>,
   ) {
     super();
+    this.#accountRefusal = accountRefusal;
     this.#access = access;
     this.#runtime = runtime;
     this.#identity = identity;
@@ -166,13 +169,12 @@ export class HelloServer extends Handler {
       return;
     }
     const { correlation } = frame;
-    const access = this.#access;
-    if (access === undefined) {
+    if (this.#access === undefined && this.#accountRefusal === undefined) {
       this.#open(request, undefined, correlation);
       return;
     }
     this.#state = 'checking';
-    this.#check(request, access).then(
+    this.#check(request).then(
       (principal) => {
         if (this.#state === 'checking') this.#open(request, principal, correlation);
       },
@@ -188,7 +190,13 @@ export class HelloServer extends Handler {
     );
   }
 
-  async #check({ token }: taskd.Hello, access: AccessControl): Promise<Principal> {
+  async #check({ token }: taskd.Hello): Promise<Principal | undefined> {
+    const access = this.#access;
+    if (access === undefined) {
+      const refusal = await this.#accountRefusal?.();
+      if (refusal !== undefined) throw refusal;
+      return undefined;
+    }
     const remedy =
       "connect with the cluster's connection string, taskd://…, or run taskctl on the server's machine, as the user " +
       'that runs taskd, with the data folder in TASKD_DATA, and without --server or TASKD_SERVER';

@@ -2,7 +2,14 @@ import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { connectionsMax, drainMs, nameLengthMax, preHelloConnectionsMax } from '../../base/limits.js';
 import { ByHost } from '../../runtime/by-host.js';
-import { type Address, type Connection, formatAddress, isLoopback, type Listener } from '../../runtime/net.js';
+import {
+  type AccountCheck,
+  type Address,
+  type Connection,
+  formatAddress,
+  isLoopback,
+  type Listener,
+} from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { Backlog } from '../transport/backlog.js';
 import { Channel } from '../transport/channel.js';
@@ -39,6 +46,7 @@ export class RpcServer extends Routes {
   readonly stats: RpcStats = new RpcStats();
   readonly #connectionsMax: number;
   readonly #access: AccessControl | undefined;
+  readonly #accounts: AccountCheck | undefined;
   readonly #runtime: Runtime;
   readonly #identity: NodeIdentity;
   readonly #ticker: Ticker;
@@ -60,15 +68,17 @@ export class RpcServer extends Routes {
 
   /**
    * `connections` is the maximum number of concurrent connections. Without `access`, the server checks no tokens, and
-   * every client may call every method.
+   * every client that `accounts` admits may call every method.
    */
   constructor(
     runtime: Runtime,
     identity: NodeIdentity,
     connections: number = connectionsMax,
     access: AccessControl | undefined = undefined,
+    accounts: AccountCheck | undefined = undefined,
   ) {
     super();
+    this.#accounts = accounts;
     this.#access = access;
     this.#audit = access === undefined ? undefined : new AuditLog(runtime);
     this.#cuts = new RateLimitedLog(runtime);
@@ -172,6 +182,7 @@ export class RpcServer extends Routes {
     }
     const { clock } = this.#runtime;
     const { host } = connection.remote;
+    const accounts = this.#accounts;
     const peer = new PeerConnection(++this.#lastPeerId, connection.remote, clock);
     const codec = new FrameCodec(this.#gathered);
     const heartbeat = new Heartbeat(clock);
@@ -205,6 +216,7 @@ export class RpcServer extends Routes {
         },
       },
       this.#access,
+      accounts && (() => accounts.refusal(connection)),
     );
     const handlers = [new PrefaceHandler(true), codec, heartbeat, hello, dispatcher];
     const channel = new Channel(clock, connection, handlers, this.#backlog);

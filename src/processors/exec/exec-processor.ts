@@ -5,6 +5,7 @@ import { runArgumentsBytesMax } from '../../base/limits.js';
 import { payloadText } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Environment } from '../../runtime/process.js';
+import type { User } from '../../text/accounts.js';
 import { AttemptContext } from '../../worker/attempts/attempt.js';
 import { handBackReport, ReportedFailure } from '../../worker/attempts/report.js';
 import type { AttemptStopped } from '../../worker/attempts/run-error.js';
@@ -24,7 +25,6 @@ import type { AllowedCommands } from './allowed-commands.js';
 import type { LastOutput, OutputLines } from './command-output.js';
 import { type CommandEnd, type Ended, leftoverGraceMs, outputBytesMax } from './execute.js';
 import { Guard, type GuardLost } from './guard.js';
-import type { User } from './users.js';
 
 export interface ExecSettings {
   readonly app: string;

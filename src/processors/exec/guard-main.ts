@@ -4,9 +4,9 @@
  * commands itself, so there is no moment at which a command runs without the guard knowing of it.
  */
 import { closeSync, existsSync, readdirSync, readFileSync } from 'node:fs';
+import type { User } from '../../text/accounts.js';
 import type { OutputLines } from './command-output.js';
 import { type CommandEnd, type CommandSpec, execute } from './execute.js';
-import type { User } from './users.js';
 
 export type ToGuard =
   | { readonly id: number; readonly spec: CommandSpec }

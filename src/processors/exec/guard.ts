@@ -1,10 +1,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { User } from '../../text/accounts.js';
 import type { OutputLines } from './command-output.js';
 import type { CommandEnd, CommandSpec } from './execute.js';
 import type { FromGuard, ToGuard } from './guard-main.js';
 import { endGroup, leadersWith } from './process-group.js';
-import type { User } from './users.js';
 
 /** The guard (the process that starts commands) died during a command. The command's process group was ended. */
 export interface GuardLost {

@@ -1,14 +1,7 @@
 /** The OS users under which a worker runs commands. */
-import { execFileSync } from 'node:child_process';
 import { userInfo } from 'node:os';
+import { lookUpUser, type User } from '../../text/accounts.js';
 import { InputError } from '../../text/input-error.js';
-
-export interface User {
-  readonly name: string;
-  readonly uid: number;
-  readonly gid: number;
-  readonly home: string;
-}
 
 /**
  * Returns the default user for commands, followed by the users in `others`. The default is `name`, or else the worker's
@@ -23,7 +16,7 @@ export function usersOf(name: string | undefined, others: readonly string[]): Us
     );
   }
   return [name ?? self.name, ...others].map((each) => {
-    const user = each === self.name ? self : lookUp(each);
+    const user = each === self.name ? self : lookUpUser(each);
     if (self.uid === 0 || user.uid === self.uid) return user;
     throw new InputError(
       `only root can run commands as ${each}, and this worker runs as ${self.name}: start it as root, or as ${each}`,
@@ -39,20 +32,5 @@ function ownUser(): User {
     // `userInfo` throws if the user id has no name, which can happen in a container.
     const uid = process.getuid!();
     return { name: String(uid), uid, gid: process.getgid!(), home: process.env['HOME'] ?? '/' };
-  }
-}
-
-/** Looks up a user with `getent`, which also finds users in LDAP and other directory services. */
-function lookUp(given: string): User {
-  try {
-    const entry = execFileSync('getent', ['passwd', '--', given], { encoding: 'utf8', stdio: 'pipe' });
-    const [name, , uid, gid, , home] = entry.split(':');
-    return { name: name!, uid: Number(uid), gid: Number(gid), home: home! };
-  } catch (error) {
-    const problem =
-      (error as NodeJS.ErrnoException).code === 'ENOENT'
-        ? `the program getent is needed to look up the user ${given}: install it`
-        : `there is no user ${JSON.stringify(given)} on this machine: correct the name, or create the user`;
-    throw new InputError(problem);
   }
 }

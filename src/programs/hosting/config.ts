@@ -11,6 +11,7 @@ import { noQuota } from '../../roles/broker/client-quota.js';
 import { historyDefaults } from '../../roles/broker/history/history-store.js';
 import type { Environment } from '../../runtime/process.js';
 import type { ServerConfig } from '../../server/server.js';
+import type { AdmittedUsers } from '../../text/accounts.js';
 import { type Flags, GivenSettings } from './given-settings.js';
 import { withoutPassword } from './kafka-url.js';
 import type { Command, LogFormat, LogLevel, Values } from './settings.js';
@@ -31,6 +32,8 @@ export interface HostConfig extends ServerConfig, LogSettings {
   readonly alarmsFile?: string;
   /** Absolute path of the file with the OpenID Connect provider. */
   readonly signInFile?: string;
+  /** The accounts that the server answers besides its own and root. `all` if it has tokens, or --security is off. */
+  readonly localUsers: AdmittedUsers;
   /** True if `shards` is from a flag. Only a new cluster reads it. */
   readonly hasShardsFlag?: true;
   /** One sentence for each flag that has no effect on this server. */
@@ -99,6 +102,7 @@ function fieldsOf(values: Partial<Values>, { command, roles, listen, adminListen
   return {
     ...{ roles, listen, nameServers, needsTokens },
     adminListen: adminListen.port === 0 ? undefined : adminListen,
+    localUsers: needsTokens || values.security === 'off' ? ('all' as const) : (values.localUsers ?? []),
     shards: values.shards ?? defaultShards,
     nodeId: values.nodeId,
     zone: values.zone ?? '',

@@ -6,7 +6,8 @@ import { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { settingName } from '../../base/setting-names.js';
 import type { InstanceClaim } from '../../roles/nameserver/instance.js';
-import { type Address, formatAddress } from '../../runtime/net.js';
+import { type AccountCheck, type Address, formatAddress } from '../../runtime/net.js';
+import { LocalUsers } from '../../runtime/node/accounts/local-users.js';
 import { type NodeRuntime, nodeRuntime } from '../../runtime/node/node-runtime.js';
 import type { RunningRoles } from '../../server/roles.js';
 import { Server, type ServerOwner } from '../../server/server.js';
@@ -62,16 +63,18 @@ export class HostedServer {
 
   async start(): Promise<RunningRoles> {
     const { logger, memoryLimitBytes } = this.#runtime;
-    const { adminListen, warnings } = this.#config;
+    const { listen, adminListen, localUsers, zeroCopy, warnings } = this.#config;
     for (const warning of warnings) logger.warn({}, warning);
-    if (adminListen !== undefined) await this.#openAdmin(adminListen);
+    // With `off`, the server loads no native code.
+    const accounts = await LocalUsers.open(localUsers, listen.host, zeroCopy !== 'off', logger);
+    if (adminListen !== undefined) await this.#openAdmin(adminListen, accounts);
     const staticInstances = await this.#readStaticInstances();
     this.#alarms = await this.#readAlarms();
     const provider = await this.#readProvider();
     const apiCode = adminListen && (await import('../../admin/http/cluster-api.js'));
     this.#owner.loaded?.();
     const owner = { ...this.#owner, metrics: this.#metrics, environment: process.env, alarms: this.#alarms };
-    this.#server = new Server(this.#runtime, { ...this.#config, staticInstances }, owner);
+    this.#server = new Server(this.#runtime, { ...this.#config, staticInstances, accounts }, owner);
     const roles = await this.#server.start();
     const { protection } = this.#server;
     this.#api = apiCode?.clusterApi(nodeRuntime(logger, memoryLimitBytes), roles.nameServers, protection, { provider });
@@ -93,7 +96,7 @@ export class HostedServer {
     this.#admin?.close();
   }
 
-  async #openAdmin(address: Address): Promise<void> {
+  async #openAdmin(address: Address, accounts: AccountCheck | undefined): Promise<void> {
     const { AdminServer } = await import('../../admin/admin-server.js');
     const { publicUrl } = this.#config;
     this.#admin = new AdminServer(
@@ -101,7 +104,7 @@ export class HostedServer {
       () => this.#health(),
       () => this.#server?.protection?.access,
       () => this.#api,
-      { identity: () => this.#server?.protection?.identity, publicUrl, logger: this.#runtime.logger },
+      { identity: () => this.#server?.protection?.identity, publicUrl, accounts, logger: this.#runtime.logger },
     );
     await this.#admin.listen(address).catch((cause: unknown) => {
       throw new AdminPortError(`the admin port can't be ${formatAddress(address)}`, { cause });

@@ -9,6 +9,7 @@ import { type Address, parseAddress } from '../../runtime/net.js';
 import type { BucketUrl } from '../../server/bucket/bucket-url.js';
 import type { KafkaUrl } from '../../server/kafka/url-parts.js';
 import { type Role, roleNames } from '../../server/role-names.js';
+import { type AdmittedUsers, parseLocalUsers } from '../../text/accounts.js';
 import { parsePath } from '../../text/paths.js';
 import {
   parseBytes,
@@ -48,7 +49,7 @@ interface Details {
   /** The roles that read the setting. A server without one of them warns of the flag, unless setup.ts refuses it. */
   readonly readBy: readonly Reader[] | 'all';
   /** What else the setting needs in order to have an effect. A server without it warns of the flag too. */
-  readonly needs?: readonly ('security' | 'admin port')[];
+  readonly needs?: readonly ('security' | 'no security' | 'admin port')[];
   /**
    * Set if the setting is not for `taskd standalone`. That command refuses the settings that name a cluster of several
    * processes. If it ignored them, a user who meant to join a cluster would silently start a new one.
@@ -92,6 +93,7 @@ export interface Values {
   advertise: Address;
   join: ClusterEntry;
   security: 'auto' | 'on' | 'off';
+  localUsers: AdmittedUsers;
   printTokens: boolean;
   tlsCert: string;
   tlsKey: string;
@@ -171,10 +173,16 @@ export const settings: { readonly [Name in SettingName]: Setting<Values[Name]> }
       'require TLS and tokens: auto (if other machines can reach this server), on, or off (anyone who can connect ' +
       'then controls the cluster) (default: auto)',
   }),
+  localUsers: setting('--local-users <users>', parseLocalUsers, {
+    readBy: 'all',
+    needs: ['no security'],
+    help: 'on Linux, with --security auto on loopback: the accounts that the server answers besides its own and root, as user names or uids separated by commas, or all (default: none)',
+    repeated: 'joined',
+  }),
   printTokens: setting('--print-tokens <on|off>', parseSwitch, {
     readBy: 'all',
     needs: ['security'],
-    help: 'whether a new cluster issues its first tokens and prints them; with off, use "taskctl tokens add", and with --brokers take TASKD_JOIN from the file security/join in the data folder (default: on)',
+    help: 'whether a new cluster issues its first tokens and prints them; with off, use "taskctl tokens add", and with --brokers take TASKD_JOIN from the file security/join in the data folder (default: on if standard output is a terminal)',
   }),
   tlsCert: setting('--tls-cert <file>', parsePath, {
     readBy: 'all',

@@ -64,7 +64,16 @@ export function setupOf(command: Command, given: GivenSettings): Setup {
 
 /** Returns the errors in the combination of the settings. */
 export function setupFaults(given: GivenSettings, setup: Setup): string[] {
-  const rules = [missingFaults, kafkaFaults, joinFaults, tlsFaults, clusterFaults, roleFaults, adminFaults];
+  const rules = [
+    missingFaults,
+    kafkaFaults,
+    joinFaults,
+    tlsFaults,
+    accountFaults,
+    clusterFaults,
+    roleFaults,
+    adminFaults,
+  ];
   return rules.flatMap((rule) => [...rule(given, setup)]);
 }
 
@@ -77,6 +86,8 @@ export function* setupWarnings(given: GivenSettings, { roles, needsTokens, admin
       yield `${ignored}: it is for ${readersText(readBy)}, which this server doesn't have. Give it to a server with that role, or leave it out`;
     } else if (needs.includes('security') && !needsTokens) {
       yield `${ignored}, because TLS and tokens are off: add --security on, or leave it out`;
+    } else if (needs.includes('no security') && needsTokens) {
+      yield `${ignored}, because this server requires tokens, which decide who may connect: leave it out`;
     } else if (needs.includes('admin port') && adminListen.port === 0) {
       yield `${ignored}, because the admin port is off: remove --admin-port 0, or leave it out`;
     }
@@ -144,6 +155,13 @@ function* tlsFaults(given: GivenSettings, { listen, isUnprotected }: Setup): Gen
       ? `${origin} is given, but --security off turns TLS off: leave out one of them`
       : `${origin} is given, but taskd only listens on ${listen.host}, without TLS: add --listen 0.0.0.0:7400 ` +
         'or --security on, or leave it out';
+  }
+}
+
+function* accountFaults(given: GivenSettings): Generator<string> {
+  const { security, localUsers = 'all' } = given.values;
+  if (security === 'off' && localUsers !== 'all') {
+    yield `${given.quote('localUsers')}, but --security off answers everyone: leave out one of them`;
   }
 }
 

@@ -35,11 +35,17 @@ export class Daemon {
     this.#config = config;
     this.#log = openLog(config);
     this.#runtime = withComputeThread(nodeRuntime(this.#log, totalBytes), config.memoryBytesMax);
-    this.#server = new HostedServer(this.#runtime, config, {
-      invite: printInvitation,
-      loaded: tuneAfterLoading,
-      halt: (cause) => this.#runtime.process.halt(cause),
-    });
+    // Any other output may end in a log collector.
+    const invites = config.invites ?? process.stdout.isTTY === true;
+    this.#server = new HostedServer(
+      this.#runtime,
+      { ...config, invites },
+      {
+        invite: printInvitation,
+        loaded: tuneAfterLoading,
+        halt: (cause) => this.#runtime.process.halt(cause),
+      },
+    );
   }
 
   async run(): Promise<void> {

@@ -13,7 +13,7 @@
  * | `tokens.json`   | the issued tokens without their secrets; only at a keeper                                 |
  * | `revoked`       | ids of revoked tokens; only at a member                                                   |
  * | `admin`         | connection string for administrators on this machine, read by `taskctl`                   |
- * | `join`          | connection string for the other replicated brokers; only with `--print-tokens off`        |
+ * | `join`          | connection string for the other replicated brokers; only if no tokens are printed         |
  * | `other-brokers` | the other addresses in `--brokers`, for stray-broker.ts                                   |
  *
  * Beside each file that taskd has written, `NAME.crc` has its CRC-32. It only serves to correct a single flipped bit. A

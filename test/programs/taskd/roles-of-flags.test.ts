@@ -39,9 +39,23 @@ t.test('a flag without effect gets a warning, and a variable gets none', async (
     ['standalone --print-tokens off', /--print-tokens .* --security on/],
     ['standalone --security on --admin-names a --admin-port 0', /--admin-names .* admin port is off/],
     ['standalone --security on --admin-names a'],
+    ['standalone --security on --local-users 7', /--local-users .* requires tokens/],
+    ['standalone --local-users 7'],
   ];
   for (const [line, warning] of rows) t.match(read(line).warnings, warning ? [warning] : [], line);
   t.same(read('--role=broker', { TASKD_HISTORY: 'off' }).warnings, []);
+});
+
+t.test('--local-users takes names, uids or all', { skip: process.platform !== 'linux' }, async (t) => {
+  t.strictSame(read('standalone').localUsers, []);
+  t.strictSame(read('standalone --local-users root,70001 --local-users 5').localUsers, [0, 70_001, 5]);
+  t.strictSame(read('standalone', { TASKD_LOCAL_USERS: ' 33, root ' }).localUsers, [33, 0]);
+  for (const flags of ['--local-users ALL', '--security off', '--security on', '--listen 0.0.0.0:7400'])
+    t.equal(read(`standalone ${flags}`).localUsers, 'all', flags);
+  t.throws(() => read('standalone --local-users no-such-one'), /--local-users .* there is no user "no-such-one"/);
+  for (const users of ['all,5', '5,', '4294967295'])
+    t.throws(() => read(`standalone --local-users ${users}`), /user names or uids, separated by commas/, users);
+  t.throws(() => read('standalone --local-users 5 --security off'), /--security off answers everyone/);
 });
 
 t.test("the help lists all flags, or a role's", async (t) => {

@@ -4,6 +4,7 @@ import { Command } from 'commander';
 import { type HostRule, parseHostRule } from '../../../gateway/executor-hosts.js';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../../runtime/net.js';
 import type { Environment } from '../../../runtime/process.js';
+import { type AdmittedUsers, parseLocalUsers } from '../../../text/accounts.js';
 import { InputError } from '../../../text/input-error.js';
 import { parseCount } from '../../../text/quantities.js';
 import { capacityMax } from '../../../worker/worker.js';
@@ -14,6 +15,7 @@ export interface GatewayFlags extends ClientFlags {
   readonly allowHost: HostRule[];
   readonly goExecutor?: string[];
   readonly slots: number;
+  readonly localUsers?: AdmittedUsers;
 }
 
 const epilogue = `
@@ -44,6 +46,11 @@ export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
       "send these executors one run of a handler at a time, even if they aren't recognised as Go's; may be repeated",
       each(String),
     )
+    .option(
+      '--local-users <users>',
+      'on Linux, without a secret token: the accounts that the gateway answers besides its own and root, as user names or uids separated by commas, or all',
+      parseLocalUsers,
+    )
     .addOption(adminPortOption());
   return parseCommand(command, 'xxl-gateway', epilogue, argv).opts<GatewayFlags>();
 }
@@ -52,11 +59,15 @@ export function parseGatewayFlags(argv: readonly string[]): GatewayFlags {
 export function accessToken(environment: Environment, listen: Address): string {
   const token = environment.TASKD_XXL_TOKEN?.trim() ?? '';
   if (/[^ -~]/.test(token)) throw new InputError('TASKD_XXL_TOKEN must have only printable ASCII characters');
-  if (isLoopback(listen.host) || (token !== '' && token !== 'default_token')) return token;
+  if (isLoopback(listen.host) || isSecret(token)) return token;
   const problem = token === '' ? 'is not set' : "is XXL-JOB's default, which is public";
   throw new InputError(
     `other machines can reach ${formatAddress(listen)}, but TASKD_XXL_TOKEN ${problem}: set it to a secret, and give the executors the same access token`,
   );
+}
+
+export function isSecret(token: string): boolean {
+  return token !== '' && token !== 'default_token';
 }
 
 function parseListen(text: string): Address {

@@ -6,11 +6,12 @@ import { parseServers } from '../../../discovery/name-servers.js';
 import { ExecutorHosts } from '../../../gateway/executor-hosts.js';
 import { Gateway } from '../../../gateway/gateway.js';
 import { formatAddress } from '../../../runtime/net.js';
+import { LocalUsers } from '../../../runtime/node/accounts/local-users.js';
 import { nodeRuntime } from '../../../runtime/node/node-runtime.js';
 import { exitCodeAfter, listening } from '../failures.js';
 import { endByHangup, onHangup } from '../hangup.js';
 import { openLog } from '../logs.js';
-import { accessToken, type GatewayFlags, parseGatewayFlags } from './gateway-flags.js';
+import { accessToken, type GatewayFlags, isSecret, parseGatewayFlags } from './gateway-flags.js';
 
 /** Runs the gateway until it is stopped, and returns its exit code. */
 export function xxlGateway(argv: readonly string[]): Promise<number> {
@@ -24,17 +25,24 @@ async function serve(flags: GatewayFlags): Promise<void> {
   const logger: Logger = openLog(flags);
   // Hide the command line, which all users can see. It can contain a connection string.
   process.title = `taskd --role=xxl-gateway --listen ${formatAddress(flags.listen)}`;
+  if (isSecret(token) && flags.localUsers !== undefined) {
+    logger.warn({}, '--local-users is ignored, because TASKD_XXL_TOKEN decides who may connect: leave it out');
+  }
+  const localUsers = isSecret(token) ? 'all' : (flags.localUsers ?? []);
+  const accounts = await LocalUsers.open(localUsers, flags.listen.host, true, logger);
   const gateway = new Gateway(nodeRuntime(logger), {
     cluster,
+    accounts,
     token,
     slots,
     goExecutors: flags.goExecutor ?? [],
     hosts: new ExecutorHosts(flags.allowHost),
   });
-  const admin = new AdminServer(metricsOf(gateway), () => {
-    const status: Health['status'] = gateway.isConnected ? 'ready' : 'starting';
+  const health = (): Health => {
+    const status = gateway.isConnected ? 'ready' : 'starting';
     return { status, roles: { 'xxl-gateway': status } };
-  });
+  };
+  const admin = new AdminServer(metricsOf(gateway), health, undefined, undefined, { accounts });
   try {
     const listen = formatAddress(await listening('--listen', gateway.listen(flags.listen)));
     if (adminPort !== 0) await listening('--admin-port', admin.listen({ host: '127.0.0.1', port: adminPort }));
