@@ -41,7 +41,7 @@ const localLabel = wholly('(?:common )?(?:regional|local|state|provincial) holid
 
 const alwaysWorked = anyOf(
   "valentine|valentinstag|saint valentin|san valent[ií]n|hallowe'?en|groundhog|april fool|earth day|tax day",
-  'daylight saving|summer time (?:begins|starts|ends)|sommerzeit|winterzeit|zeitumstellung|cyber monday',
+  'daylight saving|summer time (?:begins|starts|ends)|sommerzeit|sommartid|winterzeit|zeitumstellung|cyber monday',
   '情人[节節]|万圣[节夜]|萬聖[節夜]|愚人[节節]|七夕|バレンタイン|ハロウィン|святого валентина',
   '^(?:[小大][寒暑雪]|立[春夏秋冬]|雨水|惊蛰|驚蟄|[谷穀]雨|小[满滿]|芒[种種]|夏至|[处處]暑|[白寒]露|霜降)$',
 );

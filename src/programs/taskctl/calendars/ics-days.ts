@@ -55,7 +55,7 @@ export function icsDays(
     notes.push(`${placeOf(entry, entry.line)}: left out, because it is cancelled`);
   }
   const live = entries.filter((entry) => !isCancelled(entry));
-  const decided = choice.decide(feedEntries(live), path);
+  const decided = choice.decide(feedEntries(live, calendars.map((each) => textOf(each, 'PRODID')).join()), path);
   notes.push(...decided.notes);
   for (const [index, entry] of live.entries()) {
     const place = (line: number): string => placeOf(entry, line);

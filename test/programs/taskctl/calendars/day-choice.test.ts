@@ -68,6 +68,42 @@ t.test('a feed that mixes days without saying which are off is refused with the 
   t.equal(days(ics('0101|New Year', "0318|St Patrick's Day", '0506|Early May bank holiday')), '01-01 03-18 05-06');
 });
 
+const from = (product: string, feed: string): string => feed.replace('\r\n', `\r\nPRODID:${product}\r\n`);
+
+t.test("Thunderbird's feeds are read by the type of each day", async (t) => {
+  const day = (start: string, type: string, places = 'all'): string =>
+    `${start}|DESCRIPTION:${type} - More.|CATEGORIES:Holidays|TRANSP:TRANSPARENT|UID:${'a'.repeat(32)}-2030-${places}`;
+  const feed = (...events: string[]): string =>
+    from('-//Mozilla.org/NONSGML Mozilla Calendar V1.1//EN', ics(...events));
+  const national = [day('0419|Karfreitag ', 'Christian'), day('0501|Munkanap ', 'National holiday')];
+  t.match(read(feed(...national, day('0125|Supper (North)', 'Local Observance', 'n'))), {
+    days: { 0: '2030-04-19', 1: '2030-05-01', length: 2 },
+    workdays: { length: 0 },
+  });
+  const mixed = feed(
+    ...national,
+    day('0815|Fair  (North)', 'Public Holiday', 'n'),
+    day('0816|Feast (15 states)', 'Christian', '15-states'),
+  );
+  t.throws(() => read(mixed), /days off: "Fair +\(North\)" \(Regional holiday, Public Holiday\), "Feast/);
+  t.equal(days(mixed, { notOff: ['Regional holiday'] }), '04-19 05-01');
+  t.equal(days(mixed, { off: ['Fair (North)'] }), '04-19 05-01 08-15');
+});
+
+t.test("Outlook's category says nothing, and its location is the country", async (t) => {
+  const feed = (...events: string[]): string =>
+    from(
+      '-//Microsoft Corporation//Outlook 16.0 MIMEDIR//EN',
+      ics(...events.map((each) => `${each}|CATEGORIES:Feiertag`)),
+    );
+  const newYear = '0101|Neujahr|LOCATION:Deutschland';
+  t.equal(days(feed(newYear, '1003|Tag der Einheit|LOCATION:Deutschland')), '01-01 10-03');
+  t.throws(() => read(feed(newYear, '0512|Muttertag|LOCATION:Deutschland')), /doesn't say which .*"Muttertag"/);
+  const both = feed(newYear, '1026|Nationalfeiertag|LOCATION:Österreich');
+  t.throws(() => read(both), /The regions are Deutschland, Österreich/);
+  t.equal(days(both, { region: 'Österreich' }), '10-26');
+});
+
 t.test('marks that taskd cannot interpret are offered as categories', async (t) => {
   for (const [off, other, category] of [
     ['DESCRIPTION:Vapaapäivä', 'DESCRIPTION:Merkkipäivä', 'Vapaapäivä'],
