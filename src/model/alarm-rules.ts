@@ -126,13 +126,16 @@ export const defaultLimits: Readonly<Record<'refused' | 'deadlock' | 'failing' |
 };
 
 /**
- * Returns the rules, followed by those for `defaultLimits`. These alarms go to the receivers of the app's dead runs, or
- * else to all.
+ * Returns the rules, followed by those for `limits`. These alarms go to the receivers of the app's dead runs, or else to
+ * all.
  */
-export function withDefaultRules({ rules, receivers }: AlarmSettings): AlarmRule[] {
+export function withDefaultRules(
+  { rules, receivers }: AlarmSettings,
+  limits: AlarmRule['limits'] = defaultLimits,
+): AlarmRule[] {
   const ofDead = rules.filter((rule) => rule.limits.dead !== undefined && rule.receivers.length > 0);
-  const routes = [...ofDead, { apps: ['*'], jobs: ['*'], receivers }];
-  return [...rules, ...routes.map((route) => ({ ...route, limits: defaultLimits }))];
+  const routes = [...ofDead.map((rule) => ({ ...rule, groups: [] })), { apps: ['*'], jobs: ['*'], receivers }];
+  return [...rules, ...routes.map((route) => ({ ...route, limits }))];
 }
 
 const foundMax = 10_000;

@@ -13,6 +13,7 @@ import {
   alarmKinds,
   defaultLimits,
   groupAlarmKinds,
+  withDefaultRules,
 } from '../../model/alarm-rules.js';
 import { groupStuckMs } from '../../model/problem.js';
 import { type Address, parseAddress } from '../../runtime/net.js';
@@ -155,8 +156,8 @@ type Conditions = Partial<Omit<Rule, 'apps' | 'jobs' | 'groups' | 'to'>>;
 /** Default conditions, used when a rule specifies none. */
 const usual: Conditions = { dead: true, skipped: true, noWorker: minuteMs, badWorker: minuteMs };
 
-/** A file with rules gets the alarms that were added later only if it names them. */
-const withoutRules: Rule = { ...rule.parse({}), ...usual, undoIncomplete: true, deadRecords: true };
+/** Each of these is on for all apps, unless a rule turns it on for some. */
+const onByDefault: Rule = { ...rule.parse({}), ...usual, undoIncomplete: true, deadRecords: true };
 
 function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> {
   const secretAs = <T>(parse: (text: string) => T): z.ZodType<T> => secretSetting(path, environment, parse);
@@ -196,7 +197,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
       receivers: z.record(z.string(), receiver),
       rules: z.array(rule).max(rulesMax).optional(),
     })
-    .transform(({ receivers, rules = [withoutRules], ...common }, context): AlarmFile => {
+    .transform(({ receivers, rules = [], ...common }, context): AlarmFile => {
       const known = Object.keys(receivers);
       if (known.length === 0 || known.length > receiversMax) {
         const message = `there must be 1 to ${receiversMax} receivers`;
@@ -210,7 +211,10 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
       });
       const settings = {
         receivers: known,
-        rules: rules.flatMap((each) => rulesOf(each, known)),
+        rules: withOmitted(
+          rules.flatMap((each) => rulesOf(each, known)),
+          known,
+        ),
         ...healthRouteOf(rules),
       };
       const worded = Object.entries(receivers).map(
@@ -219,6 +223,14 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
       );
       return { settings, receivers: new Map(worded) };
     });
+}
+
+/** Adds the conditions of `onByDefault` that no rule turns on, so that a rule about one condition silences no other. */
+function withOmitted(rules: AlarmRule[], receivers: readonly string[]): AlarmRule[] {
+  const turnedOn = rules.flatMap((each) => (each.receivers.length > 0 ? Object.keys(each.limits) : []));
+  const all = rulesOf(onByDefault, receivers).flatMap(({ limits }) => Object.entries(limits));
+  const omitted = all.filter(([kind]) => !turnedOn.includes(kind));
+  return omitted.length === 0 ? rules : withDefaultRules({ rules, receivers }, Object.fromEntries(omitted));
 }
 
 /**

@@ -56,7 +56,7 @@ rules:
   });
   t.match(receivers.get('ding'), { url: { href: 'https://ding.example.org/?t=1' }, secret: 'from a file' });
   t.match(receivers.get('ops'), { server: { host: 'smtp.example.org', port: 587 }, to: ['ops@example.org'] });
-  t.strictSame(settings.rules, [
+  t.strictSame(settings.rules.slice(0, -1), [
     { apps: ['test-*'], jobs: ['*'], limits: { dead: 0 }, receivers: [] },
     { apps: ['mail', 'shop-*'], jobs: ['night*'], limits: { slow: 0 }, slowShare: 0.8, receivers: ['ding'] },
     {
@@ -74,7 +74,7 @@ t.test('only a rule that names "unhealthy" routes it or turns it off', (t) => {
     read(`receivers:\n  a: &a { type: slack, url: "https://h" }\n  b: *a\nrules: ${rules}`).settings;
   t.equal(withRules('[{ dead: true, to: a }]').healthReceivers, undefined);
   t.strictSame(withRules('[{ unhealthy: false }, { unhealthy: true }]').healthReceivers, []);
-  t.match(withRules('[{ unhealthy: true, to: b }]'), { healthReceivers: ['b'], rules: [] });
+  t.match(withRules('[{ unhealthy: true, to: b }]'), { healthReceivers: ['b'], rules: [{ receivers: ['a', 'b'] }] });
   t.throws(() => withRules('[{ apps: shop, unhealthy: true }]'), /unhealthy applies to the whole cluster/);
   t.end();
 });
@@ -84,7 +84,7 @@ t.test('the examples in docs/operate/alarms.md are valid', (t) => {
   const examples = [...page.matchAll(/```yaml\n([\s\S]*?)```/g)].map(([, text]) => text!);
   const url = 'https://chat.example.org/a';
   const found = examples.map((text) => read(text, { SLACK_URL: url, DINGTALK_URL: url }).settings.rules.length);
-  t.strictSame(found, [1, 1, 3]);
+  t.strictSame(found, [1, 1, 6]);
   t.end();
 });
 
@@ -187,27 +187,35 @@ t.test('only a rule that names "refused" turns it off', async (t) => {
   t.throws(() => receiversWith('[{ jobs: j, refused: true }]'), /whole apps/);
 });
 
-t.test('a file with rules gets "undoIncomplete" only if it names that', async (t) => {
-  const isOn = (rules: string): boolean => {
-    const { settings } = read(`receivers:\n  a: { type: slack, url: "https://h" }\nrules: ${rules}`);
-    return new AlarmRules(withDefaultRules(settings)).find('undoIncomplete', 'shop') !== undefined;
+t.test('a condition that is on by default stays on, unless a rule says where it applies', async (t) => {
+  const rulesIn = (rules: string): AlarmRules => {
+    const { settings } = read(`receivers:\n  a: &a { type: slack, url: "https://h" }\n  b: *a\nrules: ${rules}`);
+    return new AlarmRules(withDefaultRules(settings));
   };
-  t.same(['[]', '[{ to: a }]', '[{ dead: true }]', '[{ undoIncomplete: true }]'].map(isOn), [
-    false,
-    false,
-    false,
-    true,
-  ]);
+  for (const kind of ['dead', 'skipped', 'noWorker', 'badWorker', 'undoIncomplete'] as const) {
+    const to = (rules: string): unknown => rulesIn(rules).find(kind, 'shop')?.receivers;
+    for (const rules of ['[]', '[{ slow: 30m, to: a }]', `[{ apps: test-*, ${kind}: false }]`])
+      t.strictSame(to(rules), ['a', 'b'], `${kind}: ${rules}`);
+    t.strictSame(to('[{ dead: true, to: b }]'), ['b'], kind);
+    t.equal(to(`[{ ${kind}: false }]`), undefined, kind);
+    t.equal(to(`[{ apps: billing, ${kind}: ${kind.endsWith('Worker') ? '1m' : true} }]`), undefined, kind);
+  }
+  const ofGroup = rulesIn('[{ apps: billing, dead: true, to: b }]').findForGroup('deadRecords', 'search');
+  t.strictSame(ofGroup?.receivers, ['a', 'b']);
 });
 
-t.test('the alarms about jobs and groups need a rule, except dead records in a file without rules', async (t) => {
+t.test('the alarms about jobs and groups need a rule, except dead records', async (t) => {
   const rulesIn = (rules: string) =>
     new AlarmRules(withDefaultRules(read(`receivers:\n  a: { type: slack, url: "https://h" }\n${rules}`).settings));
   const kinds = ['lastRunDead', 'mixedFires', 'calendarEnded', 'deadRecords', 'groupStuck'] as const;
   const on = (rules: string) => kinds.filter((kind) => rulesIn(rules).has(kind));
   t.same(on(''), ['deadRecords']);
-  t.same(['rules: []', 'rules: [{ to: a }]', 'rules: [{ dead: true }]'].flatMap(on), []);
-  for (const kind of kinds) t.same(on(`rules: [{ ${kind}: true }]`), [kind]);
+  for (const rules of ['[]', '[{ to: a }]', '[{ dead: true }]']) t.same(on(`rules: ${rules}`), ['deadRecords']);
+  for (const kind of kinds)
+    t.same(
+      on(`rules: [{ ${kind}: true }]`),
+      kinds.filter((each) => each === kind || each === 'deadRecords'),
+    );
   const rules = rulesIn(
     'rules: [{ groups: test-*, groupStuck: false }, { groups: bi, groupStuck: 2h }, { groupStuck: true }]',
   );
