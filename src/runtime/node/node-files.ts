@@ -223,7 +223,7 @@ export class NodeFileHandle implements FileHandle {
   }
 }
 
-/** The real file system. New files get mode 0640 and new folders 0750, minus the umask. */
+/** The real file system. New files get mode 0640, minus the umask. For folders, see `makeOneFolder`. */
 export class NodeFiles implements Files {
   readonly backgroundReads: BackgroundReadStats = backgroundReads;
   #kernel: KernelCalls | undefined;
@@ -324,10 +324,16 @@ export class NodeFiles implements Files {
   }
 }
 
-/** Creates a folder, but not its parents. Does nothing if the folder exists. */
+/**
+ * Creates a folder, but not its parents. Does nothing if the folder exists. On some machines, all accounts share one group.
+ * So the group may read the folder only if its parent is closed to other accounts, and thus decides who gets in.
+ */
 async function makeOneFolder(path: string): Promise<void> {
+  // If the parent can't be read, mkdir reports why.
+  const parent = await call<fs.Stats>(path, (done) => fs.stat(dirname(path), done)).catch(() => undefined);
+  const mode = parent !== undefined && (parent.mode & 0o001) === 0 ? 0o750 : 0o700;
   try {
-    await call<void>(path, (done) => fs.mkdir(path, { mode: 0o750 }, done as fs.NoParamCallback));
+    await call<void>(path, (done) => fs.mkdir(path, { mode }, done as fs.NoParamCallback));
   } catch (error) {
     const isThere = error instanceof FileError && error.code === 'EEXIST';
     if (!isThere || !(await isFolder(path))) throw error;

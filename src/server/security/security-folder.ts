@@ -83,7 +83,7 @@ export class SecurityFolder {
    */
   async create(files: Readonly<Partial<Record<SecretName, string>>>): Promise<void> {
     const fresh = `${this.#path}.new`;
-    await mkdir(this.dataFolder, { recursive: true, mode: 0o750 });
+    await mkdir(this.dataFolder, { recursive: true, mode: 0o700 });
     await rm(fresh, { recursive: true, force: true });
     await writing(this.#path, async () => {
       await mkdir(fresh, { mode: 0o700 });
@@ -95,7 +95,7 @@ export class SecurityFolder {
 
   /** Creates the folder, empty, unless it exists. */
   async ensure(): Promise<void> {
-    await mkdir(this.dataFolder, { recursive: true, mode: 0o750 });
+    await mkdir(this.dataFolder, { recursive: true, mode: 0o700 });
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
   }
 

@@ -261,7 +261,7 @@ async function exportLog(
 
 function openTarget(path: string): number {
   try {
-    return openSync(path, 'wx');
+    return openSync(path, 'wx', 0o600);
   } catch (cause) {
     const why = thrownMessage(cause);
     throw new TaskdError(ErrorCode.INVALID, `${path} can't be created (${why}); name a file that does not exist yet`);
