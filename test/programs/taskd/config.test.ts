@@ -17,6 +17,7 @@ function faults(command: 'standalone' | 'roles', flags: Flags, environment: Reco
 t.test('without flags and variables, all settings have their defaults', async (t) => {
   t.strictSame(readConfig('standalone', {}, {}, '/home/me'), {
     roles: ['nameserver', 'broker', 'scheduler'],
+    localUsers: [],
     listen: { host: '127.0.0.1', port: 7400 },
     needsTokens: false,
     dataFolder: resolve('/home/me/taskd-data'),
