@@ -69,6 +69,11 @@ const rules: Record<string, Edit[]> = {
   'merged fires are counted': edit('jobs/job-machine', 'message.fireMs, message.merged);', 'message.fireMs, 0);'),
   "missed 'all' merges nothing": edit('jobs/job-planner', 'policy.missed === Missed.MISSED_ALL', 'false'),
   'fires beyond missedWithinMs are skipped': edit('jobs/job-planner', 'fireMs < nowMs - windowMs', 'false'),
+  'all overdue fires but the newest are missed': edit(
+    'jobs/job-planner',
+    'const isOvertaken = !wantsEach',
+    'const isOvertaken = false',
+  ),
   'a schedule stops at endMs': edit('jobs/job-schedule', 'policy.endMs || ', ''),
   'afterEndMs plans again when a run has ended': edit('jobs/job-turns', 'job.policy.afterEndMs > 0', 'false'),
   'afterEndMs keeps its distance': edit(

@@ -125,6 +125,8 @@ const ofRunsAndJobs = {
     "its rounds overlap; each fire of {job} cancels the run before it: change that job's overlap, or fire it less often",
   roundsOverlap:
     'its rounds overlap; each job in "after" has succeeded {rounds} times or more since the last fire, but the next round always began first: start the rounds less often, or speed up the slowest branch',
+  roundsApart:
+    'each job in "after" has succeeded {rounds} times or more since the last fire, but their latest results were never for the same period: move their schedules closer together, or speed up the slowest one, or set afterWithinMs to less than their interval',
   roundsTooLong:
     'each job in "after" has succeeded {rounds} times or more since the last fire, but never in one round within afterWithinMs: raise that limit, or start the rounds less often, or speed up the slowest branch',
   mixedFires:

@@ -140,12 +140,12 @@ export const catalogue: Readonly<Record<SettingName, Setting>> = {
     help: 'maximum number of waiting runs (--overlap queue-all) or unfinished runs (--overlap allow)',
     httpHelp: 'Maximum number of runs if "overlap" is queue-all or allow' },
   /**
-   * What to do if the job fires more than a minute late. Default 'once'. With overlap 'cancel-previous', each late fire
-   * cancels the run of the one before it.
+   * What to do with missed fires: those that are more than a minute late, or whose successor is due too. Default 'once'.
+   * With overlap 'cancel-previous', each late fire cancels the run of the one before it.
    */
   missed: { of: 'JobPolicy', group: 'overlap', kind: 'choice', choices: ['once', 'all', 'skip'], default: 'once',
     help: 'which late fires create a run',
-    httpHelp: 'What happens to fires that are more than a minute late' },
+    httpHelp: 'What happens to fires that are more than a minute late, or whose successor is due too' },
   /**
    * If the job would fire more than this many milliseconds late, that fire is skipped, regardless of `missed`. With
    * missed 'skip', this replaces the limit of one minute.

@@ -210,6 +210,7 @@ const jobProblems = [
   'notShared',
   'roundsCancelled',
   'roundsOverlap',
+  'roundsApart',
   'roundsTooLong',
   'mixedFires',
 ] as const;

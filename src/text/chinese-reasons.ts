@@ -108,6 +108,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   roundsCancelled: '各轮相互重叠；{job} 每次触发都会取消上一次运行：请修改该任务的重叠策略，或降低触发频率',
   roundsOverlap:
     '各轮相互重叠；自上次触发以来，"after" 中的每个任务都已成功至少 {rounds} 次，但下一轮总是先开始：请降低各轮的频率，或加快最慢的分支',
+  roundsApart:
+    '自上次触发以来，"after" 中的每个任务都已成功至少 {rounds} 次，但它们的最新结果从未属于同一周期：请让它们的触发时间更接近、加快最慢的任务，或把 afterWithinMs 设为小于它们的间隔',
   roundsTooLong:
     '自上次触发以来，"after" 中的每个任务都已成功至少 {rounds} 次，但从未在同一轮的 afterWithinMs 之内全部成功：请提高该限制、降低各轮的频率，或加快最慢的分支',
   mixedFires:

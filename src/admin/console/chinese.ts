@@ -476,7 +476,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   exceptCalendars: '排除的日历',
   namesNote: '每行一个，或用逗号分隔',
   groupOverlap: '阻塞策略与错过的触发',
-  groupOverlapNote: '晚于计划一分钟以上的触发视为错过，例如停机之后。',
+  groupOverlapNote: '晚于计划一分钟以上，或下一次触发也已到期的触发，视为错过。',
   overlap: '上次运行未结束时',
   overlapQueueOne: '排队一次',
   overlapQueueAll: '全部排队',

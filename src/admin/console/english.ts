@@ -480,7 +480,7 @@ export const english = {
   exceptCalendars: 'Skip the days in these calendars',
   namesNote: 'one per line, or separated by commas',
   groupOverlap: 'Overlap and missed fires',
-  groupOverlapNote: 'A fire is missed if it is more than a minute late, for example after an outage.',
+  groupOverlapNote: 'A fire is missed if it is more than a minute late, or if the next one is due too.',
   overlap: 'If a run is unfinished',
   overlapQueueOne: 'Queue one run',
   overlapQueueAll: 'Queue all runs',

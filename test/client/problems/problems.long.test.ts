@@ -100,7 +100,7 @@ t.test('a calendar has run out when its last day off or working day has passed, 
   t.match(await cluster.problems(), [{ kind: 'cannotFire', job: 'late', reason: { code: 'afterMissing' } }]);
 });
 
-t.test('a job that stays a period behind has a warning, and its remedy ends that', async (t) => {
+t.test('a job that its afterWithinMs lets stay a period behind has a warning, and its remedy ends that', async (t) => {
   const cluster = new Cluster(['a']);
   const { jobs } = cluster.user;
   let failures = 0;
@@ -114,7 +114,9 @@ t.test('a job that stays a period behind has a warning, and its remedy ends that
     ...{ unequal: { after: ['often', 'stock'] }, any: { after: ['sales', 'stock'], afterAny: true } },
   };
   for (const [name, job] of Object.entries(all))
-    await cluster.finish(jobs.put('shop', name, { processor: 'p', ...job }));
+    await cluster.finish(
+      jobs.put('shop', name, { processor: 'p', ...job, ...('after' in job && { afterWithinMs: 55_000 }) }),
+    );
   const mixed = async (afterMs: number) =>
     (await cluster.problems(afterMs)).filter(({ kind }) => kind === 'mixedFires');
   t.strictSame(await mixed(150_000), []);

@@ -144,7 +144,7 @@ for (const overlap of ['queue-one', 'skip'] as const) {
       await outage(20_000);
       await elapse(6_000);
       const { skippedBy } = await client.jobs.get('a', 'j');
-      t.same([skippedBy!.overlap, skippedBy!.missed > 30], [0, true]);
+      t.same([skippedBy!.overlap, skippedBy!.missed + skippedBy!.merged > 30], [0, true]);
       runMs = 2_000;
       await elapse(3_000);
       const later = (await client.jobs.get('a', 'j')).skippedBy!;

@@ -86,6 +86,41 @@ for (const [settings, ran, skips] of [
   );
 }
 
+for (const [settings, ran] of [
+  [{}, [0, 1, 5]],
+  [{ missed: 'skip' }, [0, 5]],
+  [{ missed: 'skip', missedWithinMs: 300_000 }, [0, 5]],
+  [{ missed: 'skip', missedWithinMs: 1_000 }, [0]],
+  [{ missedWithinMs: 30_000 }, [0, 3, 5]],
+  [{ missed: 'all' }, range(6)],
+] as const) {
+  t.test(`missed fires with ${JSON.stringify(settings)}: five are overdue, none by a minute`, (t) =>
+    onStage(async ({ client, worker, elapse, now, outage }) => {
+      const fires: number[] = [];
+      const startMs = now() + 5_000;
+      await worker({ p: (_, { fireMs }) => void fires.push((fireMs! - startMs) / 10_000) });
+      const schedule = { everyMs: 10_000, startMs, endMs: startMs + 50_000 };
+      await client.jobs.put('a', 'j', { processor: 'p', ...schedule, overlap: 'queue-all', ...settings });
+      await elapse(startMs + 5_000 - now());
+      await outage(47_000);
+      await elapse(30_000);
+      t.same(fires, ran);
+      t.has(await client.jobs.get('a', 'j'), { fires: ran.length, skipped: 6 - ran.length });
+    }),
+  );
+}
+
+t.test('more missed fires than are counted share one run too', (t) =>
+  onStage(async ({ client, elapse, now, outage }) => {
+    const startMs = now() + 5_000;
+    const schedule = { everyMs: 100, startMs, endMs: startMs + 300_000 };
+    await client.jobs.put('a', 'j', { processor: 'p', ...schedule, overlap: 'queue-all' });
+    await outage(310_000);
+    await elapse(10_000);
+    t.has(await client.jobs.get('a', 'j'), { fires: 2, skipped: 1_000 });
+  }),
+);
+
 t.test('afterEndMs counts from the end of each run, also if the job is put again or a run waits for its retry', (t) =>
   onStage(async ({ client, worker, elapse, now }) => {
     const starts: number[] = [];

@@ -170,7 +170,8 @@ export class Clients {
         queueMax: hasQueue ? 2 + random.below(2) : 0,
         missed,
         missedWithinMs: missed === Missed.MISSED_ONCE ? 0 : this.#pick([0, 4_000, 20_000]),
-        everyMs: 3_000 + random.below(4_000),
+        // The intervals differ, because `GraphRules` doesn't know periods.
+        everyMs: 3_000 + 2 * (random.below(4_000) >> 1) + Number(name === 'y'),
         startMs,
         endMs: epochMs + 25_000 + random.below(25_000),
         jitterMs: this.#pick([0, 1_000]),

@@ -70,8 +70,9 @@ export class FiresCounted implements Checker {
     const isMissed = skip === SkipReason.SKIP_MISSED;
     const tally = this.#tally(job);
     if (appendMs - fireMs > 1_000) tally.overdueMs = appendMs;
-    const isTooLate = isMissed && lateMs > windowMs;
-    const isMergedEarly = merged > 0 && (lateMs <= 60_000 || missed !== Missed.MISSED_ONCE);
+    const isOvertaken = lateMs >= everyMs && fireMs + (merged + 1) * everyMs <= endMs;
+    const isTooLate = isMissed && (lateMs > windowMs || (missed === Missed.MISSED_SKIP && isOvertaken));
+    const isMergedEarly = merged > 0 && ((lateMs <= 60_000 && !isOvertaken) || missed !== Missed.MISSED_ONCE);
     // For 10 s after an overdue fire, a fire that finds no room is missed too.
     if (!isTooLate && (isMergedEarly || (isMissed && fireMs > tally.overdueMs + 10_000))) {
       throw new SimFailure(`the job ${job.name} drops a fire that is ${lateMs} ms late`);
@@ -82,7 +83,7 @@ export class FiresCounted implements Checker {
     if (skip === SkipReason.SKIP_OVERLAP && fireMs < earlyMs - 1_000) {
       throw new SimFailure(`the job ${job.name} blames its overlap for an outage`);
     }
-    if (missed === Missed.MISSED_ONCE && fireMs + (merged + 1) * everyMs < earlyMs - 60_000) {
+    if (missed !== Missed.MISSED_ALL && fireMs + (merged + 2) * everyMs < earlyMs) {
       throw new SimFailure(`the job ${job.name} doesn't merge its missed fires`);
     }
   }

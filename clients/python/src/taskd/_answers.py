@@ -532,7 +532,7 @@ class Job:
     queue_max: int | None = field(default=None, repr=False)
     """Maximum number of runs if `overlap` is queue-all or allow."""
     missed: str | None = field(default=None, repr=False)
-    """What happens to fires that are more than a minute late."""
+    """What happens to fires that are more than a minute late, or whose successor is due too."""
     missed_within: timedelta | None = field(default=None, repr=False)
     """Skip fires that are late by more than this."""
     skips: list[Skip] = field(default_factory=list, repr=False)

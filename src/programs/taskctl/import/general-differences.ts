@@ -28,11 +28,6 @@ export function xxlJobDifferences(draft: Draft, nowMs: number): Finding[] {
       'set --missed-within 5s if a late run does harm',
     ],
     [
-      draft.isFrequent && job.missed !== 'skip',
-      "after its own outage, XXL-JOB made one fire for all that it had missed; taskd also makes each of the last minute's",
-      'set --missed-within 5s',
-    ],
-    [
       job.everyMs !== undefined,
       'XXL-JOB began the interval again after a misfire or a stop; taskd keeps the original times',
       'move them with --start if needed',

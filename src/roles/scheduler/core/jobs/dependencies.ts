@@ -1,7 +1,8 @@
 /**
  * Decides when a job with `after` fires. That job is *downstream*, and the jobs listed in `after` are *upstream*. The
- * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind*.
- * `inputsBehind` explains that term. With `afterAny`, each upstream job counts as if it were the only one.
+ * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind*
+ * (see `inputsBehind`) or has a result of an earlier period (see periods.ts). With `afterAny`, each upstream job counts
+ * as if it were the only one.
  *
  * An upstream job may be in another shard. Every scheduler replays all shards, so the owner of the downstream job's
  * shard can look up the upstream job in a local copy. A fire *consumes* the upstream successes that trigger it, so that
@@ -17,7 +18,8 @@ import { formatRunId } from '../../../../model/run-id.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { jobPolicyOf } from './job-schedule.js';
 import type { Job } from './job-table.js';
-import { isSamePeriod, mixedFires, type TimedInput } from './mixed-fires.js';
+import { mixedFires, type TimedInput } from './mixed-fires.js';
+import { type Cadence, isSameInterval, outdatedResults, setsOwnLimit } from './periods.js';
 import type { Origin, Success } from './success.js';
 
 export type FoundSuccess = Origin & Pick<Success, 'run' | 'cause'>;
@@ -40,7 +42,7 @@ export interface Upstream {
   /** See these methods of `Views`. */
   readonly views: {
     firstSuccess(job: Job, cause: number, sinceMs: number): FoundSuccess | undefined;
-    periodMs(job: Job, fromMs: number): number | undefined;
+    cadence(job: Job): Cadence | undefined;
   };
 }
 
@@ -152,30 +154,36 @@ export class Dependencies {
     }
     // Successes also pile up while the job's own runs keep it from firing.
     if (!joins(job.policy) || job.occupancy > 0 || lostRounds < lostRoundsMax) return undefined;
+    const behind = this.#behind(job);
+    if (behind === 'unknown') return behind;
+    if (behind.size === 0 && this.#results(job, upstreams, 0).outdated.length > 0)
+      return { code: 'roundsApart', rounds: lostRoundsMax };
     return { code: job.policy.afterWithinMs > 0 ? 'roundsTooLong' : 'roundsOverlap', rounds: lostRoundsMax };
   }
 
   /** Says whether the job's latest fire has combined results of different periods: see mixed-fires.ts. */
   mixedFires(job: Job): OwnReason | 'unknown' | undefined {
-    if (!joins(job.policy) || job.fires === 0) return undefined;
+    const { afterWithinMs } = job.policy;
+    if (!joins(job.policy) || job.fires === 0 || afterWithinMs === 0) return undefined;
     const app = this.#directory.nameOf(job.appId);
     if (app === '') return 'unknown';
     const inputs: TimedInput[] = [];
     for (const of of job.policy.after as taskd.JobReference[]) {
       const { fireMs, isBackfill } = usedBy(job, of) ?? {};
       if (fireMs == null || isBackfill) continue;
-      const periodMs = this.#periodMs(app, of, fireMs);
-      if (periodMs === 'unknown') return periodMs;
-      if (periodMs !== undefined) inputs.push({ of, fireMs, periodMs });
+      const cadences = this.#cadences(app, of);
+      if (cadences === 'unknown') return cadences;
+      const cadence = cadences?.[0];
+      if (cadence && setsOwnLimit(afterWithinMs, cadence.intervalMs)) inputs.push({ of, fireMs, cadence });
     }
     return mixedFires(inputs);
   }
 
-  /** The period of an upstream job's schedule, or of the schedules that it runs after. Undefined unless there is just one. */
-  #periodMs(reader: string, first: taskd.JobReference, fireMs: number): number | 'unknown' | undefined {
+  /** An upstream job's schedule, or the schedules that it runs after. Undefined unless they have one interval. */
+  #cadences(reader: string, first: taskd.JobReference): Cadence[] | 'unknown' | undefined {
     const open = [{ app: first.app || reader, job: first.job }];
     const seen = new Set<Job>();
-    let periodMs: number | undefined;
+    const cadences: Cadence[] = [];
     for (const next of open) {
       const upstream = this.#directory.find(next.app, next.job);
       if (typeof upstream !== 'object') return upstream;
@@ -185,10 +193,42 @@ export class Dependencies {
       const { after } = upstream.job.policy;
       for (const { app, job } of after) open.push({ app: app || next.app, job: job! });
       if (after.length > 0) continue;
-      const ownMs = upstream.views.periodMs(upstream.job, fireMs);
-      if (ownMs === undefined || !isSamePeriod(ownMs, (periodMs ??= ownMs))) return undefined;
+      const cadence = upstream.views.cadence(upstream.job);
+      if (cadence === undefined || !isSameInterval(cadence, cadences[0] ?? cadence)) return undefined;
+      cadences.push(cadence);
     }
-    return periodMs;
+    return cadences.length === 0 ? undefined : cadences;
+  }
+
+  /** The waiting success of each upstream job, and the positions of those that are of an earlier period than another. */
+  #results(
+    job: Job,
+    upstreams: readonly (Upstream | 'unknown' | undefined)[],
+    sinceMs: number,
+  ): { successes: (Success | undefined)[]; outdated: number[] } {
+    const after = job.policy.after as taskd.JobReference[];
+    const successes = upstreams.map((each, i) =>
+      typeof each === 'object' ? waitingSuccess(job, after[i]!, each.job, sinceMs) : undefined,
+    );
+    if (!joins(job.policy)) return { successes, outdated: [] };
+    // A backfill of an earlier period must not hide the result that belongs with the others.
+    for (const i of this.#outdated(job, successes)) {
+      const { newer } = successes[i]!;
+      if (newer !== null && newer.cause > (usedBy(job, after[i]!)?.cause ?? -1)) successes[i] = newer;
+    }
+    return { successes, outdated: this.#outdated(job, successes) };
+  }
+
+  /** Leaves out a job while the shard of its schedule is being read. `#behind` then holds the fire back. */
+  #outdated(job: Job, successes: readonly (Success | undefined)[]): number[] {
+    if (successes.filter(Boolean).length < 2) return [];
+    const app = this.#directory.nameOf(job.appId);
+    const results = successes.flatMap((success, i) => {
+      const cadences = success && this.#cadences(app, job.policy.after[i] as taskd.JobReference);
+      if (typeof cadences !== 'object') return [];
+      return { i, cadences, atMs: success!.fireMs ?? success!.askedMs, isByHand: success!.fireMs === null };
+    });
+    return outdatedResults(results, job.policy.afterWithinMs).map(({ i }) => i);
   }
 
   /** Says what the job's next fire waits for. */
@@ -236,21 +276,23 @@ export class Dependencies {
     const { after, afterWithinMs } = job.policy;
     const sinceMs = afterWithinMs > 0 ? logMs - afterWithinMs : 0;
     const app = this.#directory.nameOf(job.appId);
-    return (after as taskd.JobReference[]).map((reference) => {
+    const upstreams = after.map((each) => this.#directory.find(each.app || app, each.job!));
+    const { successes, outdated } = this.#results(job, upstreams, sinceMs);
+    return (after as taskd.JobReference[]).map((reference, i) => {
       const name = referenceName(reference);
-      const upstream = this.#directory.find(reference.app || app, reference.job);
+      const upstream = upstreams[i];
       if (upstream === 'unknown') return { code: 'upstreamUnread', job: name };
       if (upstream === undefined) return { code: 'upstreamMissing', job: name };
       if (!isShared(upstream, app)) return notShared(reference, app);
       const { newestRun } = upstream.job;
-      const success = waitingSuccess(job, reference, upstream.job, sinceMs);
+      const success = successes[i];
       const isUsed = success === undefined;
       // If there are several upstream jobs, an upstream job's success no longer counts once that job has created a new
       // run. Without this rule, the downstream job could combine yesterday's result of one job with today's result of
       // another.
       const isStale = !isUsed && joins(job.policy) && hasRunAfter(upstream.job, success.cause);
       const isOld = !isUsed && success.endedMs < sinceMs;
-      const isBehind = !isUsed && behind.has(upstream.job);
+      const isBehind = !isUsed && (behind.has(upstream.job) || outdated.includes(i));
       if (!isUsed && !isStale && !isOld && !isBehind) return nextInput(job, reference, upstream, success, sinceMs);
       const hasFailed = upstream.job.liveCount === 0 && newestRun > (upstream.job.success?.cause ?? -1);
       if (isBehind && !hasFailed) return { code: 'upstreamRound', job: name };

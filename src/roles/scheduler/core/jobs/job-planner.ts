@@ -15,8 +15,9 @@ import { ambiguity } from '../../../../timer/cron-warnings.js';
 import { runSpec } from '../runs/retry-policy.js';
 import type { Tables } from '../shard-state.js';
 import { returnMs } from './job-batches.js';
-import { isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
+import { every, isSameSchedule, jobPolicyOf, remembering, type Schedule, scheduleOf } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
+import { beforeOriginMs, type Cadence, cadenceOf } from './periods.js';
 
 const { CronDialect, Missed, SkipReason } = taskd;
 
@@ -29,14 +30,16 @@ export type Planner = (
 
 export const planJob: Planner = (cron, zone, dialect) => planCron(cron, zone, dialectNames[dialect]);
 
-/** A fire counts as missed if it is late by more than this. */
+/** A fire counts as missed if it is late by more than this, or if the next one is due too. */
 const misfireMs = 60_000;
+/** A fire passes at most this many missed ones: those that are counted, and then those of the last minute. */
+const passedMax = 2 * mergedMax;
 /** After a full disk, about this many held fires of a job get a run each. Older ones are merged into one run. */
 const heldFiresMax = 1_000;
+/** All dialects read this alike, also that of the first release, which has no macros. */
+const newYear = '0 0 0 1 1 ?';
 /** Maximum number of parsed cron expressions in the cache `#plans`. */
 const plansMax = 10_000;
-/** A period is the median of this many gaps between fires, so that weekends and changes of the clocks don't count. */
-const periodGaps = 8;
 
 /** The answer to a proposal, which is a client's request to change a job. */
 export type Plan =
@@ -70,7 +73,9 @@ export class JobPlanner {
   readonly #plans = new BoundedMap<string, ReturnType<Planner>>(plansMax, 'drop oldest');
   /** The last result of `#plan`. Cached because jobs that fire together often share the same `put` object. */
   #last: { readonly put: taskd.JobPut; readonly dialect: taskd.CronDialect; readonly plan: Schedule } | undefined;
-  readonly #periodsMs = new WeakMap<taskd.JobPut, number | undefined>();
+  readonly #cadences = new WeakMap<taskd.JobPut, Cadence | undefined>();
+  /** The fire that was the newest when the job last skipped missed ones. */
+  readonly #spared = new WeakMap<Job, number | undefined>();
   readonly #state: State;
 
   constructor(planner: Planner, state: State) {
@@ -128,7 +133,7 @@ export class JobPlanner {
 
   /**
    * Returns the fire of `job` that is due now, with the time of the next fire. After an outage, several fires may be
-   * overdue. The oldest is returned. Depending on the job's policy for missed fires, later overdue fires are merged
+   * overdue. The oldest is returned. Depending on the job's policy for missed fires, later missed fires are merged
    * into it: they are only counted, and get no run of their own. A fire that `wasHeld` (see held-fires.ts) isn't missed,
    * unless it is later than the job's `missedWithinMs`.
    *
@@ -148,21 +153,28 @@ export class JobPlanner {
     }
     // Jitter delays a fire on purpose, so that delay doesn't count as lateness.
     const nowMs = wallMs - job.fireDelayMs(policy);
+    const runsAll = policy.missed === Missed.MISSED_ALL;
     const isSkipping = policy.missed === Missed.MISSED_SKIP && !wasHeld;
     const windowMs = policy.missedWithinMs || (isSkipping ? misfireMs : Number.POSITIVE_INFINITY);
-    const isTooLate = fireMs < nowMs - windowMs;
     let nextFireMs = handled.next(plan, fireMs);
+    // Without `#spared`, a job whose interval is shorter than a write to the log would skip every fire.
+    const wantsEach = wasHeld || runsAll || (isSkipping && this.#spared.get(job) === fireMs);
+    const isOvertaken = !wantsEach && nextFireMs !== undefined && nextFireMs <= nowMs;
+    const isTooLate = fireMs < nowMs - windowMs || (isSkipping && isOvertaken);
     const unmergedMs = wasHeld ? heldFiresMax * ((nextFireMs ?? fireMs) - fireMs) : 0;
-    const lateBeforeMs = policy.missed === Missed.MISSED_ALL ? 0 : nowMs - Math.max(misfireMs, unmergedMs);
+    const lateBeforeMs = runsAll ? 0 : nowMs - Math.max(misfireMs, unmergedMs);
     const mergedBeforeMs = isTooLate ? nowMs - windowMs : lateBeforeMs;
-    let merged = 0;
-    while (nextFireMs !== undefined && nextFireMs < mergedBeforeMs) {
-      if (++merged === mergedMax) {
-        nextFireMs = handled.next(plan, mergedBeforeMs - 1);
-        break;
-      }
-      nextFireMs = handled.next(plan, nextFireMs);
+    // The missed fires inside `missedWithinMs` get their run from the next call.
+    const takesOvertaken = isOvertaken && (isSkipping || !isTooLate);
+    let count = 0;
+    while (nextFireMs !== undefined && nextFireMs <= nowMs && count < passedMax) {
+      const followingMs = handled.next(plan, nextFireMs);
+      if (nextFireMs >= mergedBeforeMs && !(takesOvertaken && followingMs !== undefined && followingMs <= nowMs)) break;
+      const leaps = ++count === mergedMax && nextFireMs < mergedBeforeMs;
+      nextFireMs = leaps ? handled.next(plan, mergedBeforeMs - 1) : followingMs;
     }
+    if (isSkipping && isOvertaken && count < passedMax) this.#spared.set(job, nextFireMs);
+    const merged = Math.min(count, mergedMax);
     return { fireMs, nextFireMs, merged, skip: isTooLate ? SkipReason.SKIP_MISSED : undefined };
   }
 
@@ -198,27 +210,22 @@ export class JobPlanner {
     return fires;
   }
 
-  /** The usual time between two fires from `fromMs` on, whatever the calendars say. Undefined without fixed times. */
-  periodMs({ put, policy, dialect }: Job, fromMs: number): number | undefined {
-    if (policy.everyMs > 0 || put!.cron === '') return policy.everyMs || undefined;
-    if (!this.#periodsMs.has(put!)) this.#periodsMs.set(put!, this.#medianGapMs(put!, dialect, fromMs));
-    return this.#periodsMs.get(put!);
+  /** Undefined if the job has no fixed times, or if this process can't compute them: see `due`. */
+  cadence({ put, dialect }: Job): Cadence | undefined {
+    if (!this.#cadences.has(put!)) this.#cadences.set(put!, this.#cadenceOf(put!, dialect));
+    return this.#cadences.get(put!);
   }
 
-  #medianGapMs(put: taskd.JobPut, dialect: taskd.CronDialect, fromMs: number): number | undefined {
-    const gaps: number[] = [];
+  #cadenceOf(put: taskd.JobPut, dialect: taskd.CronDialect): Cadence | undefined {
+    const { everyMs, startMs } = jobPolicyOf(put);
+    if (everyMs === 0 && put.cron === '') return undefined;
     try {
-      const plan = this.#plan(put, dialect);
-      for (let atMs = plan.next(fromMs - 1); atMs !== undefined && gaps.length < periodGaps; ) {
-        const nextMs = plan.next(atMs);
-        if (nextMs !== undefined) gaps.push(nextMs - atMs);
-        atMs = nextMs;
-      }
+      const schedule = everyMs > 0 ? every(everyMs, startMs) : this.#plan(put, dialect);
+      return cadenceOf(schedule, this.#planner(newYear, put.zone || 'UTC', dialect).next(beforeOriginMs)!);
     } catch (error) {
-      // This process may not know the job's zone: see `due`.
-      if (!isTaskdError(error)) throw error;
+      if (isTaskdError(error)) return undefined;
+      throw error;
     }
-    return gaps.sort((a, b) => a - b)[(gaps.length - 1) >> 1];
   }
 
   /** Returns the job's next fire after `wallMs`; undefined if there is none, or if this process can't compute it. */

@@ -40,12 +40,16 @@ export function scheduleOf(
   const policy = jobPolicyOf(put);
   const { everyMs, afterEndMs, startMs, onlyWorkdays } = policy;
   const periodMs = afterEndMs > 0 ? 1 : everyMs;
-  const every = { next: (afterMs: number) => startMs + (Math.floor((afterMs - startMs) / periodMs) + 1) * periodMs };
-  const base = periodMs > 0 ? every : cron;
+  const base = periodMs > 0 ? every(periodMs, startMs) : cron;
   if (base === undefined) return undefined;
   const used = policy.calendars.flatMap((name) => calendars.get(name) ?? []);
   const allowed = onAllowedDays(base, { zone: put.zone, calendars: used, onlyWorkdays }, policy.endMs || lastDateMs);
   return { next: (afterMs) => allowed.next(Math.max(afterMs, startMs - 1)) };
+}
+
+/** The times that are a multiple of `intervalMs` before or after `startMs`. */
+export function every(intervalMs: number, startMs: number): Schedule {
+  return { next: (afterMs) => startMs + (Math.floor((afterMs - startMs) / intervalMs) + 1) * intervalMs };
 }
 
 /** Memoizes the last call of `schedule.next`, because jobs that fire together pass the same argument. */

@@ -19,6 +19,7 @@ import { backfillEndMs } from '../jobs/backfills.js';
 import type { Dependencies, FoundSuccess } from '../jobs/dependencies.js';
 import type { JobPlanner } from '../jobs/job-planner.js';
 import type { Job } from '../jobs/job-table.js';
+import type { Cadence } from '../jobs/periods.js';
 import { originOf } from '../jobs/successes.js';
 import type { Owner } from '../owner.js';
 import type { PartGroup } from '../runs/part-group.js';
@@ -393,9 +394,9 @@ export class Views {
     return job && this.#planner.fires(job, fromMs, toMs, max);
   }
 
-  /** See `JobPlanner.periodMs`. */
-  periodMs(job: Job, fromMs: number): number | undefined {
-    return this.#planner.periodMs(job, fromMs);
+  /** See `JobPlanner.cadence`. */
+  cadence(job: Job): Cadence | undefined {
+    return this.#planner.cadence(job);
   }
 
   /** The latest time of the job's schedule that can be backfilled. 0 if there is no such job. */
